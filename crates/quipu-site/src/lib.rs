@@ -21,7 +21,7 @@
 //! // A command runs at once. The link then offers room, and the site says what to send.
 //! paris.execute(Database::STORED, &[b"INCR", b"likes"], &mut Replies::default());
 //! let (mut wals, mut effects) = ([MemoryWal::default(), MemoryWal::default()], Vec::new());
-//! paris.step(Input::Room("tokyo".into(), 1 << 20), &mut wals[0], Now::default(), &mut effects);
+//! paris.step(Input::Writable("tokyo".into(), 1 << 20), &mut wals[0], Now::default(), &mut effects);
 //! for effect in effects {
 //!     if let Effect::Send(_, message) = effect {
 //!         let input = Input::Received("paris".into(), &message);
@@ -31,10 +31,11 @@
 //! assert!(tokyo.has_key(b"likes"));
 //! ```
 //!
-//! A **site** is a replica that accepts writes. An **incarnation** is one start of a site. A **change** is
-//! one numbered effect on a key, and a **frame** holds the changes between two commits. The **WAL**
-//! (write-ahead log) holds frames in the order in which the site learned them. A **heartbeat** says what a
-//! site has. A **snapshot** is the whole content.
+//! A **site** is a replica that accepts writes. An **incarnation** is one start of a site. A **change** is one
+//! numbered effect on a key, and a **frame** holds the changes between two commits. The **WAL** (write-ahead log)
+//! holds frames in the order in which the site learned them. A **heartbeat** reports a site's version vector. A
+//! **snapshot** is a copy of the whole data set, which the code also calls the **content**. The **engine** is the
+//! server that stores a shared log, such as NATS JetStream.
 //!
 //! # Code map
 //! Each layer imports only earlier ones, and its `mod.rs` lists its files.
@@ -86,8 +87,8 @@ pub use home::script_reads::UndeclaredRead;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC,
-    Input, Message, MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep,
-    StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
+    Input, MERGING, Message, MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role,
+    SnapshotStep, StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, Rejection};
 pub use replication::{Audience, Backlog, Peer, Syncs};

@@ -14,7 +14,7 @@ use crate::{
 };
 
 thread_local! {
-    /// The number of looks at a task or a blocked client.
+    /// The number of times that a task or a blocked client was examined.
     pub(crate) static WORK: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -177,7 +177,7 @@ impl Host {
     pub(crate) fn step_and_save(&mut self, input: Input<'_>) -> Vec<Effect> {
         let mut out = self.step(input);
         while self.is_snapshotting() {
-            out.extend(self.step(Input::SnapshotRoom));
+            out.extend(self.step(Input::SnapshotWritable));
             if let Some(Effect::Snapshot(SnapshotStep::End(position))) = out.last() {
                 self.step(Input::SnapshotSaved(WalOffset(*position), Some(1)));
             }
@@ -191,7 +191,7 @@ impl Host {
             Effect::Unlink(_, reason) => panic!("{reason:?}"),
             _ => None,
         };
-        self.step(Input::Room(to.into(), room))
+        self.step(Input::Writable(to.into(), room))
             .into_iter()
             .filter_map(message)
             .collect()

@@ -30,7 +30,8 @@ pub trait Wal {
     /// Returns the entry at a position before the end, or `None` if it cannot be read.
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>>;
 
-    /// Does the same for a caller that needs only the frame's header. The bytes of a large frame may end after it.
+    /// Like [`Self::read`], for a caller that needs only the frame's header. A large frame may be truncated after the
+    /// header.
     fn skim(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         self.read(position)
     }

@@ -239,7 +239,7 @@ impl StoreNode {
         let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));
         for at in 0..self.peers.len() {
             let name = self.peers[at].name;
-            let messages = self.step_site(cx, Input::Room(name, MAX_MESSAGE_BYTES));
+            let messages = self.step_site(cx, Input::Writable(name, MAX_MESSAGE_BYTES));
             if is_round || !self.site.peer(name).is_none_or(Peer::is_idle) {
                 let messages = messages
                     .iter()

@@ -1,4 +1,5 @@
-//! The users in a site's configuration: an ACL file or `user` lines. The cluster remembers which it has taken.
+//! The users in a site's configuration: an ACL file or `user` lines. The cluster records which configuration each
+//! site has applied.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -10,13 +11,14 @@ use super::error::LineError;
 use super::{Catalog, User, UserError, Users, user};
 use crate::config::Config;
 
-/// The field of the reserved key with the hash of the text that was read or written last, at any site.
+/// The metadata field with the hash of the user list that any site loaded or saved last.
 const LATEST: &[u8] = b"\0aclfile";
 
-/// Followed by a site's name: the kind and the hash of the text that it read or wrote last.
+/// The prefix of a per-site field with the kind and the hash of the user list that the site loaded or saved last.
 const APPLIED: &[u8] = b"\0aclfile ";
 
-/// Followed by a site's name: the hash of its `requirepass`, when `default` last had that password.
+/// The prefix of a per-site field with the hash of the site's `requirepass`, as of when `default` last had that
+/// password.
 const PASSWORD: &[u8] = b"\0requirepass ";
 
 /// The users that a site is configured with.

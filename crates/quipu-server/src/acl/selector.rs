@@ -69,8 +69,8 @@ pub(super) struct Selector {
     channels: Option<Vec<String>>,
 }
 
-/// The reason why a command is not allowed, with the position of the offending argument. If several
-/// selectors deny a command, the greatest reason is reported.
+/// The reason why a command is not allowed, with the position of the offending argument. If several selectors deny a
+/// command, the reason that sorts last is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Denial {
     Command,

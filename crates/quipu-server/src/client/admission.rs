@@ -111,7 +111,7 @@ fn check(
         };
     }
 
-    // The check of the command is quick. Only if it fails are the arguments examined.
+    // The check by command is cheap. The arguments are examined only if it fails.
     if (command.is_store() || command.has(flag::NEEDS_DATA))
         && shard
             .check_available(config, command.writes, command.grows)
@@ -193,7 +193,7 @@ fn may_publish(site: &Site, command: &CommandSpec, args: &[impl AsRef<[u8]>]) ->
             .any(|arg| is_publish(arg) || arg.eq_ignore_ascii_case(b"spublish"))
 }
 
-/// Waits to retry a throttled command. A queue either drains or stalls, and each tick notices the latter.
+/// Waits until a throttled command can be retried: the full queue has drained, or a tick has found it stalled.
 pub(super) async fn wait_for_room(server: &ServerHandle) {
     let pressure = || server.borrow().global.broker.congestion().pressure();
     if pressure().is_overloaded_elsewhere && !pressure().is_full {

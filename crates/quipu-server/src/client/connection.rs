@@ -47,8 +47,8 @@ const MAX_COMMAND: usize = 1 << 30;
 /// Time in which a connection beyond `maxclients` must turn out to be that of a site.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Time without input after which a connection is closed. Input that meets a closed socket resets the
-/// connection, and the replies that the operating system has not sent yet are lost.
+/// Time without input after which a closing connection is dropped. Input that arrives at a closed socket resets the
+/// connection, which discards the replies that the operating system has not sent yet.
 const LINGER: Duration = Duration::from_millis(50);
 
 /// The reason why a connection is no longer read.
@@ -145,7 +145,7 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
         }
         io::Result::Ok(())
     };
-    // A site sends its first message at once.
+    // A site sends its hello immediately after connecting.
     let _ = timeout(HELLO_TIMEOUT, first).await;
 
     if let Some(hello) = first_message(&input) {
@@ -500,7 +500,7 @@ impl<'a> Connection<'a> {
             return Ok(client.set_block(Block::None));
         };
 
-        // The progress of all clients would wake those that wait for elements too often.
+        // A client that is blocked on an element does not subscribe to progress, which would wake it too often.
         let needs_progress = !matches!(wait_for, WaitFor::Element(_));
         let is_over = || {
             shard
@@ -637,7 +637,7 @@ impl InputBuffer<'_> {
     /// Lets the store and the frames keep the buffer, and removes the executed commands from the input.
     #[cold]
     fn share(&mut self, execute: &mut Execute<'_>) -> (usize, Stop) {
-        // The buffer must not be left out of the used memory twice.
+        // Client buffers and shared values in transit are both excluded from `maxmemory`. Exclude this one only once.
         self.client.buffers.set(Buffer::Input, 0);
         let input = SharedBytes::new(std::mem::take(&mut self.bytes));
         let (executed, stop) = execute(&input);
@@ -679,8 +679,9 @@ impl InputBuffer<'_> {
 
 /// Returns the next capacity of a large buffer for input that is full.
 ///
-/// The allocator keeps outgrown buffers for a while, so doubling would add up to the size of a value again. The
-/// steps are therefore few, and the last one is the largest. It has room for short arguments after the long one.
+/// The allocator keeps outgrown buffers for a while, so doubling would temporarily need twice the size of the value.
+/// The buffer therefore grows in few steps, the last of which is the largest. It leaves space for short arguments
+/// after the long argument.
 fn next_capacity(length: usize, needed: usize) -> usize {
     let step = if needed > length.saturating_mul(MAX_GROWTH) {
         needed / MAX_GROWTH

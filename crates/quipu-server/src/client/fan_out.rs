@@ -9,7 +9,7 @@ use crate::server::Server;
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
 
-/// The number of bits of a cursor of `SCAN` within a shard. The others are the number of the range.
+/// The number of low bits of a `SCAN` cursor that hold the position within a shard. The high bits hold the range.
 const CURSOR_BITS: u32 = 32;
 
 /// A call of a known command, with the range to which it was routed.
@@ -56,7 +56,7 @@ pub(super) fn expected_range(server: &Server, session: &Session) -> u16 {
         .unwrap_or(server.shards.first().range())
 }
 
-/// Calls a function that uses other shards, and then makes `range` that of the client's latest command again.
+/// Calls a function that uses other shards, and then restores `range` as the range of the client's latest command.
 pub(super) fn returning_to<T>(
     server: &mut Server,
     session: &mut Session,
@@ -115,7 +115,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
                 let begin = session.out().bytes.len();
                 session.use_shard(server, range)?;
                 session.run(server, Routed { range, ..call });
-                // The first error stays, or else the first reply.
+                // Keep the first error, or else the first reply.
                 let out = session.out();
                 if out.error_at(start).is_none() && out.error_at(begin).is_some() {
                     out.bytes.drain(start..begin);

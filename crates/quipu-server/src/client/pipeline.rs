@@ -29,7 +29,8 @@ pub(super) enum Stop {
     Yield,
     /// The client waits in a range for a condition, or until a time in milliseconds is over.
     Wait(u16, WaitFor, u64),
-    /// The client waits for the saves with these ranges and numbers. With true, it gets their files as one.
+    /// The client waits for the saves with these ranges and numbers. If the flag is true, it then receives their
+    /// files joined into one.
     Saves(Vec<(u16, u64)>, bool),
     /// A script continues in a range.
     Script(u16, Box<Script>),

@@ -47,8 +47,8 @@ pub(super) enum ReplyMode {
 
 /// The purpose of a connection, inferred from its commands.
 ///
-/// `StackExchange.Redis` accepts only a Sentinel whose `INFO` says so, and only a master whose `INFO` does not. It calls
-/// `SENTINEL` on both connections, but `CLIENT` and `CONFIG` only on that to the master.
+/// `StackExchange.Redis` requires `INFO` to report a Sentinel on its Sentinel connection, and a normal server on its
+/// master connection. It calls `SENTINEL` on both, but `CLIENT` and `CONFIG` only on the master connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
     Unknown,
@@ -115,7 +115,7 @@ pub(crate) struct Session {
     purpose: Purpose,
     /// The last command, if it was one of the store. It saves the next lookup.
     last_command: Option<&'static CommandSpec>,
-    /// Its name as the client wrote it.
+    /// The name of `last_command`, as the client wrote it.
     last_name: Vec<u8>,
 }
 
@@ -188,7 +188,7 @@ impl Session {
         Some(self.dependencies.latest_range()).filter(|range| shards.holds(*range))
     }
 
-    /// Returns the position up to which another site needs a shard's WAL to have the client's changes.
+    /// Returns the WAL position that another site must reach to have the client's changes in this shard.
     pub(super) fn written(&self, shard: &Shard) -> WalOffset {
         self.dependencies.written(shard)
     }
@@ -476,12 +476,21 @@ impl Session {
         }
     }
 
-    /// Saves all shards, and replies when they are done. With `sends`, the client gets one file with all keys.
-    pub(super) fn save_all(&mut self, shards: &mut Shards, sends: bool) {
+    /// Saves all shards, and replies when they are done.
+    pub(super) fn save_all(&mut self, shards: &mut Shards) {
+        self.request_saves(shards, false);
+    }
+
+    /// Saves all shards, and then sends the client one RDB file with all keys.
+    pub(super) fn save_and_send(&mut self, shards: &mut Shards) {
+        self.request_saves(shards, true);
+    }
+
+    fn request_saves(&mut self, shards: &mut Shards, sends_file: bool) {
         let saves = shards
             .iter_mut()
             .map(|shard| (shard.range(), shard.saves.request(&mut shard.site)));
-        self.stop = Some(Stop::Saves(saves.collect(), sends));
+        self.stop = Some(Stop::Saves(saves.collect(), sends_file));
     }
 
     /// Resets the session, and removes everything of it from the server except the client's entry.
@@ -586,7 +595,8 @@ impl Session {
                 let start = self.out.bytes.len();
                 self.deliver_invalidation(keys.as_deref(), *is_redirected);
                 if self.forwarder.has_pending() {
-                    // The home may have read the key before this change. The client would keep a later reply.
+                    // The home may have read the key before this change. If the invalidation overtook that reply, the
+                    // client would cache a stale value.
                     self.forwarder.defer(&mut self.out.bytes, start);
                     self.report_forwarded_bytes();
                 }

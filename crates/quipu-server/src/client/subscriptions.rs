@@ -221,7 +221,8 @@ impl Subscriptions {
     }
 }
 
-/// Returns the reachable homes of some topics. Fails if the client joins one whose own home is unreachable.
+/// Returns the reachable homes of some topics. Fails if the client subscribes to a topic whose required home is
+/// unreachable.
 fn homes_to_ask(
     server: &Server,
     call: SubscriptionCall<'_>,

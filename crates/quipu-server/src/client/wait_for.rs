@@ -37,7 +37,7 @@ pub(crate) enum WaitFor {
     /// The save with this number has ended.
     Saved(u64),
     /// This site no longer follows a Redis.
-    Independent(Arc<FollowProgress>),
+    ReplicationStopped(Arc<FollowProgress>),
 }
 
 impl WaitFor {
@@ -56,7 +56,7 @@ impl WaitFor {
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) => shard.saves.has_ended(*number),
-            Self::Independent(_) => global.migration.following().is_none(),
+            Self::ReplicationStopped(_) => global.migration.following().is_none(),
         }
     }
 
@@ -100,12 +100,13 @@ impl WaitFor {
                 out.error(&format!("ERR cannot save: {error}"));
             }
             Self::Saved(_) => out.status("OK"),
-            Self::Independent(progress) => out.status(&progress.final_status()),
+            Self::ReplicationStopped(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
             Self::Version(_) => {
                 out.error("TIMEOUT this site does not have all changes of the token yet");
             }
-            // The outcome stays with the shard, for the case that it exceeds the client's output limit.
+            // The shard keeps the outcome, so that the elements can be put back if the reply exceeds the client's
+            // output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
                 None if shard.site.awaits_elected_home(*number) => {

@@ -31,7 +31,7 @@ impl Holder {
     }
 }
 
-/// All known servers. Of several ones with the same range, clients are sent to the first. Suspects come last.
+/// All known servers. If several hold the same range, clients are sent to the first. Suspected servers come last.
 #[derive(Debug, Default)]
 pub(crate) struct Holders(Vec<KnownHolder>);
 
@@ -69,7 +69,7 @@ impl Holders {
     }
 
     fn sort(&mut self) {
-        // Those on other machines are in the same order everywhere.
+        // Servers on other machines sort in the same order at every server.
         self.0
             .sort_by_key(|known| (known.is_suspect, !known.is_near, known.holder.address()));
     }

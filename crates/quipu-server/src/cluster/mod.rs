@@ -53,13 +53,15 @@ pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
     me: Holder,
     map: Holders,
-    /// The last time that its own announcement arrived. Without that, the silence of others proves nothing.
+    /// The time at which this server last received its own announcement. If that fails to arrive, the silence of
+    /// other servers proves nothing.
     echo: u64,
     /// The ranges that this server should hold.
     wanted: BTreeSet<u16>,
     /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
-    /// The range being released. It takes no write even if the other server fails: its files will go.
+    /// The range being released. It accepts no writes even if the other server fails, because its files will be
+    /// deleted.
     releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,

@@ -1,4 +1,5 @@
-//! The ranges of each process after moves, which a restart must not undo: nobody would hold a moved range.
+//! The ranges that each process holds after moves. They are saved, because a restart that undid a move could leave a
+//! range without a holder.
 //!
 //! A file in the data directory has two lines: the ranges that the flags gave to all processes, and those
 //! that one of them holds now. It is valid while the flags are the same.

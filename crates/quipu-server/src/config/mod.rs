@@ -74,7 +74,7 @@ pub struct Config {
     pub remember_ids: u64,
     /// True if the site leaves the cluster of its directory and bootstraps a new one.
     pub alone: bool,
-    /// True if the directory is a copy whose original is retired: the site keeps its parts of stocks.
+    /// True if the directory is a copy whose original is retired, so the site keeps its shares of bounded counters.
     pub has_moved: bool,
     /// The treatment of the site that has used the directory under another name.
     pub previous_site: PreviousSite,
@@ -124,7 +124,7 @@ pub struct LegacyCredentials {
     pub secret: Option<String>,
 }
 
-/// The treatment of the site that has used a data directory under another name.
+/// What happens to the previous site when a data directory is reused under a new name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PreviousSite {
     /// The site stays a member, and a message says so.
@@ -203,7 +203,7 @@ impl Config {
 
     /// Refuses settings that contradict each other, or leave the server open to other machines.
     pub(crate) fn check(&self) -> Result<(), StartError> {
-        // Users are replicated content, which a witness lacks.
+        // Users are replicated data, which a witness lacks.
         let has_users = (self.acl_file.is_some() || !self.users.is_empty()) && !self.is_witness();
         let has_login = !is_missing(self.password.as_deref()) || has_users;
         let is_protected = has_login && !is_missing(self.secret.as_deref());
@@ -364,8 +364,9 @@ pub(crate) struct Tunables {
     pub(crate) master_name: String,
     /// `sentinel-replica-role`: true if `ROLE` reports a replica at a site that names another one as the master.
     pub(crate) has_replica_role: bool,
-    /// The values of settings that have no effect on this server.
-    pub(crate) ignored: BTreeMap<String, String>,
+    /// The values of settings that are only stored. They have no effect, except that `REPLICAOF` reads `masteruser`
+    /// and `masterauth`.
+    pub(crate) stored: BTreeMap<String, String>,
     /// The names of the settings that clients have changed.
     pub(crate) changed: BTreeSet<String>,
 }
@@ -384,7 +385,7 @@ impl Default for Tunables {
             script_timeout: 5000,
             master_name: "mymaster".to_owned(),
             has_replica_role: false,
-            ignored: BTreeMap::new(),
+            stored: BTreeMap::new(),
             changed: BTreeSet::new(),
         }
     }

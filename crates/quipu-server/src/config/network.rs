@@ -130,7 +130,7 @@ pub struct Http {
 }
 
 impl Http {
-    /// Returns true if only programs on this machine can read and change the content over HTTP.
+    /// Returns true if only programs on this machine can read and change the data over HTTP.
     pub(crate) fn is_local(&self) -> bool {
         self.address
             .is_none_or(|address| address.ip().is_loopback())

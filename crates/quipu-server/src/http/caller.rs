@@ -24,7 +24,7 @@ const MAX_CONVERSION: usize = 512 << 20;
 /// Work for the client. Only the closure changes threads, so its future need not be `Send`.
 type Job = Box<dyn for<'a> FnOnce(&'a mut HttpClient) -> Boxed<'a, ()> + Send>;
 
-/// The handle from requests to their client. If that client is gone, nobody reads the response.
+/// The handle through which requests reach their [`HttpClient`]. If the client is gone, nobody reads the response.
 #[derive(Clone)]
 pub(super) struct CallerHandle(mpsc::Sender<Job>);
 

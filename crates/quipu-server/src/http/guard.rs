@@ -74,7 +74,7 @@ pub(super) struct Clearance {
     pub(super) max_body: Option<usize>,
 }
 
-/// The extension of a request that an earlier one has already counted for the client's rate.
+/// A request extension: an earlier request has already been charged to the client's rate limit for this request.
 #[derive(Clone, Copy)]
 pub(super) struct Prepaid;
 
@@ -115,7 +115,7 @@ impl Rules {
             login.await.map_err(|_| Problem::no_password())??
         };
         if is_open && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/") {
-            // Tokens would restrict nobody if a page could leave its own out.
+            // Tokens would restrict nobody if a page could simply omit its token.
             return Err(TokenError::Missing.into());
         }
 

@@ -126,7 +126,7 @@ impl<'a> SourcePart<'a> {
         let PartStage::Recall = self.stage else {
             return Vec::new();
         };
-        // The reply of the home arrives after everything that it knew, so the other reads are not stale.
+        // The home's reply arrives after all changes that the home had, so the other reads are not stale.
         vec![
             self.read_position_at_home(),
             get(&Rejections::key_of(&self.source)),

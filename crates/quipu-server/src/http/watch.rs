@@ -259,7 +259,8 @@ impl Watcher {
             self.unsent.add_prefix(prefix);
         }
 
-        // Each read asks for one invalidation of its key. With prefixes, each commit visits every reader.
+        // Without prefixes, each read registers for one invalidation of its key. With prefixes, each commit visits
+        // every reader.
         let scope = if prefixes.is_empty() {
             Scope::Read
         } else {
@@ -495,7 +496,8 @@ impl Watcher {
             self.add(caller, subject);
         }
 
-        // The others repeat the values that the reader has missed.
+        // Announce the reader again, so that the other pages repeat the presence values that it missed while its
+        // token was expired.
         if std::mem::take(&mut self.is_expired) {
             self.presences.values().for_each(Presence::announce_again);
         }

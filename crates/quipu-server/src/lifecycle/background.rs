@@ -20,7 +20,7 @@ use crate::shard::Shard;
 use crate::shard::saves::write_rdb;
 use crate::tasks::{TICK, essential, spawn};
 
-/// A commit follows when clients were served this many times in a row without sending a command.
+/// A commit follows after this many consecutive yields in which no client sent a command.
 const QUIET_YIELDS: usize = 2;
 
 /// Maximum rounds of clients between a change and its commit. Larger frames cost less for each change.
@@ -151,7 +151,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let requested = shard.get()?.saves.requested();
     loop {
         while shard.get()?.saves.is_running() {
-            // The changes of a script belong together.
+            // A snapshot must not contain only part of a script's changes.
             wait_for_script(shard.server()).await;
             shard.with(|shard, _| shard.saves.begin(&mut shard.site))?;
             let result = save(&shard).await;

@@ -188,7 +188,7 @@ async fn release(
         return Ok(());
     }
 
-    // The shared log is not enough, because it can lose its end.
+    // Wait for a site to confirm the changes. The shared log is not enough, because it can lose its latest messages.
     let end = shard.get()?.wal.end();
     let mut is_taken_over = |shard: &Shard, _: &Global| {
         shard
@@ -225,7 +225,7 @@ async fn close(
     if let Err(error) = save_held(config, &server.shards.ranges()) {
         logger.warn(format!("the next start holds range {range} again: {error}"));
     } else if let Err(error) = std::fs::remove_dir_all(&directory) {
-        // If the range returns, it comes from the others.
+        // If this server acquires the range again, it gets the data from the other sites.
         logger.warn(format!("cannot remove `{}`: {error}", directory.display()));
     }
     Ok(())

@@ -124,7 +124,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     shard.with(|shard, global| lag(shard, global) == Some(0))
 }
 
-/// Lets another voter lead an elected home, and waits for it: it may need the vote of this site.
+/// Transfers the leadership of an elected home, and waits for the successor, which may need this site's vote.
 pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), ShardMoved> {
     let Some(successor) = shard.with(Shard::transfer_leadership)? else {
         return Ok(());
@@ -170,7 +170,8 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
     true
 }
 
-/// Gives all stock units to another site, since nobody could sell them otherwise. Returns false if none can take them.
+/// Transfers all units of bounded counters to another site, since nobody could sell them otherwise. Returns false if
+/// no site can take them.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
     while begin < shard.get()?.site.cell_count() {

@@ -57,7 +57,8 @@ impl Chunks {
         Ok((bytes.len() == rest).then(|| std::mem::take(partial)))
     }
 
-    /// Keeps only the frame that the next link can resume. Otherwise it might never cross a flaky link.
+    /// Drops the partial messages, except a frame that the next link can resume. Without resumption, a large frame
+    /// might never cross a flaky link.
     pub(crate) fn interrupt(&mut self) {
         let data = std::mem::take(&mut self.partial[Class::Data as usize]);
         if Message::is_frame(&data) && data.len() > self.interrupted.len() {

@@ -18,7 +18,7 @@ use tokio::io::AsyncWrite;
 use crate::metrics::process::cpu_times;
 use crate::tasks::{TICK, lock, spawn_thread};
 
-/// The longest work that the thread covers. Requests time out after that.
+/// The longest stall for which the thread sends keepalives. Requests time out after that.
 const MAX_WORK: Duration = Duration::from_secs(10);
 
 /// The minimum CPU time per tick of a process that computes, in seconds. A busy machine gives it little.

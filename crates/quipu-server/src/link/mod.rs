@@ -37,7 +37,7 @@ pub(crate) struct Links {
     witnesses: BTreeSet<NodeName>,
     /// Every connection to another site holds a clone, from its handshake on.
     connections: Rc<()>,
-    /// The number of each site's data directory at its latest link, unless the site has then stopped cleanly.
+    /// Each site's directory id at its latest link, unless the site then stopped cleanly.
     directories: BTreeMap<NodeName, u64>,
     /// The monotonic time up to which a previous run may have lost published messages.
     lost_until: Option<u64>,
@@ -60,7 +60,8 @@ impl Links {
         }
     }
 
-    /// Returns true if a site returns with another directory. It then cannot know what it has failed to deliver.
+    /// Returns true if a site has reconnected with a new directory id. It then cannot know which messages it failed
+    /// to deliver.
     pub(crate) fn is_replaced(&self, theirs: &Hello) -> bool {
         self.directories
             .get(&NodeName::new(&theirs.site))

@@ -16,8 +16,8 @@ pub(crate) const CHUNK: usize = 16 << 10;
 /// The approximate memory of a queued message without its bytes.
 const OVERHEAD: usize = 48;
 
-/// The classes that share the window, in the order of their turns. Unless the link is saturated, a message
-/// thus precedes a later request of its publisher, and the result of the request that has published it.
+/// The classes that share the window, in round-robin order. Unless the link is saturated, a published message
+/// therefore precedes any later request of its publisher, and the result of the request that published it.
 const SHARING: [Class; 3] = [Class::PubSub, Class::Request, Class::Data];
 
 #[derive(Default)]
@@ -69,7 +69,7 @@ impl SendQueues {
         self.unstamped.push(message);
     }
 
-    /// Lets the unstamped messages be sent, after their stamp. They need none if the last one covers them.
+    /// Queues `stamp`, followed by the unstamped messages. `stamp` is `None` if the previous stamp covers them.
     pub(crate) fn stamp(&mut self, stamp: Option<Vec<u8>>) {
         let messages = std::mem::take(&mut self.unstamped);
         self.by_class[Class::PubSub as usize].memory -=

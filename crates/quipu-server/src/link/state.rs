@@ -25,8 +25,8 @@ pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The approximate number of bytes that a link is given at a time.
 pub(crate) const BATCH: usize = 256 << 10;
 
-/// Maximum memory of the small messages other than Pub/Sub, in bytes. Beyond it the link ends, and the next
-/// one repeats what is still needed. Large messages need no such limit, as they enter only an empty queue.
+/// Maximum memory of the small messages other than Pub/Sub, in bytes. Beyond it the link is closed, and the next link
+/// resends what is still needed. Large messages need no such limit, as they enter only an empty queue.
 const MAX_SMALL: usize = 32 << 20;
 
 /// The memory of the request queue from which periodic messages are skipped, in bytes.
@@ -72,7 +72,7 @@ pub(crate) struct Link {
     wake: Rc<Notify>,
     /// True if the other site is connected but does not read.
     is_stalled: bool,
-    /// True if the other site has asked this one to hold back forwarded commands that publish.
+    /// True if the other site has asked this site to hold back forwarded commands that publish.
     is_overloaded: bool,
     /// True if the other site is stopping, and has sent all published messages.
     is_closing: bool,
@@ -228,10 +228,7 @@ impl Link {
     }
 
     fn fail(&mut self, text: &str) {
-        self.close(Reason {
-            text: text.to_owned(),
-            is_for_both: false,
-        });
+        self.close(Reason::local(text));
     }
 
     /// Fails with the reason why the link ends, if there is one.
@@ -325,7 +322,7 @@ impl Link {
         self.stamp = Some(stamp);
     }
 
-    /// Notifies the site that this one stops, after the published messages that still wait.
+    /// Notifies the peer that this site is stopping, after the published messages that are still queued.
     pub(crate) fn announce_stop(&mut self) {
         if self.has_signals {
             self.push_published(Signal::Closing.encode());
@@ -365,7 +362,8 @@ impl Link {
         }
     }
 
-    /// Returns true if a regular heartbeat is due. Heartbeats bypass the window; a full one allows no others.
+    /// Returns true if a regular heartbeat is due. Regular heartbeats bypass the window, but a full window allows no
+    /// additional heartbeats.
     pub(crate) fn needs_heartbeat(&self, now: u64) -> bool {
         Duration::from_millis(now - self.offered) >= HEARTBEAT_INTERVAL
     }
@@ -428,7 +426,7 @@ impl Link {
         Ok((bytes, next))
     }
 
-    /// Returns the message that says that this site is alive but busy, if the other one knows it.
+    /// Returns the message that reports this site as alive but busy, if the peer's release supports it.
     pub(crate) fn keepalive(
         &self,
         SiteStatus {
@@ -463,7 +461,7 @@ impl Link {
             self.writing = 0;
         }
         if !self.has_signals {
-            // Older releases acknowledge nothing, so the socket does.
+            // Older releases send no acknowledgements, so bytes count as acknowledged once the socket has taken them.
             self.acknowledge(self.window.sent() - unwritten as u64);
         }
         !self.has_signals

@@ -1,4 +1,4 @@
-//! The limit on unacknowledged bytes.
+//! Flow control: the limit on a link's unacknowledged bytes.
 //!
 //! Sockets and proxies buffer megabytes, which is many seconds on a slow link. A request cannot overtake
 //! those bytes. The window admits only what the link delivered in two round trips plus [`SLACK`].

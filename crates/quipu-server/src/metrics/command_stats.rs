@@ -40,7 +40,7 @@ impl Default for Durations {
 pub(crate) struct CommandStats {
     pub(crate) durations: Durations,
     calls: u64,
-    /// The latest command after its first calls, and the number of its calls that are not in its entry yet.
+    /// The latest command, if it is past its warm-up. `repeated` counts its calls that are not in its entry yet.
     latest: Option<&'static CommandSpec>,
     repeated: u64,
     /// The entries, by the id of their command.
@@ -89,7 +89,7 @@ impl CommandStats {
 
     /// Counts a call that does not repeat the latest command. Returns true if it is among its first calls.
     fn count_other(&mut self, command: &'static CommandSpec) -> bool {
-        self.settle();
+        self.flush_repeated();
         let calls = self.of(command);
         calls.count += 1;
         let is_early = calls.count <= WARM_UP_CALLS;
@@ -97,8 +97,9 @@ impl CommandStats {
         is_early
     }
 
-    /// Adds the repeated calls to their entry. A call of another command has the same effect.
-    pub(crate) fn settle(&mut self) {
+    /// Adds the pending count of repeated calls to the command's entry. This also happens when another command is
+    /// called.
+    pub(crate) fn flush_repeated(&mut self) {
         let repeated = std::mem::take(&mut self.repeated);
         if let Some(latest) = self.latest {
             self.of(latest).count += repeated;
@@ -257,7 +258,8 @@ impl Calls {
         buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
-    /// Estimates from the timed calls how many ended within 1, 2, 4, … microseconds, from first to all.
+    /// Returns a cumulative histogram with bounds of 1, 2, 4, … microseconds, estimated from the timed calls. It runs
+    /// from the first non-empty bucket to the bucket that includes all calls.
     pub(crate) fn doublings(&self) -> Vec<(i64, u64)> {
         let mut shown: Vec<(i64, u64)> = Vec::new();
         for micros in (0..40).map(|doublings| 1 << doublings) {
@@ -328,7 +330,7 @@ mod tests {
             stats.count(get);
             stats.time(get, Duration::from_micros(micros));
         }
-        stats.settle();
+        stats.flush_repeated();
         stats.fail(get);
         stats.refuse(get);
         stats.record_error(b"-WRONGTYPE Operation\r\n");

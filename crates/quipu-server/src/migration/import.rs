@@ -1,6 +1,7 @@
 //! Sends the keys and commands of a Redis to a server, and counts what is left out or evicted.
 //!
-//! Another site's eviction arrives as a deletion, so deletions count as such unless no other site evicts.
+//! Another site's eviction arrives as a deletion, so remote deletions count as evictions whenever another site may
+//! evict.
 
 use std::collections::VecDeque;
 use std::io::Read;
@@ -220,8 +221,8 @@ impl Import {
         self.slots = Some(slots);
     }
 
-    /// Returns true if a key belongs to this server. Callers pass the empty key for what concerns no key, so
-    /// that only one server of a cluster counts it.
+    /// Returns true if a key belongs to this server. Callers pass the empty key for commands without a key, so that
+    /// only one server of a cluster counts them.
     pub(super) fn takes(&self, key: &[u8]) -> bool {
         self.slots
             .as_ref()

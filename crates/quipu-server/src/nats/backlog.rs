@@ -2,10 +2,11 @@
 //!
 //! Links share the connection with the log. A backlog delays their heartbeats too, so they cannot show that lag.
 
-/// The age of its data from which a site is behind, in milliseconds: five seconds, and the time between two checks.
+/// The age of the data at which a site counts as behind, in milliseconds: five seconds plus the interval between
+/// checks.
 const MAX_AGE: u64 = 7000;
 
-/// The time without a message after which a site is cut off or has everything, in milliseconds.
+/// The time without a message after which a site is assumed to be either cut off or caught up, in milliseconds.
 const MAX_PAUSE: u64 = 2000;
 
 /// The progress of one session. Times are those of the monotonic clock.

@@ -1,7 +1,8 @@
 //! The snapshot, as an object in a bucket: chunks on their own subject, and a *meta* message that names it.
 //!
-//! A meta message is stored only if the previous one is still the one that its author found at the start. So
-//! storing one cancels all unfinished snapshots, whose chunks can go. The library's `put` has no condition.
+//! A meta message is stored by compare-and-swap against the meta message that its author found at the start. Storing
+//! one therefore cancels all unfinished snapshots, whose chunks can then be deleted. The `put` of `async-nats` has no
+//! such condition.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -396,5 +397,5 @@ fn overtaken() -> NatsError {
     NatsError::new(format!(
         "{CANNOT_WRITE}: another site has replaced or removed it"
     ))
-    .of_kind(FailureKind::Transient)
+    .with_kind(FailureKind::Transient)
 }

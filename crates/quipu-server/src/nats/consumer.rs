@@ -206,5 +206,5 @@ impl Consumer {
 }
 
 fn interrupted(reason: &str) -> NatsError {
-    NatsError::new(format!("{CANNOT_READ}: {reason}")).of_kind(FailureKind::Transient)
+    NatsError::new(format!("{CANNOT_READ}: {reason}")).with_kind(FailureKind::Transient)
 }

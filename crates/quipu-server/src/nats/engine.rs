@@ -75,7 +75,7 @@ impl NatsReply {
             Self::Read(messages) => EngineReply::Read(messages),
             Self::Part(part) => EngineReply::Part(part.as_deref()),
             Self::Saved => EngineReply::Saved,
-            Self::Trimmed => EngineReply::Room,
+            Self::Trimmed => EngineReply::Writable,
         }
     }
 }
@@ -131,7 +131,8 @@ pub(super) fn decode(token: &str) -> String {
     percent_decode_str(token).decode_utf8_lossy().into_owned()
 }
 
-/// Returns true from NATS 2.10 on. Before, a replicated stream can accept two messages under one condition.
+/// Returns true for NATS 2.10 and later. In earlier releases, a replicated stream can accept two conditional appends
+/// with the same expected sequence number.
 fn can_replicate(version: &str) -> bool {
     let mut numbers = version
         .split('.')
@@ -149,7 +150,8 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), NatsError> {
     )))
 }
 
-/// Refuses a stream that can remove, change or reject messages by itself. Refusing new ones loses none.
+/// Refuses a stream that can remove, change or reject messages by itself. A stream that rejects new messages when it
+/// is full loses nothing, and is allowed.
 pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
     let discards = config.discard == DiscardPolicy::Old;
     let is_small =
@@ -396,7 +398,7 @@ impl Engine {
     pub(crate) async fn lost(&self) -> NatsError {
         // A sender that is gone also means that the connection has ended.
         let _ = self.is_lost.clone().wait_for(|is_lost| *is_lost).await;
-        NatsError::new("the connection was lost").of_kind(FailureKind::Transient)
+        NatsError::new("the connection was lost").with_kind(FailureKind::Transient)
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
@@ -488,12 +490,12 @@ impl Engine {
         {
             Some(position) => Ok(position),
             None if self.own().await? != 0 => {
-                Err(NatsError::new(DUPLICATE_SITE).of_kind(FailureKind::DuplicateSite))
+                Err(NatsError::new(DUPLICATE_SITE).with_kind(FailureKind::DuplicateSite))
             }
             // Usually another site has removed it, because a snapshot covers it.
             None => Err(
                 NatsError::new("cannot append: the previous message was removed")
-                    .of_kind(FailureKind::Transient),
+                    .with_kind(FailureKind::Transient),
             ),
         }
     }

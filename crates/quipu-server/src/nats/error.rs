@@ -1,4 +1,4 @@
-//! The errors that end a session.
+//! The errors that end a NATS connection.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub(crate) struct NatsError {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureKind {
-    /// The next session works, or finds the reason.
+    /// Reconnecting will succeed, or give a more specific error.
     Transient,
     /// Another process has appended as this site.
     DuplicateSite,
@@ -28,7 +28,7 @@ impl NatsError {
         }
     }
 
-    pub(crate) fn of_kind(self, kind: FailureKind) -> Self {
+    pub(crate) fn with_kind(self, kind: FailureKind) -> Self {
         Self { kind, ..self }
     }
 }

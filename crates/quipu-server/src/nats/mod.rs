@@ -60,8 +60,8 @@ impl NatsSession {
         self.is_over.get()
     }
 
-    /// Returns true if the session has worked for so long that the other sites have noticed it.
-    pub(crate) fn is_settled(&self) -> bool {
+    /// Returns true if the connection has been up for long enough that the other sites have noticed it.
+    pub(crate) fn is_established(&self) -> bool {
         !self.is_over() && self.since.elapsed() >= SILENCE
     }
 

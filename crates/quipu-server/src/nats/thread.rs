@@ -11,7 +11,8 @@ use tokio::runtime::{Builder, Handle};
 
 use crate::tasks::spawn_thread;
 
-/// Returns the runtime of the thread, which starts with the first call. A client works where it has connected.
+/// Returns the runtime of the thread, which starts with the first call. A NATS client runs its tasks on the runtime
+/// on which it connected.
 pub(super) fn runtime() -> io::Result<&'static Handle> {
     static HANDLE: OnceLock<Handle> = OnceLock::new();
     if let Some(handle) = HANDLE.get() {

@@ -104,14 +104,14 @@ impl Traffic {
             Ok(stored) => Ok(Some(stored.sequence)),
             Err(error) => match error.kind() {
                 PublishErrorKind::WrongLastSequence => Ok(None),
-                PublishErrorKind::Other => Err(failed(what)(error).of_kind(FailureKind::Refused)),
+                PublishErrorKind::Other => Err(failed(what)(error).with_kind(FailureKind::Refused)),
                 _ => Err(failed(what)(error)),
             },
         }
     }
 
-    /// Completes when a request has timed out. It counts single seconds, so that a time in which this process
-    /// did not run counts as one.
+    /// Completes when a request has timed out. It counts one-second sleeps, so a suspension of this process counts as
+    /// only one second.
     async fn silence(&self) -> NatsError {
         let total = || self.statistics.in_bytes.load(Ordering::Relaxed) + self.confirmed.get();
         let mut idle = 0;

@@ -9,7 +9,7 @@ pub(crate) const SIGNALS: u8 = 6;
 /// The first byte of a signal. No [`Message`](quipu_site::Message) begins with it.
 const TAG: u8 = 0x7f;
 
-/// A message about the link itself. New kinds are added at the end, because the position is their number.
+/// A message about the link itself. Add new variants at the end, because a variant is encoded by its index.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Signal<'a> {
     /// Ends every batch, so it also shows that a site with nothing to send is alive.
@@ -46,7 +46,7 @@ pub(crate) enum Signal<'a> {
     After { range: u16, version: &'a Bytes },
     /// This many bytes of the other site's published messages wait here for their writes.
     Holding(u64),
-    /// The messages before this signal were published before the site knew the subscribers of this barrier.
+    /// The messages before this signal were published before the sender counted the subscribers of this barrier.
     Barrier(u64),
 }
 

@@ -38,8 +38,8 @@ impl Broker {
         change.apply(client, &mut self.channels);
     }
 
-    /// Changes a client's subscriptions and sends it the reply, once its homes have confirmed this change and
-    /// the earlier ones. One of them must have a barrier.
+    /// Changes a client's subscriptions and sends it the reply, once the homes have confirmed this change and all
+    /// earlier changes. This change or an earlier one must have a barrier.
     pub(crate) fn defer(&mut self, client: &Rc<Client>, change: SubscriptionChange) {
         self.confirmations.push(client, change, monotonic());
     }

@@ -203,7 +203,8 @@ impl Channels {
         }
     }
 
-    /// Handles the end of the link to a site. If it `is_broken`, those who got its messages are disconnected.
+    /// Handles the end of the link to a site. With `is_broken`, disconnects the subscribers that received messages
+    /// from that site.
     pub(crate) fn end_source(&self, source: NodeName, is_broken: bool) {
         for subscriber in self.all_subscribers() {
             let mut sources = subscriber.sources.borrow_mut();

@@ -56,7 +56,7 @@ pub(crate) struct Congestion {
     /// The queues of each shard by its range, and those to other servers under `None`.
     parts: BTreeMap<Option<u16>, Pressure>,
     total: Pressure,
-    /// Waiting publishers hold this in turn, so that a fast one cannot starve the others.
+    /// A fair queue: waiting publishers take this lock in turn, so that a fast publisher cannot starve the others.
     line: Rc<Mutex<()>>,
     /// Wakes the first in line.
     room: Rc<Notify>,

@@ -1,8 +1,8 @@
-//! Causal delivery of published messages: a message waits for the writes that its sender had.
+//! Causal delivery of published messages: a message waits for the writes that its sender had seen.
 //!
-//! The sender puts a stamp, [`Signal::After`], before the messages whose writes are new. The receiver must
-//! keep reading, because those writes can be on the same connection. It therefore holds the messages, and
-//! reports their size to a linked sender, which counts towards the sender's [backpressure](super::congestion).
+//! The sender precedes messages with a *stamp*, [`Signal::After`], whenever its version has changed. The receiver
+//! must keep reading, because the writes can arrive on the same connection. It therefore holds the messages, and
+//! reports their size to a linked sender, where it counts towards [backpressure](super::congestion).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -77,7 +77,8 @@ impl HeldMessages {
         }
     }
 
-    /// Takes the messages whose writes have arrived, each after its sender. Each sender's stay in order.
+    /// Takes the messages whose writes have arrived, each paired with its sender. The messages of one sender stay in
+    /// order.
     pub(crate) fn release(&mut self, knows: Knows<'_>) -> Vec<(NodeName, Vec<u8>)> {
         let waits =
             |entry: &HeldEntry| matches!(entry, HeldEntry::Stamp(version) if !knows(version));

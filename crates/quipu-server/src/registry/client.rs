@@ -364,7 +364,7 @@ pub(crate) enum Push {
     },
     /// The client that should receive messages about changed keys has left.
     NoRedirect(u64),
-    /// Not a message: the client reads slowly, and the rest of its replies must be sent.
+    /// Not a message. It wakes the connection's task to send the replies that the socket did not take at once.
     Rest,
 }
 

@@ -45,7 +45,7 @@ struct Held {
     position: Option<WalOffset>,
     /// The client's changes are in the WAL before this position.
     wrote: WalOffset,
-    /// The client's result may be in the WAL before this position, though its command made no later frame.
+    /// The result from a home may be in the WAL before this position, even if the client's command made no frame.
     decided: WalOffset,
 }
 
@@ -193,7 +193,8 @@ impl HeldReplies {
         }
     }
 
-    /// Sends the replies that need nothing after `durable`. If the WAL `is_stuck`, only writes wait.
+    /// Sends the replies that depend on nothing after `durable`. If the WAL `is_stuck`, only replies to writes keep
+    /// waiting.
     pub(crate) fn release(&mut self, durable: WalOffset, is_stuck: bool) {
         self.0.retain(|held| {
             let Some(position) = held.position else {

@@ -157,7 +157,7 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     authenticate(shard, address, reader, writer, transport, &ours, sent_at).await
 }
 
-/// Exchanges proofs with a site that has received this one's hello. Stays linked until one end stops.
+/// Exchanges proofs with a site that has received this site's hello. Stays linked until one end stops.
 async fn authenticate(
     shard: ShardHandle,
     address: &str,
@@ -278,7 +278,7 @@ async fn run(
     let begin = instant();
     let mut linked = shard.get()?.site.link(theirs);
     if linked.is_err() && matches!(transport, Transport::SharedLog) {
-        // The link of an earlier process that was killed ends with the next heartbeat to it.
+        // A stale link from a killed process ends when the next heartbeat on it fails.
         sleep(3 * HEARTBEAT_INTERVAL).await;
         linked = shard.get()?.site.link(theirs);
     }
@@ -369,13 +369,14 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
     }
 }
 
-/// Returns true if the error of a link through the shared log need not be logged: the shared log cannot be
-/// reached, as already logged, the other site may not know yet that it can, or a retry finds why.
+/// Returns true if the error of a link through the shared log need not be logged. That is so if the shared log is
+/// unreachable, which is already logged, if the peer may not have noticed this site's new connection yet, or if a
+/// retry will give a more specific error.
 fn is_expected(shard: &Shard, error: &io::Error) -> bool {
     matches!(
         error.kind(),
         ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe
-    ) || !shard.nats().is_some_and(|session| session.is_settled())
+    ) || !shard.nats().is_some_and(|session| session.is_established())
 }
 
 /// Announces the stop to peers, after queued messages. Returns once they acknowledge, or on a timeout.

@@ -207,7 +207,7 @@ impl BatchSender<'_> {
             }
             unreceived += 1;
         }
-        Err(NatsError::new(FAILED).of_kind(FailureKind::Transient))
+        Err(NatsError::new(FAILED).with_kind(FailureKind::Transient))
     }
 }
 

@@ -88,7 +88,7 @@ fn stall_read_replicas(shard: &ShardHandle, has_failed: bool) -> Result<(), Shar
 async fn offer_room(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut progress = shard.get()?.watch_progress();
     while progress.changed().await.is_ok() {
-        reply(&shard, EngineReply::Room).await?;
+        reply(&shard, EngineReply::Writable).await?;
     }
     Ok(())
 }

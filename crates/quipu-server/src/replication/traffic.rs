@@ -178,7 +178,7 @@ fn next_batch(
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
         shard.site.set_backlog(name, link.offer(now));
         shard.commit(global);
-        shard.step(global, Input::Room(name, BATCH));
+        shard.step(global, Input::Writable(name, BATCH));
         shard.stamp_link(name);
     }
 

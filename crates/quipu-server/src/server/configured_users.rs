@@ -77,12 +77,12 @@ impl Server {
 
         self.pending_users.insert(range, pending);
         self.read_users();
-        self.settle_users();
+        self.apply_pending_users();
         Ok(())
     }
 
     /// Applies the configured users to the ranges that have become ready for them.
-    pub(super) fn settle_users(&mut self) {
+    pub(super) fn apply_pending_users(&mut self) {
         if self.pending_users.is_empty() || self.global.script.is_paused() {
             return;
         }
@@ -93,19 +93,20 @@ impl Server {
                 continue;
             };
 
-            // A restored directory would mistake a file that the cluster has long replaced for a changed one.
+            // A restored directory has an old record of the file, so it would mistake an outdated file for a newly
+            // edited one.
             let is_restored = shard.site.is_behind() && !self.pending_users[&range].is_new;
             let is_ready = !shard.site.is_loading()
                 && (shard.site.only_reads()
                     || !is_restored && shard.accepts_writes(&self.global.config));
             if is_ready && let Some(pending) = self.pending_users.remove(&range) {
-                self.settle(range, &pending);
+                self.apply_pending(range, &pending);
             }
         }
     }
 
     /// Applies the pending users of a range, and disconnects the clients whose logins have changed.
-    fn settle(&mut self, range: u16, pending: &Pending) {
+    fn apply_pending(&mut self, range: u16, pending: &Pending) {
         let provisional = Arc::clone(self.acl.users());
         if let Err(error) = self.apply(range, pending) {
             self.global

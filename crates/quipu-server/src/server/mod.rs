@@ -178,7 +178,7 @@ impl Server {
         }
 
         eviction::enforce_maxmemory(self, range);
-        self.settle_users();
+        self.apply_pending_users();
         if self.ranges.is_none() && !self.global.script.is_paused() {
             sentinel::tick(self);
         }

@@ -87,8 +87,9 @@ impl Server {
     }
 }
 
-/// Returns the users without a revision that are only in a server's `fields`, or only in an arriving range. It is
-/// unknown whether the other side has deleted them. A range without keys may be new, so it lacks none.
+/// Returns the users without a revision that exist only in the server's `fields`, or only in an arriving range. It is
+/// unknown whether the other side has deleted them. A range without keys may be new, so no user counts as missing
+/// from it.
 fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisions) -> Vec<String> {
     let theirs = range.metadata_with_prefix(FIELDS[0]);
     let added = theirs

@@ -117,7 +117,7 @@ fn choose(server: &mut Server) -> Option<Member> {
     match member {
         Some((name, _)) if name == site.name().as_str() => (!is_lost).then(|| this_site(server)),
         Some((name, address)) => Some(Member::new(name, &address)),
-        // The majority has another leader, or no site can do more than this one.
+        // Either the majority has elected another leader, or this site cannot stand in for the home.
         None if is_lost && (is_elected || !can_stand_in(site)) => None,
         None => accepts_writes(server).then(|| this_site(server)),
     }

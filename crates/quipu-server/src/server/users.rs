@@ -126,7 +126,7 @@ impl Server {
     ) -> Result<(), UserError> {
         let shard = self.shards.get_mut(range).ok_or(UserError::RangeMoved)?;
         shard
-            .check_available(&self.global.config, true, false)
+            .check_can_write(&self.global.config)
             .map_err(|error| UserError::WritesRefused(error.into()))?;
         Self::check_format(&shard.site)?;
         if self
@@ -155,7 +155,7 @@ impl Server {
 
     /// Applies pending users, and reads the users again if they may have changed.
     pub(super) fn refresh_users(&mut self) {
-        self.settle_users();
+        self.apply_pending_users();
         if self.acl.is_outdated(&self.shards.first().site) {
             self.read_users();
         }

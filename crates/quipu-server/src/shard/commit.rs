@@ -422,7 +422,7 @@ impl Shard {
         }
 
         self.commit(global);
-        self.step(global, Input::SnapshotRoom);
+        self.step(global, Input::SnapshotWritable);
         true
     }
 

@@ -83,7 +83,7 @@ pub(super) struct Eviction {
     freeing: Arc<()>,
     /// The monotonic time until which the draft is not released again.
     measured_until: u64,
-    /// The excluded memory that the server's other ranges know of.
+    /// This range's share of the excluded memory, as last published to the server's other ranges.
     share: Option<ExcludedShare>,
 }
 
@@ -100,8 +100,8 @@ pub(crate) enum Room {
 }
 
 impl Shard {
-    /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare
-    /// capacity for keys, or changes bound for the WAL, other sites or a commit. Removing keys would not free these.
+    /// Returns the memory that counts against `maxmemory`, in bytes. It excludes spare capacity for keys, and changes
+    /// on their way to a commit, the WAL or other sites, because eviction would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
         let of_others =
             global.excluded.get() - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
@@ -250,8 +250,8 @@ impl Shard {
         }
     }
 
-    /// Returns true if the limit is exceeded. A read replica never evicts. The buffers of clients have their
-    /// own limit: if they counted here, one slow reader would evict keys at all sites.
+    /// Returns true if the limit is exceeded. A read replica never evicts. Client buffers have their own limit: if
+    /// they counted here, one slow reader would cause evictions at all sites.
     fn is_over(&self, global: &Global) -> bool {
         let max = if self.site.only_reads() {
             0
@@ -274,8 +274,8 @@ impl Shard {
         }
     }
 
-    /// Returns true if the policy removes keys now. A snapshot needs its memory only for a while, and an evicted
-    /// key is gone at all sites.
+    /// Returns true if the policy may evict keys now. It may not while a snapshot is being received, because that
+    /// memory is needed only briefly, and an evicted key is gone at all sites.
     fn has_eviction(&self) -> bool {
         self.site.has_eviction_policy() && !self.site.is_receiving_snapshot()
     }

@@ -139,7 +139,7 @@ impl Shard {
     pub(super) fn invalidate_without_home(&mut self, global: &mut Global) {
         let site = &self.site;
         let is_lost = |home: &str| match home {
-            // Other voters can have a new leader long before commands give up on this one.
+            // The other voters can elect a new leader long before commands to the old leader time out.
             ELECTED => site
                 .election()
                 .is_some_and(|status| status.leader.is_none()),
@@ -243,9 +243,24 @@ impl Shard {
         self.diagnose(config, rejection)
     }
 
+    /// Fails if the shard cannot run a read now.
+    pub(crate) fn check_can_read(&self, config: &Config) -> Result<(), Unavailable> {
+        self.check_available(config, false, false)
+    }
+
+    /// Fails if the shard cannot run a write that needs no further memory.
+    pub(crate) fn check_can_write(&self, config: &Config) -> Result<(), Unavailable> {
+        self.check_available(config, true, false)
+    }
+
+    /// Fails if the shard cannot run a write that can need more memory.
+    pub(crate) fn check_can_grow(&self, config: &Config) -> Result<(), Unavailable> {
+        self.check_available(config, true, true)
+    }
+
     /// Returns true if the shard accepts writes that need no further memory.
     pub(crate) fn accepts_writes(&self, config: &Config) -> bool {
-        self.check_available(config, true, false).is_ok()
+        self.check_can_write(config).is_ok()
     }
 
     /// Fails if the shard cannot run a call now. It looks at the arguments, since some calls of a write command only read.

@@ -172,9 +172,9 @@ impl HomeHealth {
         }
     }
 
-    /// Marks the directory as behind while other sites get frames that the WAL lacks, and removes the mark
-    /// once the disk has everything. The next tick repeats what fails. Until then, the home cannot be moved,
-    /// or a start waits for all members.
+    /// Marks the directory as behind while other sites are sent frames that the WAL lacks, and removes the mark once
+    /// the disk has everything. The next tick retries a failure. Until the mark is set, the home cannot move. Until
+    /// it is removed, a restart waits for all members.
     pub(crate) fn keep_mark(
         &mut self,
         site: &mut Site,

@@ -27,8 +27,8 @@ pub(crate) struct Lag {
 /// The lag behind one site.
 #[derive(Default)]
 struct LagSource {
-    /// A reported version that has not arrived, with the time of the report. It stays until it has arrived, or a
-    /// site that keeps writing would always be ahead.
+    /// A reported version that has not arrived, with the time of the report. Later reports do not replace it, or a
+    /// site that keeps writing would always seem ahead.
     awaited: Option<(VersionVector, u64)>,
     /// Whether the latest report that has arrived or is overdue was late.
     is_late: Option<bool>,
@@ -53,10 +53,10 @@ impl LagSource {
 }
 
 impl Lag {
-    /// Returns a site that this one is far behind.
+    /// Returns a site that this site lags far behind.
     ///
-    /// After a start, that is any site. Later it is only the home: when a partition heals, each side lags behind
-    /// the other, and some site must keep its clients.
+    /// After a start, any site counts. Later only the home counts: when a partition heals, each side lags behind the
+    /// other, and some site must stay ready for clients.
     pub(crate) const fn site_ahead(&self) -> Option<NodeName> {
         self.ahead
     }

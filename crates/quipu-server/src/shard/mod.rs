@@ -90,7 +90,7 @@ pub(crate) struct Shard {
     lost_homes: BTreeSet<NodeName>,
     /// True once the site had everything in the shared log. Before that, clients could find an older state.
     is_current: bool,
-    /// The latest snapshot whose end the site knows.
+    /// The latest snapshot whose completion or failure was reported to the site.
     last_snapshot: Option<u64>,
     commit_requested: Rc<Notify>,
     progress: watch::Sender<()>,
@@ -226,7 +226,7 @@ impl Shard {
         self.confirmed.subscribe()
     }
 
-    /// Returns true if commands that the home of all keys runs can run here.
+    /// Returns true if this site can run the commands that need the home of all keys.
     pub(crate) fn decides_about_all(&self) -> bool {
         !self.site.may_forward()
             || self
@@ -243,7 +243,7 @@ impl Shard {
         }
     }
 
-    /// Returns true while the site waits for the content of its cluster. A witness needs none.
+    /// Returns true while the site waits for its cluster's data. A witness needs none.
     pub(crate) fn awaits_snapshot(&self) -> bool {
         self.site.is_loading() && !self.site.is_witness()
     }

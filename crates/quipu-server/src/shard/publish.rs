@@ -254,7 +254,8 @@ impl Shard {
             self.held_messages.discard(name, channels);
         }
 
-        // The home no longer counts these subscribers. One that holds a lock in this way must learn that.
+        // The home no longer counts these subscribers. A subscriber that uses its subscription as a lock must be
+        // disconnected to learn that.
         channels.disconnect_topics(&|kind, topic| {
             self.site.homes_of_topic(kind, topic).required == Some(name)
         });

@@ -29,7 +29,7 @@ pub(crate) enum Busy {
 pub(crate) enum KillError {
     #[error("NOTBUSY No scripts in execution right now.")]
     NotBusy,
-    /// The other one of the two commands is needed.
+    /// The running code needs the other command: `FUNCTION KILL` instead of `SCRIPT KILL`, or the reverse.
     #[error(transparent)]
     OtherKind(Busy),
     #[error(

@@ -48,7 +48,7 @@ const BUCKETS: i32 = 11;
 
 /// Returns all metrics in the text format.
 pub(crate) fn text(server: &mut Server) -> String {
-    server.command_stats.settle();
+    server.command_stats.flush_repeated();
 
     let mut page = Page::default();
     totals(server, &mut page);

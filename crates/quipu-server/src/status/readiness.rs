@@ -48,9 +48,9 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
         if let Some(error) = shared_log_error(server) {
             return Err(NotReady::SharedLogDown(error));
         }
-        return Ok(first.check_available(&global.config, false, false)?);
+        return Ok(first.check_can_read(&global.config)?);
     }
-    first.check_available(&global.config, true, false)?;
+    first.check_can_write(&global.config)?;
 
     // A range that is moving here has another holder meanwhile.
     let serving = || shards.iter().filter(|shard| !shard.site.is_loading());

@@ -131,7 +131,7 @@ struct DiskStatus {
 
 impl DiskState {
     /// Calls a function with the writer, and publishes the writer's progress.
-    fn write<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
+    fn with_writer<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
         let synced = writer.synced();
         let result = work(&mut writer);
@@ -228,7 +228,7 @@ impl Disk {
         let is_idle = self.fsync != Fsync::Always && state.busy.load(Ordering::Acquire) == 0;
         let is_written = is_idle
             && records.len() <= MAX_INLINE_WRITE
-            && state.write(|writer| {
+            && state.with_writer(|writer| {
                 if !writer.is_quick() {
                     return false;
                 }
@@ -423,7 +423,7 @@ impl WalThread {
                 jobs += 1;
                 match job {
                     DiskJob::Append(records, is_urgent) => {
-                        self.state.write(|writer| writer.add(&records));
+                        self.state.with_writer(|writer| writer.add(&records));
                         self.is_urgent |= is_urgent;
                     }
                     DiskJob::Sync(done) => {
@@ -446,7 +446,7 @@ impl WalThread {
     fn work(&mut self, is_requested: bool) {
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
-        self.retry(|worker| worker.state.write(WalWriter::write));
+        self.retry(|worker| worker.state.with_writer(WalWriter::write));
         self.state.publish_segments();
 
         let unsynced = self.unsynced();
@@ -473,7 +473,7 @@ impl WalThread {
 
     /// Syncs a full file once, in the background. Its final sync, which clients wait for, is then short.
     fn prepare_next_file(&mut self) {
-        let is_full = self.state.write(|writer| writer.is_file_full());
+        let is_full = self.state.with_writer(|writer| writer.is_file_full());
         if is_full && !self.was_full && self.fsync != Fsync::Always {
             self.sync_in_background();
         }
@@ -508,17 +508,17 @@ impl WalThread {
     fn sync(&mut self) -> io::Result<()> {
         self.end_sync(true);
         self.last_sync = instant();
-        if let Some(sync) = self.state.write(WalWriter::begin_sync) {
+        if let Some(sync) = self.state.with_writer(WalWriter::begin_sync) {
             // The main thread may write meanwhile.
             let synced = sync.run();
             self.record_sync(synced);
         }
-        self.state.write(WalWriter::write)
+        self.state.with_writer(WalWriter::write)
     }
 
     /// Begins a sync in another thread, unless one is running.
     fn sync_in_background(&mut self) {
-        let Some(sync) = self.state.write(WalWriter::begin_sync) else {
+        let Some(sync) = self.state.with_writer(WalWriter::begin_sync) else {
             return;
         };
 
@@ -546,7 +546,7 @@ impl WalThread {
     /// Records the result of a sync. After an error, the next write begins a new file.
     fn record_sync(&self, synced: Synced) {
         lock(&self.state.status).syncs += 1;
-        if let Err(error) = self.state.write(|writer| writer.end_sync(synced)) {
+        if let Err(error) = self.state.with_writer(|writer| writer.end_sync(synced)) {
             self.state.warn(format!(
                 "fsync of the write-ahead log failed, so its tail is written to a new file: {error}"
             ));

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    self, Files, Found, Keeper, OpenError, Repaired, WalWriter, open, read_name, write_name,
+    self, DataDirWriter, Files, Found, OpenError, Repaired, WalWriter, open, read_name, write_name,
 };
 use quipu_site::{Opened, WalOffset};
 use rustix::fs::{FlockOperation, flock};
@@ -98,7 +98,7 @@ pub(crate) fn recover(
     let new = content.directory_number();
     match identify(&writer, snapshot, new, config) {
         Ok(numbers) => content.set_directory_numbers(numbers),
-        // Without a number the site adds to no stock.
+        // Without a directory id, the site cannot add to any bounded counter.
         Err(error) if is_full(&error) => content.set_directory_numbers(Vec::new()),
         Err(error) => return Err(unusable(dir)(error)),
     }
@@ -129,13 +129,13 @@ pub(crate) fn recover(
     })
 }
 
-/// Returns true if the manifest was deleted. Without it, a lost end of the WAL would not be noticed. A
-/// directory gets its number after the manifest.
+/// Returns true if the manifest was deleted. Without it, a truncated WAL would go unnoticed. A directory gets its id
+/// after its first manifest, so an id without a manifest proves the loss.
 fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
     Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
 }
 
-/// Returns the numbers of a directory that was just opened. Before that, writes its first manifest.
+/// Returns the ids of a directory that was just opened. Writes the directory's first manifest before that.
 fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
@@ -144,7 +144,8 @@ fn identify(
 ) -> io::Result<Vec<u64>> {
     let files = writer.files();
     if !data_dir::has_manifest(files)? {
-        Keeper::new(files.clone(), snapshot).record(writer.segments(), writer.synced())?;
+        DataDirWriter::new(files.clone(), snapshot)
+            .write_manifest(writer.segments(), writer.synced())?;
     }
     data_dir::identify(files, new, config.has_moved)
 }

@@ -1,10 +1,10 @@
 //! The file `synced-N`, which has the position of the WAL's latest sync.
 //!
-//! A truncated WAL looks like one that lost its unsynced end in a power cut. Only the first has lost writes that
-//! the site acknowledged. This file tells them apart. It is written after each sync and never synced
-//! itself, so it can be too low after a power cut, but never too high.
+//! A WAL that was truncated by accident looks like a WAL that lost its unsynced tail in a power cut, but only
+//! truncation loses acknowledged writes. This file tells the two apart. It is written after each sync and never
+//! synced itself, so it can be too low after a power cut, but never too high.
 //!
-//! A voter also keeps renaming the file. An older copy that is written over the directory then leaves it there.
+//! A voter also keeps renaming the file, so that restoring an older copy over the directory does not overwrite it.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

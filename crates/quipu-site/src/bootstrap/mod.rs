@@ -21,8 +21,8 @@ use quipu_crdt::ReplicaId;
 use crate::protocol::{Hello, MonotonicTime, Role};
 use crate::settings::{ON_SHARED_LOG, Settings};
 
-/// The minimum time between the two rounds of answers, in milliseconds. Members of a cluster dial absent
-/// members more often, so those that are not in the list connect meanwhile.
+/// The minimum time between the two rounds of answers, in milliseconds. Members of an existing cluster dial absent
+/// members more often than this, so any member that is not in the peer list connects in between.
 const BETWEEN_ROUNDS: u64 = 1500;
 
 /// The time for which a hello from a cluster counts as a link, in milliseconds. A handshake times out sooner.
@@ -31,7 +31,8 @@ const HANDSHAKE: u64 = 10_000;
 /// A site's part in the bootstrap. All times are those of its monotonic clock.
 #[derive(Default)]
 pub(crate) struct Bootstrap {
-    /// The addresses of all sites, each with its latest answers. Empty if this site takes no part.
+    /// The addresses of all sites, each with its latest answers. Empty if this site does not take part in a
+    /// bootstrap.
     sites: BTreeMap<String, Option<Answers>>,
     /// The checksum of the addresses, or 0 if there are none.
     list: u32,
@@ -87,7 +88,7 @@ impl Bootstrap {
         now: MonotonicTime,
     ) {
         if theirs.role == Role::Witness {
-            // A witness has no content that a new cluster could lose.
+            // A witness has no data that a new cluster could lose.
             self.sites.remove(address);
         }
         let Some(answers) = self.sites.get_mut(address) else {

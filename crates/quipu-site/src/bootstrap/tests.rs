@@ -27,7 +27,7 @@ fn hello(name: &str, peers: &[&str]) -> Hello {
 }
 
 /// Lets a site receive the answers of a, b and c once at each time. Returns true if it has bootstrapped a cluster.
-fn founds(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
+fn bootstraps(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
     for time in times {
         let now = site.at(*time).now;
         NAMES
@@ -43,13 +43,17 @@ fn founds(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
 fn the_site_at_the_lowest_address_founds_after_two_rounds() {
     let answers = NAMES.map(|name| hello(name, &["c", "a", "b", "a"]));
     let mut first = new_site("a", &NAMES);
-    assert!(!founds(&mut first, &answers, &[0, BETWEEN_ROUNDS - 1]));
-    assert!(founds(&mut first, &answers, &[BETWEEN_ROUNDS]));
+    assert!(!bootstraps(&mut first, &answers, &[0, BETWEEN_ROUNDS - 1]));
+    assert!(bootstraps(&mut first, &answers, &[BETWEEN_ROUNDS]));
     assert!(first.cluster() != 0 && first.members().contains_key("a"));
     first.at(10_000).step(Input::Tick);
     assert!(first.decides());
     assert_eq!(first.hello(0, Vec::new()).bootstrap, 0);
-    assert!(!founds(&mut new_site("b", &NAMES), &answers, &[0, 5000]));
+    assert!(!bootstraps(
+        &mut new_site("b", &NAMES),
+        &answers,
+        &[0, 5000]
+    ));
 }
 
 #[test]
@@ -66,20 +70,24 @@ fn every_address_must_answer_as_a_distinct_new_site_with_the_same_list() {
         Some(member),
     ] {
         let answers: Vec<_> = [a.clone(), b.clone()].into_iter().chain(last).collect();
-        assert!(!founds(&mut new_site("a", &NAMES), &answers, &[0, 5000]));
+        assert!(!bootstraps(
+            &mut new_site("a", &NAMES),
+            &answers,
+            &[0, 5000]
+        ));
     }
     let mut site = new_site("a", &NAMES);
     let restarted = Hello {
         incarnation: store("c", 2).id(),
         ..c.clone()
     };
-    assert!(!founds(&mut site, &[a.clone(), b.clone(), c], &[0]));
-    assert!(!founds(
+    assert!(!bootstraps(&mut site, &[a.clone(), b.clone(), c], &[0]));
+    assert!(!bootstraps(
         &mut site,
         &[a.clone(), b.clone(), restarted.clone()],
         &[5000]
     ));
-    assert!(founds(&mut site, &[a, b, restarted], &[10_000]));
+    assert!(bootstraps(&mut site, &[a, b, restarted], &[10_000]));
 }
 
 #[test]
@@ -88,18 +96,18 @@ fn a_hello_from_a_cluster_pauses_the_bootstrap() {
     let now = site.now;
     site.on_hello(&Host::new("z").hello(0, Vec::new()), now);
     assert_eq!(site.hello(0, Vec::new()).bootstrap, 0);
-    assert!(!founds(&mut site, &answers, &[0, HANDSHAKE - 1]));
-    assert!(founds(&mut site, &answers, &[HANDSHAKE]));
+    assert!(!bootstraps(&mut site, &answers, &[0, HANDSHAKE - 1]));
+    assert!(bootstraps(&mut site, &answers, &[HANDSHAKE]));
 }
 
 #[test]
 fn a_single_address_must_be_the_announced_one() {
-    assert!(founds(
+    assert!(bootstraps(
         &mut new_site("a", &["a"]),
         &[hello("a", &["a"])],
         &[0, 5000]
     ));
-    assert!(!founds(
+    assert!(!bootstraps(
         &mut new_site("pod", &["a"]),
         &[hello("pod", &["a"])],
         &[0, 5000]
@@ -128,7 +136,7 @@ struct Process {
     snapshot: Option<(u64, u64)>,
 }
 
-/// A question or an answer on its way.
+/// A hello or its answer in flight.
 struct Dial {
     from: usize,
     asker: ReplicaId,
@@ -286,13 +294,13 @@ impl World {
     }
 
     /// Starts all sites, and checks that they end in one cluster.
-    fn settle(&mut self) {
+    fn converge(&mut self) {
         (0..3).for_each(|at| self.start(at));
-        let is_settled = (0..1000).any(|_| {
+        let has_converged = (0..1000).any(|_| {
             self.step(0);
             self.volumes[0] != 0 && self.volumes == [self.volumes[0]; 3]
         });
-        assert!(is_settled, "{:?}", self.volumes);
+        assert!(has_converged, "{:?}", self.volumes);
     }
 }
 
@@ -313,7 +321,7 @@ fn every_order_of_starting_forms_one_cluster() {
                 world.start(at);
                 (0..pause).for_each(|_| world.step(500));
             }
-            world.settle();
+            world.converge();
             assert_eq!(world.founded, 1);
         }
     }
@@ -328,7 +336,7 @@ fn no_faults_found_a_cluster_while_another_one_exists() {
             world.inject_fault();
             world.step(seed % 4 * 700);
         }
-        world.settle();
+        world.converge();
         refounded += u32::from(world.founded > 1);
     }
     assert!(refounded > 20, "only {refounded} runs lost all volumes");

@@ -1,9 +1,9 @@
 //! The site's time: its host's wall clock, unless that is wrong. `rule.rs` decides which clock is wrong.
 //!
-//! - **Sites compare their clocks by round trips.** A reading has a lower bound of the receiver's monotonic
-//!   clock. Delay thus only widens the bounds, and is not a wrong clock.
-//! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent
-//!   its own. The monotonic clock says nothing about a start, and can jump together with the wall clock.
+//! - **Sites compare their clocks by round trips.** A reading carries a lower bound on the receiver's monotonic
+//!   clock. Network delay therefore only widens the bounds, and is never mistaken for a wrong clock.
+//! - **After a start or a long pause, the time is unverified.** It stands still until a linked site has sent its
+//!   time. The monotonic clock cannot help: it resets at a start, and can jump together with the wall clock.
 
 mod rule;
 #[cfg(test)]
@@ -25,10 +25,11 @@ const INTERVAL: u64 = 500;
 /// Longest wait for another site's clock without a connection, in milliseconds.
 const LINK_TIMEOUT: u64 = 2000;
 
-/// The same with a connection.
+/// Longest wait for another site's clock while there is a connection, in milliseconds.
 const READING_TIMEOUT: u64 = 15_000;
 
-/// The same after a reading that is either very late or from a clock that is far behind.
+/// Longest wait for a round trip after a reading that is either very late or from a clock that is far behind, in
+/// milliseconds.
 const ROUND_TRIP_TIMEOUT: u64 = 30_000;
 
 /// Maximum number of changes of the clock's state that wait to be logged.
@@ -48,7 +49,8 @@ pub struct ClockState {
 pub(crate) struct Clock {
     /// `None` until [`Clock::start`].
     rule: Option<Vote>,
-    /// The value at which the site's time stands, and the monotonic time since which it waits for a reading.
+    /// While the time is unverified: the wall time at which it is frozen, and the monotonic time at which the wait
+    /// for a reading began.
     unverified: Option<Now>,
     exchanges: BTreeMap<NodeName, Exchange>,
     /// True while a handshake with another site may be running.
@@ -60,7 +62,7 @@ pub(crate) struct Clock {
 /// The exchange of readings with a linked site.
 #[derive(Debug, Default)]
 struct Exchange {
-    /// The monotonic clocks of the other site and of this one at the latest reading that has arrived.
+    /// The sender's and the receiver's monotonic clock at the latest reading that has arrived.
     received: Option<(MonotonicTime, MonotonicTime)>,
     /// The monotonic clock at which the next reading is sent.
     due: MonotonicTime,
@@ -71,7 +73,8 @@ struct Exchange {
 pub(crate) struct Due(i128);
 
 impl Clock {
-    /// Begins to check the host's clock. `members` counts the others, and `written` is the last write's time.
+    /// Begins to check the host's clock. `members` is the number of other members, and `written` is the time of the
+    /// last write.
     pub(crate) fn start(&mut self, now: Now, members: usize, written: WallTime, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
@@ -109,7 +112,8 @@ impl Clock {
         (has_moved || self.is_unverified()).then_some(Due(before))
     }
 
-    /// Counts the other members. Returns true if they are the first, and clients await their clocks.
+    /// Sets the number of other members. Returns true if there were none before, and clients must now wait for their
+    /// clocks.
     pub(crate) fn set_members(&mut self, members: usize) -> bool {
         let before = self
             .rule
@@ -186,7 +190,7 @@ impl Clock {
         let echo = Some(echo.min(rule.monotonic)).filter(|echo| *echo > MonotonicTime::ZERO);
         let is_fresh =
             echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.monotonic));
-        // Only a round trip tells a clock that is behind from a message that is late.
+        // Only a round trip can distinguish a slow clock from a delayed message.
         if !is_fresh && offset(time, rule.monotonic) < rule.offset() - MAX_SKEW {
             return None;
         }
@@ -252,7 +256,7 @@ impl Clock {
         }
     }
 
-    /// Chooses the site's time. Returns it, and true if it has jumped, unless it is still unverified.
+    /// Chooses the site's time. Returns the time and whether it has jumped, or `None` while it is unverified.
     pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(WallTime, bool)> {
         let rule = self.rule.as_mut()?;
         rule.decide();

@@ -3,9 +3,9 @@
 //! A clock is described by its offset from this site's monotonic clock. A correct clock's offset is constant.
 //!
 //! - **A host clock that jumps is ignored at once.** The site's time advances by the monotonic clock.
-//! - **A jump is a correction if the hosts of all linked sites agree with it**, and these are most of the
-//!   members. If all of them have jumped, the new time must also last for [`JUMP_TIMEOUT`].
-//! - **A time that most members have wins.** Each votes with its host clock, or its own time after a jump.
+//! - **A jump is a correction if the hosts of all linked sites agree with it**, and these sites are a majority. If
+//!   all of their clocks have jumped, the new time must also last for [`JUMP_TIMEOUT`].
+//! - **The time of a majority wins.** Each site votes with its host clock, or with its own time after a jump.
 //! - **Without a majority, the most [trusted](Trust) time wins**, then the earliest, which is safe for TTLs.
 
 use std::cmp::Reverse;
@@ -24,10 +24,11 @@ const MAX_DRIFT: i128 = 1000;
 /// Time after which a jump of all host clocks counts as a correction, in milliseconds.
 pub(super) const JUMP_TIMEOUT: u64 = 60_000;
 
-/// Small jumps add up, unless they are this many times shorter than the time between them.
+/// The tolerated drift of the host clock: one millisecond in this many. Faster drift adds up, and counts as a jump
+/// once the sum exceeds [`MAX_SKEW`].
 const SLEW: u64 = 100;
 
-/// The bounds of an offset. They are apart by the round trip of the messages that measured it.
+/// The lower and upper bound of an offset. They differ by the round-trip time of the measurement.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) min: i128,
@@ -46,12 +47,12 @@ pub(super) struct Voter {
     pub(super) trust: Trust,
 }
 
-/// The clocks of this site and of the linked ones.
+/// The clocks of this site and of the linked sites.
 #[derive(Debug, Default)]
 pub(super) struct Vote {
     /// The monotonic clock at the latest reading.
     pub(super) monotonic: MonotonicTime,
-    /// The offset of the host clock, and the same without its recent small jumps.
+    /// The offset of the host clock. `anchor` is that offset without the recent small jumps.
     pub(super) host: i128,
     anchor: i128,
     /// The offset of the site's time, while the host clock is ignored.
@@ -77,7 +78,8 @@ impl Span {
         (self.min - other.max).max(other.min - self.max).max(0)
     }
 
-    /// Narrows a measurement by an earlier one, unless the clock has changed since.
+    /// Intersects this measurement with an earlier one. If they do not overlap, the clock has changed, and the
+    /// earlier one is ignored.
     pub(super) fn within(self, earlier: Self) -> Self {
         let both = Self {
             min: self.min.max(earlier.min),
@@ -133,7 +135,7 @@ impl Vote {
 
     /// Decides whether to use the host clock, and which time to keep otherwise.
     pub(super) fn decide(&mut self) {
-        // A clock near the limit would otherwise be used and ignored in turn.
+        // Hysteresis: without it, a clock near the limit would flap between used and ignored.
         let limit = if self.kept.is_some() {
             MAX_SKEW / 2
         } else {
@@ -185,7 +187,7 @@ impl Vote {
             && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
     }
 
-    /// Returns the time of the cluster: that of a majority, or else the most trusted one.
+    /// Returns the time of the cluster: the time of a majority, or else the most trusted time.
     fn winner(&self, limit: i128) -> Span {
         let me = Voter {
             time: Span::exact(self.offset()),

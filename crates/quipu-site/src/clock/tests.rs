@@ -23,7 +23,7 @@ struct Cluster {
     delay: u64,
     /// Messages with the time of their arrival, sender and receiver.
     network: VecDeque<(u64, usize, usize, Vec<u8>)>,
-    /// True once a site has told its operator that the clock of another one is wrong.
+    /// True once a site has reported to its operator that another site's clock is wrong.
     has_warned: bool,
 }
 
@@ -63,7 +63,7 @@ fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Hos
 }
 
 impl Cluster {
-    /// Starts sites whose clocks are ahead by these times, in turn. The first one founds the cluster.
+    /// Starts sites whose clocks are ahead by these times, in turn. The first one bootstraps the cluster.
     fn of(leads: &[i64]) -> Self {
         let mut cluster = Self::default();
         for lead in leads {
@@ -173,7 +173,7 @@ impl Cluster {
             for at in 0..self.hosts.len() {
                 self.step(at, Input::Tick);
                 (0..self.hosts.len())
-                    .for_each(|other| self.step(at, Input::Room(name(other), 1 << 20)));
+                    .for_each(|other| self.step(at, Input::Writable(name(other), 1 << 20)));
             }
             let now = self.now;
             while let Some((_, from, to, message)) =

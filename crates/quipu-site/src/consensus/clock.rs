@@ -1,4 +1,5 @@
-//! Two clocks: the Raft group's, on which locks expire, and the uptime, on which timeouts run.
+//! Two clocks. Locks expire by the *group's clock*, which is the leader's wall clock minus a lag. Timeouts use the
+//! site's uptime.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +18,10 @@ const MAX_TICK: u64 = 150;
 
 /// The clocks of recent leaders, relative to this site's wall clock.
 ///
-/// A new leader's clock must not be ahead of its predecessor's, or a lock would expire early. A time in a
-/// message is a lower bound of the sender's clock, so each one gives an upper bound of the *lag*, by which that
-/// clock is behind this site's. The smallest bound is too large by only one message delay.
+/// A new leader's clock must not be ahead of its predecessor's, or a lock would expire early. The *lag* of a leader's
+/// clock is the time by which it is behind this site's wall clock. The timestamp in a message is a lower bound on the
+/// sender's clock, so each message gives an upper bound on the lag. The smallest of these bounds overestimates the
+/// lag by only one message delay.
 #[derive(Debug, Default)]
 pub(super) struct GroupClock {
     terms: BTreeMap<Term, LagSamples>,
@@ -43,7 +45,8 @@ impl GroupClock {
         }
     }
 
-    /// Records the time in a heartbeat. Other times can be old, so only heartbeats replace earlier samples.
+    /// Records the timestamp of a heartbeat. Other timestamps can be old, so only heartbeats make earlier samples
+    /// expire.
     pub(super) fn observe_heartbeat(&mut self, term: Term, time: WallTime, now: Now) {
         if let Some(samples) = self.terms.get_mut(&term) {
             samples.heartbeats += 1;
@@ -59,7 +62,7 @@ impl GroupClock {
         self.observe(term, time, now);
     }
 
-    /// Replaces the samples of a term by one known lag.
+    /// Replaces the samples of a term with one known lag.
     pub(super) fn set(&mut self, term: Term, lag: i64) {
         self.terms.insert(
             term,
@@ -87,7 +90,8 @@ impl GroupClock {
             .map(|lag| WallTime(now.wall.0.saturating_add_signed(lag.saturating_neg())))
     }
 
-    /// Returns the lag for a new leader whose last entry has this term. It never runs ahead of its own clock.
+    /// Returns the lag that a new leader must use if its last entry is from `term`. The lag is never negative, so the
+    /// group's clock is never ahead of the leader's wall clock.
     pub(super) fn lag_after(&self, term: Term) -> u64 {
         match self.lag(term) {
             Some(lag) => u64::try_from(lag).unwrap_or(0).min(MAX_CLOCK_SKEW),
@@ -108,7 +112,8 @@ fn difference(left: WallTime, right: WallTime) -> i64 {
 
 /// The time for which this site has been running, in milliseconds.
 ///
-/// It leaves out most of a stall. Heartbeats wait unread during a stall, which must not make their senders time out.
+/// A stall of the process counts for at most `max_step`. Heartbeats wait unread during a stall, and their senders
+/// must not time out because of that.
 pub(super) struct Uptime {
     now: u64,
     monotonic: MonotonicTime,

@@ -1,7 +1,8 @@
 //! The commit rule, and the acknowledgements that it counts.
 //!
-//! An acknowledgement is a position. It says that a voter accepted that entry *in the entry's own term*, and has
-//! its log on disk up to there. Any site can count acknowledgements, whatever its own term.
+//! An acknowledgement is a log position. It says that a voter accepted the entry at that position *while the entry's
+//! term was the voter's current term*, and that the voter's log is on disk up to the entry. Any site can count
+//! acknowledgements, whatever its current term.
 
 use std::collections::VecDeque;
 
@@ -11,7 +12,7 @@ use super::log::RaftLog;
 use super::voters::is_majority;
 use crate::protocol::WalOffset;
 
-/// The number of pending syncs that are tracked separately. Later entries wait for the last one.
+/// The maximum number of acknowledgements that wait for an fsync. Beyond it, a new one replaces the newest.
 const MAX_SYNCS: usize = 1024;
 
 /// This site's acknowledgements.
@@ -19,7 +20,7 @@ const MAX_SYNCS: usize = 1024;
 pub(super) struct Acknowledgements {
     /// The latest acknowledgement whose entry is on disk.
     synced: Position,
-    /// Later ones, each with the offset up to which the WAL must be synced first.
+    /// The later acknowledgements, each with the offset up to which the WAL must be synced before it is sent.
     unsynced: VecDeque<(Position, WalOffset)>,
 }
 
@@ -59,7 +60,8 @@ impl Acknowledgements {
     }
 }
 
-/// Returns true if the unapplied entry at `position` is committed, and with it all earlier ones.
+/// Returns true if a majority has acknowledged the unapplied entry at `position`. That commits the entry and all
+/// earlier entries.
 pub(super) fn is_committed(
     log: &RaftLog,
     position: Position,

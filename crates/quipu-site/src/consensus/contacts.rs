@@ -1,4 +1,5 @@
-//! The other sites, as their heartbeats describe them. Times are those of [`Uptime`](super::clock::Uptime).
+//! The state of the other sites, according to their heartbeats. All times are [`Uptime`](super::clock::Uptime)
+//! readings.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +53,7 @@ impl Contacts {
         !(was_alive && had_heartbeat)
     }
 
-    /// Records that a site's latest heartbeat still holds.
+    /// Records that a site is still alive, so that its latest heartbeat does not time out.
     pub(super) fn mark_alive(&mut self, name: NodeName, now: u64) {
         let Some(contact) = self.sites.get_mut(&name) else {
             return;
@@ -127,7 +128,7 @@ impl Contacts {
             .filter(|heartbeat| heartbeat.is_receiver_alive)
     }
 
-    /// Returns the latest heartbeat of the site with a name, whatever its directory.
+    /// Returns the latest heartbeat of the site with this name, whatever its directory id.
     pub(super) fn latest(&self, name: NodeName) -> Option<&RaftHeartbeat> {
         self.sites.get(&name)?.latest.as_ref()
     }
@@ -152,7 +153,8 @@ impl Contacts {
 
     fn of(&self, voter: &Voter) -> Option<&Contact> {
         let contact = self.sites.get(&voter.name)?;
-        // A restored directory may have forgotten votes and entries, so it does not speak for the voter.
+        // A site restored from a backup has a new directory id. It may have forgotten votes and entries, so it does
+        // not count as this voter.
         (contact.latest.as_ref()?.sender == *voter).then_some(contact)
     }
 

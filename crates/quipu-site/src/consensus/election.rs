@@ -1,7 +1,7 @@
 //! Elections: a pre-vote, which changes nothing, and then a vote in a new term.
 //!
-//! A term has one leader, because a voter has one vote in it. That leader has every committed entry, because
-//! one of its voters has the entry, and votes for no log that ends earlier than its own.
+//! A term has at most one leader, because each voter votes once per term. That leader has every committed entry: at
+//! least one site that voted for it has the entry, and no site votes for a candidate whose log is behind its own.
 
 use quipu_crdt::NodeName;
 use quipu_store::{Term, Voter};
@@ -13,7 +13,7 @@ use super::voters::is_majority;
 use super::{Raft, RaftHost};
 use crate::protocol::{Ballot, RaftMessage, WalOffset, WallTime};
 
-/// The timers of elections, and the vote that waits for the disk.
+/// The election timers, and the vote that waits for an fsync.
 #[derive(Default)]
 pub(super) struct Elections {
     /// The time at which the site starts a pre-vote.
@@ -22,7 +22,7 @@ pub(super) struct Elections {
     unsynced_vote: Option<(Ballot, WalOffset)>,
     /// The latest term in which this site has known a leader.
     leader_term: Term,
-    /// The time of the latest contact with that leader.
+    /// The uptime at the latest contact with the leader of `leader_term`.
     leader_contact: u64,
     leaders_seen: u64,
 }
@@ -109,7 +109,8 @@ impl Raft {
         }
 
         self.role.end_pre_vote();
-        // A site that cannot receive the votes would only make better candidates withdraw.
+        // A site that cannot reach a majority cannot win, and its pre-vote would only make better candidates
+        // withdraw.
         if self.is_connected_to_majority() {
             self.start_pre_vote(host);
         }
@@ -180,7 +181,8 @@ impl Raft {
         }
     }
 
-    /// Counts a vote. A majority in a pre-vote starts the election, and one in the election makes this site the leader.
+    /// Counts a vote. A majority of pre-votes starts the election. A majority of real votes makes this site the
+    /// leader.
     pub(super) fn receive_vote(
         &mut self,
         voter: Voter,
@@ -215,7 +217,8 @@ impl Raft {
         }
     }
 
-    /// Asks the voters whether this site could win. A site that cannot win thus deposes no leader.
+    /// Starts a pre-vote, which asks the voters whether this site could win. A site that cannot win never increments
+    /// the term, so it does not disrupt the leader.
     fn start_pre_vote(&mut self, host: &mut dyn RaftHost) {
         let Some(ballot) = self.next_ballot(true, host) else {
             return;
@@ -239,7 +242,8 @@ impl Raft {
             return self.refuse_vote(ballot, "an election is under way");
         }
 
-        // Of two simultaneous candidates, the lower by position and name withdraws, so the vote is not split.
+        // If two sites run a pre-vote at once, the site that sorts lower by log position and name withdraws. This
+        // avoids a split vote.
         let is_ahead = (self.log.last(), self.me) > (ballot.last, ballot.candidate);
         if !(is_ahead && matches!(self.role, RaftRole::PreCandidate { .. })) {
             let pause = self.uptime.now().saturating_add(self.options.timeout / 2);

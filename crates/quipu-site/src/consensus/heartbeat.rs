@@ -1,4 +1,4 @@
-//! Heartbeats: every site sends every other one its term, its progress and the leader that it follows.
+//! Heartbeats: each site sends its term, its progress and its current leader to all other sites.
 
 use quipu_crdt::NodeName;
 use quipu_store::Voter;
@@ -59,7 +59,7 @@ impl Raft {
         Some(self.contacts.latest(self.relay()?)?.leader?.name)
     }
 
-    /// Returns true if another site is the leader, or can pass requests on to it.
+    /// Returns true if the site `name` is reachable, and is the leader or can relay requests to the leader.
     pub(crate) fn reaches_leader(&self, name: NodeName) -> bool {
         self.contacts
             .reachable(self.uptime.now())
@@ -182,7 +182,8 @@ impl Raft {
         self.reset_election_timer(self.options.timeout, host);
     }
 
-    /// Handles a site that is known not to lead. If it was the leader, an election need not wait for the timeout.
+    /// Records that the site `name` is not the leader. If this site was following it, the election timer expires
+    /// early.
     fn lose_leader(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         if self.role.followed() == Some(name) {
             debug!(term = %self.term(), leader = %name, "the leader has resigned, or its link has ended");

@@ -1,4 +1,4 @@
-//! The leader: how a site becomes one, its duties on each tick, leadership transfer and stepping down.
+//! The leader role: becoming the leader, periodic work, leadership transfer and stepping down.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,10 +12,10 @@ use super::voters::{self, VoterStatus};
 use super::{Raft, RaftHost, witness};
 use crate::protocol::{RaftHeartbeat, RaftMessage};
 
-/// The number of timeouts for which a voter is absent before it is replaced.
+/// The number of election timeouts for which a voter must be absent before it is replaced.
 const REPLACE_AFTER: u64 = 60;
 
-/// The number of timeouts by which a site may be behind, and still become a voter.
+/// The number of election timeouts by which a site may lag, and still become a voter.
 const IN_SYNC_WITHIN: u64 = 3;
 
 /// The state that only a leader has.
@@ -25,7 +25,7 @@ pub(super) struct Leadership {
     /// The number of milliseconds by which the group's clock is behind this site's.
     lag: u64,
     streams: BTreeMap<NodeName, EntryStream>,
-    /// The end of the log at recent ticks, oldest first.
+    /// The uptime and the last log position at each recent tick, oldest first.
     history: VecDeque<(u64, Position)>,
     transfer: Option<LeaderTransfer>,
 }
@@ -43,7 +43,8 @@ impl Leadership {
         self.streams.entry(to).or_default()
     }
 
-    /// Returns the end of the log at `age` before `now`. A site that lacks it is that far behind.
+    /// Returns the last log position as of `age` milliseconds ago. A site that lacks this position lags by at least
+    /// `age`.
     fn position_before(&self, age: u64, now: u64) -> Position {
         let sample = self.history.iter().rfind(|(time, _)| now - time >= age);
         sample.map(|(_, position)| *position).unwrap_or_default()
@@ -62,15 +63,17 @@ impl Raft {
         }
     }
 
-    /// Steps down, and campaigns at once for a term with at least this lag. The lag of a term must never grow.
+    /// Steps down, and campaigns at once for a new term whose clock has at least this lag. A new term is needed
+    /// because the lag must never grow within a term.
     pub(crate) fn renew_term(&mut self, lag: u64, host: &mut dyn RaftHost) {
         self.step_down("the Raft group's clock needs a larger lag", host);
         self.campaign(host);
         self.min_lag = lag;
     }
 
-    /// Begins to transfer the leadership to a voter, or to the most up-to-date one. Returns the successor, or
-    /// `None` if it cannot lead now. If it has not taken over after two timeouts, this site continues.
+    /// Begins to transfer the leadership to the voter `to`, or else to the most up-to-date voter. Returns the
+    /// successor, or `None` if no such voter can lead now. If the successor has not taken over after two election
+    /// timeouts, this site resumes as the leader.
     pub(crate) fn transfer(
         &mut self,
         to: Option<NodeName>,
@@ -105,7 +108,7 @@ impl Raft {
         Some(successor.name)
     }
 
-    /// Returns true if this site leads, and has committed entries that it had not sent to a site.
+    /// Returns true if this site leads, and has applied entries that it never streamed to the site `name`.
     pub(crate) fn has_skipped(&self, name: NodeName) -> bool {
         self.role.leadership().is_some_and(|leadership| {
             leadership
@@ -122,8 +125,9 @@ impl Raft {
             .map_or(0, |leadership| leadership.lag)
     }
 
-    /// Returns true if this site leads, is not transferring the leadership, and has room for more entries.
-    /// The first entry of a term must be proposed in any case, because it commits the inherited ones.
+    /// Returns true if this site leads, is not transferring the leadership, and is below the limit on unapplied
+    /// entries. The first entry of a term must be proposed regardless, because it commits the entries of earlier
+    /// terms.
     pub(crate) fn accepts_proposals(&self) -> bool {
         self.role
             .leadership()
@@ -190,7 +194,7 @@ impl Raft {
             transfer: None,
         });
 
-        // The group's clock continues from that of the last entry's leader.
+        // The group's clock continues from the clock of the leader that proposed the last entry.
         let inherited = self.log.clock().lag_after(self.log.last().term);
         let min_lag = std::mem::take(&mut self.min_lag);
         self.set_lag(inherited.max(min_lag));
@@ -289,7 +293,8 @@ impl Raft {
             return;
         };
 
-        // If a power cut took this position from the leader, the witness would refuse every candidate.
+        // Send only a synced position. If the leader lost it in a power cut, the witness would be ahead of every
+        // candidate, and would never vote again.
         let position = self.acknowledgements.synced();
         let is_unapplied = position.term == self.term() && position > self.log.applied();
         if is_unapplied && position > self.contacts.acknowledged(&witness) {
@@ -297,11 +302,14 @@ impl Raft {
         }
     }
 
-    /// Returns true if any majority of the next voters overlaps any majority that another site may count.
+    /// Returns true if a configuration change is safe now: every majority of the new voters would overlap every
+    /// majority that another site may still use.
     pub(super) fn may_change_voters(&self) -> bool {
-        // Majorities overlap only if the lists differ by one voter.
+        // Majorities are certain to overlap only if two configurations differ by one voter, so only one change may be
+        // pending.
         let is_only_change = !self.log.is_changing_voters();
-        // An earlier leader's change may be uncommitted at other sites. A commit in this term rules it out.
+        // An earlier leader may have left an uncommitted change at other sites. Once an entry of this term is
+        // committed, that change can no longer take effect.
         let has_committed = self.log.applied().term == self.term();
         is_only_change && has_committed
     }

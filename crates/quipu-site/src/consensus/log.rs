@@ -43,14 +43,15 @@ impl RaftEntry {
 /// A voter's persistent state, as rebuilt from the Raft records in the WAL.
 ///
 /// A method that changes persistent state returns the record that the caller must append. It asserts Raft's
-/// invariants first, because a voter that stops does no harm, and one that breaks them does. Callers must have
+/// invariants first: a voter that crashes is harmless, but a voter that violates them is not. Callers must have
 /// validated all input from peers.
 #[derive(Debug, Default)]
 pub struct RaftLog {
     owner: Option<RecordOwner>,
     term: Term,
     voted_for: Option<Voter>,
-    /// The store's latest entry, and the voters after it. The store persists both.
+    /// The last entry that the store has applied, and the voter configuration as of that entry. The store persists
+    /// both.
     applied: Position,
     applied_voters: Vec<Voter>,
     /// The entries after `applied`. Each is the predecessor of the next.
@@ -107,7 +108,8 @@ impl RaftLog {
         Ok(())
     }
 
-    /// Returns records that replace all earlier ones. They must be on disk before those are deleted.
+    /// Returns records that make all earlier Raft records redundant. They must be on disk before the earlier records
+    /// are deleted.
     pub fn checkpoint(&self) -> Vec<Rope> {
         if self.owner.is_none() {
             return Vec::new();
@@ -126,7 +128,7 @@ impl RaftLog {
         self.owner.map(|owner| owner.group)
     }
 
-    /// Ends the replay, and joins the unapplied entries to the store's latest one.
+    /// Finishes the replay, and attaches the unapplied entries to the last entry that the store has applied.
     pub(super) fn resume(
         &mut self,
         group: ReplicaId,
@@ -136,7 +138,8 @@ impl RaftLog {
     ) {
         self.claim(RecordOwner { group, directory });
         self.applied_voters = voters;
-        // The predecessor of the first entry was applied once, even if its frame now waits for others.
+        // The predecessor of the first unapplied entry was applied before the restart, so it is committed, even if
+        // its frame still waits for its causal past.
         self.commit(
             self.unapplied
                 .front()
@@ -215,7 +218,7 @@ impl RaftLog {
         self.commit_index = self.commit_index.max(position.index);
     }
 
-    /// Removes the entries up to a committed one, and all entries that conflict with it.
+    /// Removes the entries up to `applied`, which is committed, and all entries that conflict with it.
     pub(super) fn set_applied(&mut self, applied: Position) {
         assert!(
             applied.index >= self.applied.index,
@@ -226,7 +229,7 @@ impl RaftLog {
         self.applied = applied;
         self.remove_up_to(applied.index);
 
-        // Entries that do not descend from a committed one can never be committed.
+        // An entry that does not descend from the committed entry can never be committed.
         let conflicts = self
             .unapplied
             .front()
@@ -270,15 +273,16 @@ impl RaftLog {
         self.unapplied_bytes
     }
 
-    /// Returns the end of the log, which elections compare.
+    /// Returns the last position of the log. Elections compare logs by it.
     pub(super) fn last(&self) -> Position {
         self.unapplied
             .back()
             .map_or(self.applied.max(self.witnessed), |entry| entry.position)
     }
 
-    /// Returns true if the store lacks committed entries before the open ones. This happens after a start, while
-    /// replayed frames wait for others. The site keeps what it has acknowledged, but neither commits nor leads.
+    /// Returns true if the store lacks committed entries that precede the unapplied entries. This happens after a
+    /// restart, while replayed frames wait for their causal past. The site keeps what it has acknowledged, but
+    /// neither commits nor leads.
     pub(super) fn has_gap(&self) -> bool {
         self.unapplied
             .front()
@@ -290,8 +294,9 @@ impl RaftLog {
         position == self.applied || self.latest_implied_by(position) == Some(position)
     }
 
-    /// Returns the latest unapplied entry that every log with an entry at `position` has: one of the same term, and
-    /// no later. The entries of a term come from one leader, which only appends.
+    /// Returns the latest unapplied entry that is certain to be in every log that contains `position`. That is the
+    /// latest entry of the same term at or before `position`, because the entries of a term come from one leader,
+    /// which only appends.
     pub(super) fn latest_implied_by(&self, position: Position) -> Option<Position> {
         let count = self
             .unapplied
@@ -313,7 +318,7 @@ impl RaftLog {
         self.voters_at(u64::MAX)
     }
 
-    /// Returns the voters that commit the unapplied entry with an index.
+    /// Returns the voters of whom a majority must acknowledge the unapplied entry at `index`.
     pub(super) fn voters_at(&self, index: u64) -> &[Voter] {
         let change = self.voter_changes.iter().rfind(|(at, _)| *at <= index);
         change.map_or(&self.applied_voters, |(_, voters)| voters)
@@ -323,7 +328,8 @@ impl RaftLog {
         !self.voter_changes.is_empty()
     }
 
-    /// Forgets the state of another Raft group, or of the directory that this one is a copy of.
+    /// Sets the owner of the log. Discards the state if it belongs to another Raft group, or to the data directory
+    /// from which this directory was copied.
     fn claim(&mut self, owner: RecordOwner) {
         if self.owner != Some(owner) {
             *self = Self {
@@ -402,7 +408,8 @@ impl RaftLog {
         record
     }
 
-    /// Encodes a record. The clock has no records of its own, so that an idle cluster writes nothing.
+    /// Encodes a record. The clock lag is piggybacked on every record instead of having its own, so an idle cluster
+    /// writes nothing.
     fn record(&self, body: RecordBody) -> Rope {
         let term = match body {
             RecordBody::Entry { position, .. } => position.term,

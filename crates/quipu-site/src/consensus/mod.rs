@@ -1,10 +1,11 @@
 //! Consensus for an elected home: Raft, as in Ongaro's dissertation. Its log holds only unapplied entries.
 //!
-//! A committed entry is an ordinary frame, so replication, snapshots and compaction of the committed log are
-//! those of the site. This module differs from Raft in four more ways:
+//! A committed entry is an ordinary frame, so the site's usual replication, snapshots and compaction handle the
+//! committed log. The module also differs from Raft in these ways:
 //!
 //! - **Indexes grow, but are not consecutive.** An entry names the position of its predecessor.
-//! - **A voter accepts an entry only with its causal past**, the plain writes that the leader had seen.
+//! - **A voter accepts an entry only with its causal past**: the plain writes that the leader had seen. A plain write
+//!   is a write that any site accepts without the home.
 //! - **Any voter commits.** Acknowledgements go to all voters, which saves a follower one message delay.
 //! - **A witness votes without a log.** It stores one position.
 //!
@@ -74,7 +75,8 @@ pub(crate) struct Raft {
     members: Vec<NodeName>,
     elections: Elections,
     role: RaftRole,
-    /// The minimum lag of the group's clock if this site wins the election that `renew_term` has started.
+    /// The minimum lag of the group's clock behind this site's wall clock, in milliseconds. It applies if this site
+    /// wins the election that `renew_term` has started. `clock.rs` explains the lag.
     min_lag: u64,
     held: HeldEntries,
     acknowledgements: Acknowledgements,
@@ -93,8 +95,8 @@ pub(crate) struct RaftStatus {
 }
 
 impl Raft {
-    /// Continues from `log`, unless that belongs to another Raft group or directory. `applied` is the store's latest
-    /// entry, and `voters` are those after it.
+    /// Creates an instance that continues from `log`, unless the log belongs to another Raft group or data directory.
+    /// `applied` is the last entry that the store has applied, and `voters` is the configuration as of that entry.
     pub(crate) fn new(
         group: ReplicaId,
         me: Voter,
@@ -182,7 +184,7 @@ impl Raft {
         self.poll(host);
     }
 
-    /// Continues what has waited for a sync or for frames.
+    /// Resumes work that was waiting for an fsync or for missing frames.
     pub(crate) fn poll(&mut self, host: &mut dyn RaftHost) {
         if self.needs_poll() {
             self.accept_held(host);
@@ -191,7 +193,7 @@ impl Raft {
         }
     }
 
-    /// Returns true while something waits for a sync or for frames.
+    /// Returns true while work is waiting for an fsync or for missing frames.
     #[inline]
     pub(crate) fn needs_poll(&self) -> bool {
         !self.held.is_empty() || self.elections.is_syncing() || self.acknowledgements.is_syncing()
@@ -214,13 +216,13 @@ impl Raft {
         }
     }
 
-    /// Returns the voters. A change counts from its proposal on.
+    /// Returns the voters. A configuration change takes effect as soon as it is in the log, before it is committed.
     pub(crate) fn voters(&self) -> &[Voter] {
         self.log.voters()
     }
 
     /// Returns the position of the last entry, whether it is applied or not.
-    pub(crate) fn position(&self) -> Position {
+    pub(crate) fn last_position(&self) -> Position {
         self.log.last()
     }
 
@@ -233,8 +235,8 @@ impl Raft {
         self.log.unapplied_bytes()
     }
 
-    /// Returns the memory of the unapplied entries, and of those that wait for their causal past.
-    pub(crate) const fn uncommitted_bytes(&self) -> usize {
+    /// Returns the memory of the unapplied entries plus the held entries, which wait for their causal past.
+    pub(crate) const fn buffered_bytes(&self) -> usize {
         self.log.unapplied_bytes() + self.held.bytes()
     }
 

@@ -10,7 +10,7 @@ use crate::protocol::WallTime;
 #[derive(Serialize, Deserialize)]
 pub(super) struct RaftRecord {
     pub(super) owner: RecordOwner,
-    /// A term, and the number of milliseconds by which its leader's clock is at most behind this site's.
+    /// A term, and an upper bound on how far its leader's clock is behind this site's, in milliseconds.
     pub(super) lag: Option<(Term, i64)>,
     pub(super) body: RecordBody,
 }
@@ -22,7 +22,7 @@ pub(super) struct RecordOwner {
     pub(super) directory: u64,
 }
 
-/// The content of a record. New kinds are added at the end, because the position is their number.
+/// The body of a record. Add new variants at the end, because a variant is encoded by its index.
 #[derive(Serialize, Deserialize)]
 pub(super) enum RecordBody {
     /// The current term, and the vote in it.

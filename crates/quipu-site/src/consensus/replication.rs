@@ -11,7 +11,8 @@ use super::{Raft, RaftEntry, RaftHost, witness};
 use crate::protocol::{Append, RaftMessage};
 
 impl Raft {
-    /// Appends an entry to the leader's log. Returns false, and steps down, if it cannot follow the last one.
+    /// Appends an entry to the leader's log. Returns false, and steps down, if the entry is not a valid successor of
+    /// the last entry.
     pub(crate) fn propose(&mut self, entry: RaftEntry, host: &mut dyn RaftHost) -> bool {
         let follows = entry.previous == self.log.last() && entry.position.term == self.term();
         let is_safe = entry.voters.as_ref().is_none_or(|new| {
@@ -53,8 +54,8 @@ impl Raft {
         }
     }
 
-    /// Records the store's latest entry, and the voters after it. The entry may have come from
-    /// [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot.
+    /// Records the last entry that the store has applied, and the voter configuration as of that entry. The entry may
+    /// have come from [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot.
     pub(crate) fn on_applied(
         &mut self,
         position: Position,
@@ -65,7 +66,7 @@ impl Raft {
             return;
         }
 
-        // Only a later leader can have committed an entry that this one lacks.
+        // If this site's log lacks a committed entry, a later leader must have committed it.
         if !self.log.contains(position) {
             self.step_down("a later leader has committed an entry", host);
         }
@@ -79,7 +80,8 @@ impl Raft {
         self.poll(host);
     }
 
-    /// Returns the next entry to apply. It stays the same until [`on_applied`](Self::on_applied).
+    /// Returns the next committed entry to apply. Each call returns the same entry until
+    /// [`on_applied`](Self::on_applied) is called.
     pub(crate) fn next_committed(&self) -> Option<&RaftEntry> {
         if self.log.has_gap() {
             return None;
@@ -151,7 +153,7 @@ impl Raft {
             ..
         } = append;
         self.observe_term(term, host);
-        // This site may have voted in a later term for a site that lacks these entries.
+        // Ignore an earlier term: this site may since have voted for a candidate that lacks these entries.
         let is_current = term == self.term();
         if !is_current || self.is_leader() || self.me.is_witness {
             return;
@@ -184,14 +186,15 @@ impl Raft {
         }
     }
 
-    /// Moves the held entries to the log, as far as their predecessors and their causal past have arrived.
+    /// Moves held entries to the log, stopping at the first whose predecessor or causal past has not arrived.
     pub(super) fn accept_held(&mut self, host: &mut dyn RaftHost) {
         if self.held.is_empty() || host.is_loading() {
             return;
         }
 
         let before = self.log.last();
-        // No site could apply a committed entry whose causal past was lost with the leader.
+        // An entry must wait for its causal past. If that were lost with the leader, no site could apply the
+        // committed entry.
         while let Some(entry) = self.held.take_next(&self.log, |entry| host.has_past(entry)) {
             self.log
                 .clock_mut()

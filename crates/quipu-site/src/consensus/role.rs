@@ -16,7 +16,7 @@ pub(super) enum RaftRole {
     /// The site asks whether it could win the next term.
     PreCandidate {
         pre_vote: Campaign,
-        /// Its candidacy for the current term, which slow votes can still win.
+        /// The site's campaign for the current term, which delayed votes can still win.
         candidacy: Option<Campaign>,
     },
     /// The site has begun the term, and asks for votes.
@@ -57,7 +57,7 @@ impl RaftRole {
         };
     }
 
-    /// Gives up a running pre-vote, and returns to the role before it.
+    /// Abandons a running pre-vote, and returns to the previous role.
     pub(super) fn end_pre_vote(&mut self) {
         if let Self::PreCandidate { candidacy, .. } = self {
             *self = candidacy.take().map_or(Self::LEADERLESS, Self::Candidate);

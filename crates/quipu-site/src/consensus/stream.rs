@@ -31,7 +31,8 @@ pub(super) struct EntryStream {
 }
 
 impl EntryStream {
-    /// Returns the next entries, or else a probe if one is due. It takes at least one entry, whatever the room.
+    /// Returns the next entries, or else a probe if one is due. Includes at least one pending entry, even if it
+    /// exceeds `room`.
     pub(super) fn next<'a>(&mut self, log: &'a RaftLog, room: &mut usize) -> Option<Append<'a>> {
         let previous = if self.sent.index > log.applied().index {
             self.sent
@@ -72,7 +73,8 @@ impl EntryStream {
         self.is_probe_due = true;
     }
 
-    /// Continues after an entry of the leader's log, or with the first unapplied one.
+    /// Makes the stream resend everything after the position `after`, or all unapplied entries if that position is
+    /// applied.
     pub(super) const fn rewind(&mut self, after: Position) {
         self.sent = after;
         self.round += 1;
@@ -101,7 +103,7 @@ pub(super) struct HeldEntries {
 }
 
 impl HeldEntries {
-    /// Adds the entries of a message, as far as they are valid and there is room.
+    /// Adds the entries of a message, stopping at the first invalid entry or at [`MAX_HELD_BYTES`].
     pub(super) fn extend(&mut self, append: Append<'_>) {
         self.committed = append.committed;
         let mut previous = append.previous;
@@ -132,7 +134,8 @@ impl HeldEntries {
         }
     }
 
-    /// Returns the next entry that continues the log, if `is_ready` holds for it. Drops useless ones before it.
+    /// Takes the next entry that continues the log, if `is_ready` holds for it. Drops the duplicates and conflicting
+    /// entries that precede it.
     pub(super) fn take_next(
         &mut self,
         log: &RaftLog,
@@ -140,7 +143,7 @@ impl HeldEntries {
     ) -> Option<RaftEntry> {
         loop {
             let entry = self.entries.front()?;
-            // A repeated entry must not cut off its successors, and no entry replaces a committed one.
+            // A duplicate must not truncate the entries after it, and a committed entry must never be replaced.
             let is_new =
                 !log.contains(entry.position) && entry.previous.index >= log.commit_index();
             // Log matching: two logs that share an entry share all earlier ones.

@@ -1,9 +1,8 @@
 //! Majorities, and the leader's choice of voters.
 //!
-//! There are three voters, or five if there are five sites for that and they are not long absent.
-//! A witness only fills in for a third site.
-//! Each change adds or removes one voter. A replacement removes first, so that an absent voter does not make
-//! the majority larger.
+//! A group has three voters, or five if five full sites are eligible and none of them is long absent. A witness only
+//! stands in for a missing third site. Each change adds or removes one voter. A replacement removes the old voter
+//! first, so that an absent voter does not enlarge the quorum.
 
 use quipu_store::Voter;
 
@@ -12,7 +11,7 @@ use quipu_store::Voter;
 pub(super) struct VoterStatus {
     pub(super) voter: Voter,
     pub(super) is_connected: bool,
-    /// True if the site was forgotten, has another directory now, or no longer wants to vote.
+    /// True if the site was removed from the cluster, has a new directory id, or is configured not to vote.
     pub(super) is_obsolete: bool,
     pub(super) is_long_absent: bool,
 }
@@ -94,7 +93,8 @@ pub(super) fn next(
         .or_else(|| remove(&|_, _| is_surplus))
 }
 
-/// Returns the spare to add to some voters: a full site, or else a witness to make them three.
+/// Returns the best spare to add to `voters`: a full site, or else a witness if there are fewer than three voters and
+/// no witness among them.
 fn best_spare(voters: &[Voter], spares: &[Voter]) -> Option<Voter> {
     let needs_witness = voters.len() < 3 && voters.iter().all(|voter| !voter.is_witness);
     let is_new = |spare: &&Voter| voters.iter().all(|voter| voter.name != spare.name);

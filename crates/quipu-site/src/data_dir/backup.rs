@@ -5,11 +5,11 @@ use std::io;
 use super::manifest::{Manifest, file_name};
 use super::{File, Files, PART, identity, read_name, replace, write_name};
 
-/// Maximum number of attempts. Each failed one means that the site has replaced a file by a newer one.
+/// Maximum number of attempts. An attempt fails if the running site replaces a file during the copy.
 const ATTEMPTS: usize = 10;
 
-/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens
-/// with the content of a moment between the call and its end.
+/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy holds the
+/// data as of some moment during the call.
 pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::Result<u64> {
     for _ in 1..ATTEMPTS {
         match copy(from, to, &mut progress) {
@@ -30,7 +30,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         .ok_or(io::ErrorKind::NotFound)?;
     let must = Manifest::read(from)?;
     let mut found = Manifest::found(from)?;
-    // The site may have begun a new file since it has written the list.
+    // The site may have begun a new WAL segment since it wrote the manifest.
     found
         .segments
         .retain(|segment| must.segments.first().is_none_or(|first| segment >= first));
@@ -48,7 +48,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         .segments
         .iter()
         .map(|segment| file_name("log", *segment));
-    // The snapshot needs the WAL up to its end, so that comes later.
+    // Copy the snapshot first, because it needs the WAL up to the point at which it was finished.
     for name in snapshot.into_iter().chain(segments) {
         let source = from.open(&name)?;
         let target = to.create(&name)?;
@@ -62,7 +62,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         target.sync()?;
     }
 
-    // The backup records which directory it was copied from, but does not get that directory's number.
+    // The backup records the id of its source directory, but does not inherit that id.
     match from.open(identity::NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         file => replace(to, identity::NAME, &identity::for_backup(&file?)?)?,

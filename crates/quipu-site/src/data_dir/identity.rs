@@ -1,8 +1,10 @@
-//! The number of a directory, which a copy of the directory does not have.
+//! The *directory id* (or directory number), which identifies one data directory. A copy of the directory gets a new
+//! id.
 //!
-//! A site decrements the shares of bounded counters that belong to the number of its directory. It may only do so if it
-//! knows every earlier decrement, and no other site has the same number. A file with the number also has its own
-//! [mark](File::mark). In a copied directory the mark differs, and a backup has none.
+//! A site decrements only the shares of bounded counters that belong to its directory id. That is safe only if it
+//! knows every earlier decrement, and no other site has the same id. The file that holds the id therefore also
+//! records its own [mark](File::mark), such as its inode number. In a copied directory the mark no longer matches,
+//! and a backup has no mark.
 //!
 //! The file `behind` says that other sites may have changes of this site that the directory lacks. It is
 //! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
@@ -14,18 +16,18 @@ use super::{File, Files, read_all, replace_with};
 pub(super) const NAME: &str = "identity";
 const BEHIND: &str = "behind";
 
-/// The numbers of a directory.
+/// The ids of a directory.
 #[derive(Default)]
 struct Identity {
-    /// The number of the directory, and those that it has taken over.
+    /// The id of this directory, followed by the ids that it has taken over.
     own: Vec<u64>,
-    /// The numbers of the directories that it is a copy of.
+    /// The ids of the directories from which this directory was copied.
     former: Vec<u64>,
 }
 
-/// Returns the numbers whose shares of bounded counters the site may use. A directory without a number gets the number
-/// `new`, and is [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the
-/// directories that it is a copy of, because they are not used any more.
+/// Returns the directory ids whose shares of bounded counters the site may use. A directory without an id gets the id
+/// `new`, and is [marked as behind](mark_behind). With `has_moved`, it takes over the ids of the directories from
+/// which it was copied, because those are retired.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {
     let (mut known, is_same) = match files.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => (Identity::default(), true),
@@ -44,15 +46,15 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
         known.own.push(new);
     }
 
-    // Each start makes a new file, so that an older one from a backup is recognized.
+    // Each start writes a new file, so that an older file restored from a backup is recognized.
     match write(files, &known) {
         Err(error) if !(has_number && is_same) => Err(error),
         _ => Ok(known.own),
     }
 }
 
-/// Gives a directory that has lost synced records the number `new`, before its [numbers](identify), and marks it
-/// as behind. A voter is known by the first number, and this one may have forgotten votes and entries.
+/// Puts the id `new` in front of the [ids](identify) of a directory that has lost synced records, and marks the
+/// directory as behind. A voter is identified by its first id, and this site may have forgotten votes and entries.
 pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {
     let (mut known, _) = read(&files.open(NAME)?)?;
     mark_behind(files, true)?;
@@ -63,8 +65,8 @@ pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {
     Ok(known.own)
 }
 
-/// Returns the content of the file for a backup. It has no mark, which would fit again if the backup overwrote
-/// the original file.
+/// Returns the bytes of the id file for a backup. They omit the mark, which would match again if the backup were
+/// restored over the original file.
 pub(super) fn for_backup(file: &impl File) -> io::Result<Vec<u8>> {
     let bytes = read_all(file)?;
     let numbers = bytes.iter().skip_while(|byte| **byte != b'\n');
@@ -86,7 +88,7 @@ pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
     }
 }
 
-/// Reads the numbers. Also returns true if the file is not a copy.
+/// Reads the ids. Also returns true if the file is the original, and not a copy.
 fn read(file: &impl File) -> io::Result<(Identity, bool)> {
     let text = String::from_utf8_lossy(&read_all(file)?).into_owned();
     let mut lines = text.lines();

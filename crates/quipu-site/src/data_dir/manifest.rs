@@ -8,7 +8,7 @@ use super::{File, Files, read_all, replace};
 /// The first line of that file.
 const TITLE: &str = "quipu folder 1";
 
-/// The files of a directory, as they are or as they must be.
+/// The files that a directory contains, or must contain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Manifest {
     /// The position before which the newest snapshot covers the WAL.
@@ -17,7 +17,7 @@ pub(super) struct Manifest {
     pub(super) segments: Vec<u64>,
     /// The WAL is synced at least up to here.
     pub(super) synced: u64,
-    /// The WAL builds on content that is lost. Another site must send it.
+    /// True if the snapshot on which the WAL builds is lost. Another site must send a new one.
     pub(super) lacks_snapshot: bool,
 }
 
@@ -43,7 +43,7 @@ impl Manifest {
     /// The name of the file that holds the manifest.
     pub(super) const NAME: &str = "folder";
 
-    /// The manifest's name while a full disk refuses a new one.
+    /// The name to which the old manifest is moved while a full disk prevents writing a new one.
     pub(super) const OUTDATED: &str = "folder-outdated";
 
     /// Reads the manifest. Returns the default if there is none, as in directories of format 4.
@@ -91,13 +91,13 @@ impl Manifest {
         replace(files, Self::NAME, (text + "end\n").as_bytes())
     }
 
-    /// True if newer files replace this one.
+    /// Returns true if the file `name` is superseded by newer files.
     pub(super) fn is_replaced(&self, name: &str) -> bool {
         let is_before = |kind, first| position(name, kind).is_some_and(|at| Some(at) < first);
         is_before("copy", self.snapshot) || is_before("log", self.segments.first().copied())
     }
 
-    /// Lists the files that are there. Nothing else is known.
+    /// Returns a manifest of the files that exist. Its other fields have their defaults.
     pub(super) fn found(files: &impl Files) -> io::Result<Self> {
         let names = files.list()?;
         let of = |kind: &str| {
@@ -143,8 +143,8 @@ impl Manifest {
         missing.map(|segment| file_name("log", *segment))
     }
 
-    /// True if the directory was used after this list was written. The release with format 4 writes no list,
-    /// and deletes files that are no longer needed.
+    /// Returns true if the directory was used after this manifest was written. The release with format 4 deletes
+    /// obsolete files without updating the manifest.
     fn is_outdated(&self, found: &Self, files: &impl Files) -> io::Result<bool> {
         let newest = found.segments.last().copied();
         if found.snapshot != self.snapshot || newest > self.segments.last().copied() {

@@ -6,21 +6,21 @@
 //! position. A start loads the newest snapshot and applies the frames after it again.
 //!
 //! # Rules
-//! - **A file whose sync failed is never written or synced again.** The operating system may have dropped
-//!   what the sync was for, and then the next sync succeeds. The [`WalWriter`] keeps everything in memory
-//!   until it is synced. After an error it writes all that to a new file, from the last synced position.
-//! - **A WAL file counts only up to where the next one begins.** What was lost after that is never read.
-//! - **A start treats what it finds after the last synced position in the same way**, because a killed
-//!   process may have left it unsynced. New frames never build on frames that a power cut can take.
-//! - **The file `folder` lists the files that must exist.** Otherwise a lost file would look like fewer writes.
+//! - **A file whose sync failed is never written or synced again.** The operating system may have dropped the dirty
+//!   pages, and the next sync would then succeed without them. The [`WalWriter`] keeps all records in memory until
+//!   they are synced. After an error it rewrites them to a new file, from the last synced position.
+//! - **A WAL file is valid only up to where the next file begins.** Anything after that is never read.
+//! - **A start also rewrites the records after the last synced position**, because a killed process may have left
+//!   them unsynced. New frames never depend on frames that a power cut could lose.
+//! - **The manifest, `folder`, lists the files that must exist.** Otherwise a lost file would go unnoticed.
 //!
-//! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest
+//! `open.rs` reads a directory, `writer.rs` writes its WAL, and `dir_writer.rs` its snapshots and its manifest
 //! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
 //! copies one, and `repair.rs` salvages a corrupt one.
 
 mod backup;
+mod dir_writer;
 mod identity;
-mod keeper;
 mod manifest;
 mod open;
 mod record;
@@ -32,8 +32,8 @@ use std::io;
 use quipu_store::Rope;
 
 pub use backup::backup;
+pub use dir_writer::DataDirWriter;
 pub use identity::{identify, is_behind, mark_behind, renumber};
-pub use keeper::Keeper;
 pub use manifest::{file_name, has_manifest};
 pub use open::{
     Found, OpenError, SkimmedRecord, open, read_name, read_record, skim_record, write_name,
@@ -59,16 +59,16 @@ pub trait Files: Clone {
     /// Opens a file that exists.
     fn open(&self, name: &str) -> io::Result<Self::File>;
 
-    /// Creates an empty file. If the name is in use, the old file loses it.
+    /// Creates an empty file. An existing file with this name is unlinked.
     fn create(&self, name: &str) -> io::Result<Self::File>;
 
-    /// Renames a file. If the new name is in use, the old file loses it.
+    /// Renames a file. An existing file with the new name is unlinked.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
     /// Removes a file.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Makes the names durable, but not the content of the files.
+    /// Syncs the directory, which makes the file names durable, but not the files' contents.
     fn sync(&self) -> io::Result<()>;
 }
 
@@ -86,7 +86,7 @@ pub trait File: Clone {
     /// Makes the content durable.
     fn sync(&self) -> io::Result<()>;
 
-    /// Returns a number that no copy of the file has. It stays the same if the file is renamed.
+    /// Returns a fingerprint that differs for every copy of the file. A rename does not change it.
     fn mark(&self) -> io::Result<u128>;
 }
 

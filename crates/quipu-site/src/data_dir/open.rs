@@ -13,11 +13,12 @@ use crate::site::Opened;
 
 /// An open directory.
 pub struct Found {
-    /// The content.
+    /// The recovered store and Raft log.
     pub content: Opened,
     /// The WAL, for its [`WalWriter`](super::WalWriter).
     pub tail: Tail,
-    /// The WAL builds on content that was lost before a [repair](super::repair()). Another site must send it.
+    /// True if the snapshot on which the WAL builds was lost before a [repair](super::repair()). Another site must
+    /// send a new one.
     pub lacks_snapshot: bool,
     /// The WAL ends with an incomplete write. Other sites may have what followed.
     pub is_torn: bool,
@@ -133,7 +134,7 @@ impl Found {
         let mut end = base;
         loop {
             let bytes = read_records(&file, end - base).map_err(failed)?;
-            // What follows in this file was lost or written again.
+            // Ignore the part of this file that overlaps the next segment. It was lost, or rewritten there.
             let max = next.map_or(bytes.len(), |next| bytes.len().min(distance(end, next)));
             let (frames, length) = records(&bytes[..max]);
             if length == 0 {
@@ -173,8 +174,8 @@ impl Found {
         Ok(())
     }
 
-    /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power
-    /// cut can bring back some of the files that were deleted.
+    /// Ignores the oldest segments if the snapshot covers them and a gap follows them. A power cut can bring back
+    /// some of the deleted files.
     fn drop_stale_segments(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let segments = &mut self.tail.segments;
         let covered = segments
@@ -194,8 +195,9 @@ impl Found {
     }
 }
 
-/// True if the bytes after the last valid record of the WAL, at an `offset` of their file, are not an incomplete
-/// write. A power cut can also lose parts from the middle of what was not synced. They read as zeros.
+/// Returns true if the bytes after the WAL's last valid record are corruption, and not a torn write. `offset` is
+/// their position in the file. A power cut can also lose sectors in the middle of the unsynced data, which then read
+/// as zeros.
 fn is_corrupt<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
     if rest(bytes) != Rest::Corrupt {
         return false;

@@ -5,7 +5,7 @@ use quipu_store::Rope;
 /// Size of a record's header, in bytes: its length and its checksum.
 pub const HEAD: usize = 8;
 
-/// Average number of times that the search for a valid record may read each byte.
+/// The budget of the search for a valid record, as a multiple of the number of bytes searched.
 const HASHED: usize = 64;
 
 /// The end of a file after its last valid record.
@@ -50,8 +50,8 @@ pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
 
 /// Examines the bytes after the last valid record.
 pub fn rest(bytes: &[u8]) -> Rest {
-    // Almost all bytes begin no record, because their length would reach beyond the end. The limit is for
-    // values that were made to look like many beginnings.
+    // Most offsets are ruled out cheaply, because the length there would reach beyond the end. The budget protects
+    // against values crafted to look like many record headers.
     let mut limit = HASHED * bytes.len();
     for at in 1..bytes.len() {
         let Some((record, sum)) = candidate(&bytes[at..]) else {

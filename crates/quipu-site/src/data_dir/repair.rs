@@ -11,7 +11,7 @@ use super::manifest::{Manifest, file_name};
 
 use super::record::{HEAD, first, records};
 use super::{
-    File, Files, Keeper, OpenError, distance, read_all, read_name, read_record, write_name,
+    DataDirWriter, File, Files, OpenError, distance, read_all, read_name, read_record, write_name,
 };
 use crate::settings::Settings;
 use crate::site::Site;
@@ -23,9 +23,9 @@ pub struct Repaired {
     pub records: u64,
     /// The parts that are lost.
     pub lost: Vec<Lost>,
-    /// True if the content before the WAL is lost, because the snapshot is missing or corrupt.
+    /// True if the snapshot is missing or corrupt, so the data before the WAL is lost.
     pub lacks_snapshot: bool,
-    /// True if the list of files is missing or corrupt, so that a lost end of the WAL cannot be noticed.
+    /// True if the manifest is missing or corrupt, so a truncated WAL cannot be detected.
     pub lacks_manifest: bool,
     /// The keys that may be wrong, as far as they are known. Only for a site that continues alone.
     pub keys: BTreeSet<Vec<u8>>,
@@ -109,13 +109,13 @@ impl<F: Files> Repair<'_, F> {
     /// Copies all valid records. Positions in the new WAL begin at 0.
     fn salvage(&mut self, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let Self { to, found, .. } = *self;
-        let mut keeper = Keeper::new(to.clone(), None);
+        let mut dir_writer = DataDirWriter::new(to.clone(), None);
         let mut snapshot = None;
         if let Some(position) = found.snapshot {
             progress(&file_name("copy", position));
-            keeper.begin_snapshot();
+            dir_writer.begin_snapshot();
             let is_whole = self
-                .read_snapshot(position, |part| keeper.add_part(&part.into()))
+                .read_snapshot(position, |part| dir_writer.add_part(&part.into()))
                 .unwrap_or(false);
             if is_whole {
                 snapshot = Some(position);
@@ -143,14 +143,18 @@ impl<F: Files> Repair<'_, F> {
             file.sync()?;
         }
 
-        if snapshot.is_some() && keeper.end_snapshot(last_snapshot.unwrap_or(end)).is_none() {
+        if snapshot.is_some()
+            && dir_writer
+                .end_snapshot(last_snapshot.unwrap_or(end))
+                .is_none()
+        {
             return Err(io::Error::other("the snapshot cannot be written"));
         }
         if self.done.lacks_snapshot {
-            keeper.lose_snapshot();
+            dir_writer.lose_snapshot();
         }
         to.sync()?;
-        keeper.record(&segments, end)
+        dir_writer.write_manifest(&segments, end)
     }
 
     /// Applies all valid records, and skips what is lost.
@@ -274,25 +278,25 @@ impl<F: Files> Repair<'_, F> {
 /// Size of the chunks of a snapshot, in bytes.
 const CHUNK: usize = 256 << 10;
 
-/// Saves a store as the only content of a directory.
+/// Saves a store as the only snapshot of a directory, with an empty WAL.
 fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     // The snapshot has these changes.
     store.take_frames().for_each(drop);
 
-    let mut keeper = Keeper::new(to.clone(), None);
-    keeper.begin_snapshot();
-    keeper.add_part(&store.snapshot_head().into());
+    let mut dir_writer = DataDirWriter::new(to.clone(), None);
+    dir_writer.begin_snapshot();
+    dir_writer.add_part(&store.snapshot_head().into());
     let mut from = Some(Cursor::default());
     while let Some(cursor) = from {
         let (chunk, next) = store.snapshot_chunk(cursor, CHUNK);
-        keeper.add_part(&chunk);
+        dir_writer.add_part(&chunk);
         from = next;
     }
 
-    keeper
+    dir_writer
         .end_snapshot(0)
         .ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
-    keeper.record(&[], 0)
+    dir_writer.write_manifest(&[], 0)
 }
 
 /// The content of a corrupt file of the WAL.

@@ -105,7 +105,7 @@ impl<F: Files> WalWriter<F> {
         self.tail.unsynced.memory()
     }
 
-    /// True if a [`write`](Self::write) only appends to a file. Otherwise it waits for the disk.
+    /// Returns true if the next [`write`](Self::write) only appends to a file, and needs no fsync.
     pub fn is_quick(&self) -> bool {
         self.file.is_some() && !self.is_torn && !self.is_file_full()
     }
@@ -201,7 +201,7 @@ impl<F: Files> WalWriter<F> {
         }
     }
 
-    /// Omits the files with only records before a position. The [`Keeper`](super::Keeper) deletes them.
+    /// Omits the files with only records before a position. The [`DataDirWriter`](super::DataDirWriter) deletes them.
     pub fn drop_before(&mut self, position: u64) {
         let count = self
             .tail
@@ -225,7 +225,7 @@ impl<F: Files> WalWriter<F> {
         self.files.rename(UNFINISHED, &file_name("log", base))?;
         self.files.sync()?;
         if self.tail.segments.last() != Some(&base) {
-            // Nothing after the new file's beginning counts in the previous one. Format 4 reads it.
+            // Truncate the previous file to where the new file begins, or format 4 would read the excess.
             if let Some(previous) = self.tail.segments.last() {
                 let _ = self
                     .files

@@ -15,11 +15,12 @@ use crate::replica::Cx;
 pub(super) struct HostState {
     /// The offset up to which Raft needs the WAL on disk.
     pub(super) needs_synced: WalOffset,
-    /// The links that should get room at once.
+    /// The sites whose links should be woken to send at once.
     pub(super) woken: BTreeSet<NodeName>,
     /// True while the WAL cannot be written, or its fsync hangs.
     pub(super) is_unwritable: bool,
-    /// The move of a fixed home that the leader cannot confirm yet, with its first measurement of the clock.
+    /// The handover from a fixed home that the leader cannot confirm yet, with the first measurement of its clock
+    /// lag.
     pub(super) handover: Option<Handover>,
     /// The sites that were linked since Raft last ran.
     pub(super) linked: BTreeSet<NodeName>,

@@ -31,7 +31,7 @@ pub(super) struct Leader {
     proposed: MonotonicTime,
     /// The site that an operator wants as the leader, after the entry at this position.
     successor: Option<(NodeName, Position)>,
-    /// The position after whose commit the group's clock jumps to this site's. No task runs until then.
+    /// The entry after whose commit the group's clock jumps forward to this site's clock. No task runs until then.
     catching_up: Option<Position>,
     /// The monotonic time before which the leader does not try to catch up.
     next_catch_up: MonotonicTime,
@@ -157,7 +157,7 @@ impl Leader {
         self.enter(host.cx);
         if let Err(handover) = self.confirm_moves(peers, host) {
             self.leave(None, raft, host);
-            // Voters remember the smallest lag of a term. If it grew within one, locks would end early.
+            // Voters remember the smallest lag of each term. If the lag grew within a term, locks would expire early.
             if handover.lag > self.draft.lag() {
                 raft.renew_term(handover.lag, host);
             }
@@ -188,10 +188,10 @@ impl Leader {
         let successor = self.draft.homes.take_successor();
         self.leave(None, raft, host);
         if !effects.is_empty() {
-            self.effects.push((raft.position(), effects));
+            self.effects.push((raft.last_position(), effects));
         }
         if let Some(site) = successor {
-            self.successor = Some((site, raft.position()));
+            self.successor = Some((site, raft.last_position()));
         }
     }
 
@@ -202,7 +202,7 @@ impl Leader {
         raft: &mut Raft,
         host: &mut Host<'_, '_>,
     ) {
-        // The entry of a later leader says nothing about those of this one.
+        // The commit of a later leader's entry does not imply that this leader's entries are committed.
         let is_committed =
             |position: Position| position.term == committed.term && position <= committed;
         let released = self
@@ -283,7 +283,7 @@ impl Leader {
         } else if raft.unapplied().len() == 0 {
             self.end_lag(raft);
         } else {
-            self.catching_up = Some(raft.position());
+            self.catching_up = Some(raft.last_position());
         }
     }
 
@@ -292,10 +292,11 @@ impl Leader {
         raft.set_lag(0);
     }
 
-    /// Takes the homes that fixed ones have handed over. Fails with a move whose clock is behind the draft's.
+    /// Confirms the prefixes that fixed homes have handed over. Fails with the handover if its clock is behind the
+    /// draft's clock.
     ///
-    /// Nothing is decided until that clock has caught up, or locks would end early. The move stays
-    /// unconfirmed meanwhile, so that a successor waits too.
+    /// No decision is made until the previous home's clock has caught up, or locks would expire early. The handover
+    /// stays unconfirmed meanwhile, so that a later leader waits too.
     fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Result<(), Handover> {
         let name = host.cx.name();
         let now = host.cx.now;
@@ -317,7 +318,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Makes this site a fixed home until there are three sites again. Two voters would fail twice as often as one.
+    /// Makes this site a fixed home until there are three sites again. A group of two voters needs both, so it would
+    /// be unavailable twice as often as a single home.
     fn suspend_without_quorum(&mut self, cx: &Cx<'_>) {
         let sites = members::names(cx.store).len();
         if sites < 2 || sites + members::witnesses(cx.store).len() < 3 {
@@ -347,7 +349,8 @@ impl Leader {
         self.advance_clock(cx.now);
     }
 
-    /// Sets the draft's time. It stands still while a move is unconfirmed, whose clock may be slower.
+    /// Sets the draft's time. The time is frozen while a handover is unconfirmed, because the previous home's clock
+    /// may be behind.
     fn advance_clock(&mut self, now: Now) {
         let limit = match self.draft.handed_over() {
             Some(_) => self.draft.now() + self.draft.lag(),
@@ -366,11 +369,11 @@ impl Leader {
         self.draft.take_frames().for_each(drop);
         draft::leave(&mut self.draft, host.cx.store);
 
-        // The draft's clock stands still while it is ahead. Voters would take such a time for that of a
-        // running clock, and the next leader would end locks early.
+        // The draft's clock is frozen while it is ahead. If the entry carried that frozen time, voters would
+        // underestimate the lag, and the next leader would expire locks early.
         let time = WallTime(self.draft.now()).min(self.running_time(host.cx.now));
 
-        let proposed = raft.position().index;
+        let proposed = raft.last_position().index;
         let mut frames = draft::open_frames(&self.draft)
             .filter(|frame| frame.last > proposed)
             .peekable();
@@ -380,7 +383,7 @@ impl Leader {
                     term: self.term,
                     index: frame.last,
                 },
-                previous: raft.position(),
+                previous: raft.last_position(),
                 time,
                 voters: voters.take_if(|_| frames.peek().is_none()),
                 frame: frame.bytes.clone(),

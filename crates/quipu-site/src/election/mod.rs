@@ -1,10 +1,10 @@
 //! The elected home: voters choose a leader by Raft's rules, and it decides for all sites.
 //!
-//! - **To every site, the elected home is another site,** named [`ELECTED`]. Even the leader's own clients send
-//!   requests to it, and find their results in its frames. So a new leader knows which requests have run.
-//! - **The leader runs requests on a draft,** and each frame of the draft is an entry of Raft's log.
-//! - **No store applies an entry before it is committed.** From then on it is an ordinary frame, so catching up,
-//!   snapshots and compaction need nothing new. Raft only keeps the unapplied entries.
+//! - **Every site treats the elected home as a remote site,** named [`ELECTED`]. Even the leader's own clients send
+//!   requests to it, and find their results in its frames. A new leader therefore knows which requests have run.
+//! - **The leader runs requests on a speculative store, the draft.** Each frame of the draft is a Raft entry.
+//! - **No store applies an entry before it is committed.** From then on it is an ordinary frame, so catch-up,
+//!   snapshots and compaction work as for any other frame. Raft keeps only the unapplied entries.
 //!
 //! `host.rs` connects Raft to the WAL and the links. `leader.rs` has the draft. `session.rs` numbers the
 //! messages to the leader, and `routing.rs` carries them. `start.rs` finds the first voters.
@@ -34,7 +34,8 @@ use session::Route;
 #[derive(Default)]
 pub(crate) struct Election {
     pub(crate) links: VoteLinks,
-    /// The log from the WAL, until the site takes part in its Raft group or in a later one.
+    /// The Raft log recovered from the WAL. It is kept here until the site joins that log's Raft group, or a later
+    /// group.
     recovered: RaftLog,
     /// The latest Raft group. It is kept while no key has the elected home, because it can become active again.
     joined: Option<Joined>,
@@ -94,7 +95,7 @@ pub enum Presence {
     Reachable,
     /// The voter has no link to this site, or is silent.
     Unreachable,
-    /// A site has the voter's name, but another data directory or no vote.
+    /// A site has the voter's name, but has another directory id or no longer votes.
     Replaced,
     /// The voter is linked, but acknowledges nothing: its disk is full or hangs, or it is loading.
     Stalled,
@@ -108,7 +109,7 @@ impl Election {
         }
     }
 
-    /// Does everything that new frames, messages, requests or a sync have made possible.
+    /// Resumes all work that new frames, messages, requests or an fsync have unblocked.
     #[inline]
     pub(crate) fn poll(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
         if self.is_active || cx.store.homes.raft_group().is_some() {
@@ -116,7 +117,8 @@ impl Election {
         }
     }
 
-    /// Returns true if own requests, or changes of keys that clients wait for, give the leader work.
+    /// Returns true if the leader has work: requests of its own clients, or changed keys on which clients are
+    /// blocked.
     #[inline]
     pub(crate) fn needs_poll(&self, homes: &Homes, store: &Store) -> bool {
         self.active().is_some_and(|Joined { raft, leader, .. }| {
@@ -231,7 +233,8 @@ impl Election {
         self.host.is_unwritable = is_unwritable;
     }
 
-    /// Repeats the log in the WAL if a snapshot has begun, because a start reads only the records after that.
+    /// Writes a checkpoint of the Raft log if a snapshot has begun, because recovery reads only the records after the
+    /// snapshot.
     pub(crate) fn checkpoint(&mut self, snapshot: Option<WalOffset>, cx: &mut Cx<'_>) {
         if std::mem::replace(&mut self.checkpoint, snapshot) != snapshot {
             let records = self.joined.as_ref().map_or_else(
@@ -244,7 +247,7 @@ impl Election {
         }
     }
 
-    /// Lets another voter lead, if this site does. Returns that voter.
+    /// Transfers the leadership, if this site is the leader. Returns the successor.
     pub(crate) fn hand_over(&mut self, cx: &mut Cx<'_>) -> Option<NodeName> {
         self.with_raft(cx, |joined, host| joined.raft.transfer(None, host))
             .flatten()
@@ -260,7 +263,7 @@ impl Election {
         self.host.needs_synced
     }
 
-    /// Takes a site whose link should get room at once.
+    /// Takes the next site whose link should be woken to send at once.
     pub(crate) fn take_woken(&mut self) -> Option<NodeName> {
         self.host.woken.pop_first()
     }
@@ -298,7 +301,7 @@ impl Election {
     pub(crate) fn uncommitted_bytes(&self) -> usize {
         self.joined
             .as_ref()
-            .map_or(0, |joined| joined.raft.uncommitted_bytes())
+            .map_or(0, |joined| joined.raft.buffered_bytes())
     }
 
     /// Returns true if a voter, which can be this site, says that it accepts no entries now.
@@ -357,7 +360,7 @@ impl Election {
             term: raft.term(),
             voters: raft.voters().to_vec(),
             applied: *applied,
-            position: raft.position(),
+            position: raft.last_position(),
             open: (raft.unapplied().len(), raft.unapplied_bytes()),
             draft: leader
                 .as_ref()
@@ -577,7 +580,7 @@ impl Joined {
     }
 }
 
-/// Returns true while the term of a leader lasts.
+/// Returns true if this site is still the leader of the term for which `leader` was created.
 fn leads(raft: &Raft, leader: &Leader) -> bool {
     raft.is_leader() && raft.term() == leader.term()
 }

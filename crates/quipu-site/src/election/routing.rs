@@ -56,7 +56,8 @@ impl Router {
                 .is_some_and(|peer| peer.backlog().has_requests)
         });
 
-        // The leader has no link whose end would tell it that this site is gone.
+        // With a relay, the leader has no direct link to this site, so it cannot detect a failure by the end of a
+        // link.
         if let Some(route) = self.route().filter(|route| route.is_relayed) {
             let me = cx.name();
             cx.send(route.next_hop, &self.session.wrap(me.as_str(), &[]));

@@ -1,8 +1,9 @@
 //! Sessions: the messages of one site to the leader, in order and without gaps.
 //!
-//! A home relies on its links, which lose nothing until they end. The route to a leader changes with elections,
-//! and can pass a relay. Its messages are therefore numbered. After a gap or a new route, the site begins a new
-//! session and sends all open requests again, as it does over a new link.
+//! A home assumes that a link delivers every message in order until it ends. The route to a leader gives no such
+//! guarantee: it changes with elections, and can pass through a relay. Messages to the leader are therefore numbered.
+//! After a gap or a change of route, the site begins a new session and resends all open requests, as it does on a new
+//! link.
 
 use std::collections::BTreeMap;
 
@@ -93,11 +94,11 @@ pub(super) struct Session {
 /// The meaning of an envelope for its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
-    /// It begins a session. The leader forgets the requests of the previous one.
+    /// The envelope begins a session. The leader forgets the requests of the previous session.
     First,
-    /// It is the next one.
+    /// The envelope is the next in sequence.
     Next,
-    /// An earlier one is missing, or the session has ended.
+    /// An earlier envelope is missing, or the session has ended.
     Stray,
 }
 

@@ -1,4 +1,5 @@
-//! The bootstrap of an elected home: the sites that could vote, and the prefixes that wait for them.
+//! The bootstrap of an elected home: finding the first voters, and switching the prefixes that were waiting for
+//! enough voters.
 
 use quipu_store::{ELECTED, ELECTIONS, Store, Voter, elect_home, has_first_voters};
 
@@ -7,7 +8,8 @@ use crate::protocol::Role;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
-/// Tells the store which sites could be the first voters. Elects the homes that have waited for them.
+/// Tells the store which sites could be the first voters. Hands the waiting prefixes to the elected home once there
+/// are enough.
 pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<'_>) {
     if cx.replica.is_loading() || cx.replica.only_reads() || cx.replica.clock().is_unverified() {
         return;
@@ -70,7 +72,7 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
 fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
     let mut candidates = Vec::new();
     let mut add = |name, directory, is_witness| {
-        // A site without a directory number has no durable identity as a voter.
+        // A site without a directory id has no durable identity as a voter.
         if directory != 0 {
             candidates.push(Voter {
                 name,

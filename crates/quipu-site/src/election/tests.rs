@@ -87,7 +87,7 @@ impl Cluster {
                         .map(|host| host.name())
                     {
                         self.step(from, Input::Poll);
-                        self.step(from, Input::Room(name, 1 << 20));
+                        self.step(from, Input::Writable(name, 1 << 20));
                     }
                 }
             }

@@ -106,7 +106,8 @@ enum ClientState {
     Connected,
     /// The client has closed its end. Its commands still run, but the elements that they pop are put back.
     Left,
-    /// Elements were put back, so a reply is missing. The client would take any later reply for that one.
+    /// Popped elements were put back, so one reply is missing. Later replies are suppressed, because the client would
+    /// mistake the next one for the missing reply.
     Muted,
 }
 
@@ -126,7 +127,8 @@ pub enum Plan {
 pub enum Wait {
     /// The next result of a pending batch.
     Result,
-    /// The same, unless [`Forwarder::look_ahead`] finds a later command that carries this one to the home.
+    /// The next result of a pending batch, unless [`Forwarder::look_ahead`] finds a later command that carries the
+    /// waiting command to the home.
     ResultOrCarrier,
     /// The end of an election.
     Leader,
@@ -135,11 +137,12 @@ pub enum Wait {
 /// The effect of a later command in the input on a local command that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lookahead {
-    /// It goes to the home of the pending batches, and carries the local command there. Plan that one again.
+    /// The later command goes to the home of the pending batches, and carries the local command there. Plan the local
+    /// command again.
     Carries,
-    /// It would be carried too. Look at the next one.
+    /// The later command is local too. Examine the command after it.
     Undecided,
-    /// It waits for all results, so the local command does too.
+    /// The later command waits for all results, so the local command must wait too.
     Waits,
 }
 
@@ -534,7 +537,7 @@ impl Forwarder {
             return false;
         };
 
-        // The prefixes must be equal: two can have one site now, and different ones after a move.
+        // Compare prefixes, not sites: two prefixes can have the same home now, and different homes after a move.
         let has_same_prefix = homes
             .home_of(self.batches.key())
             .is_some_and(|(pending, _)| pending == prefix);

@@ -119,7 +119,7 @@ impl Context<'_> {
             return None;
         }
 
-        // `WATCH` follows the changes at this site, which must first have those of the home.
+        // `WATCH` detects changes at this site, so this site must first have the home's changes.
         if command.has(flag::WATCHES) {
             let placements = args[1..]
                 .iter()

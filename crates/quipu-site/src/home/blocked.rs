@@ -1,6 +1,6 @@
 //! Clients that wait for an element. A key's home serves them in order of arrival, whatever their sites.
 //!
-//! Each is an open request. If its link ends, or the home moves, its site asks again.
+//! Each blocked client is an open request. If its link ends, or the home moves, its site sends the request again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +20,8 @@ pub(crate) struct Blocked {
     clients: BTreeMap<u64, BlockedClient>,
     /// The tickets by the incarnation and number of the request.
     tickets: BTreeMap<(ReplicaId, u64), u64>,
-    /// The tickets by the stored name of each key that the clients wait for, and by what they want of it. A
-    /// change of a key then costs the same however many clients it leaves waiting.
+    /// The tickets, by the stored name of each awaited key and by what the clients wait for. The cost of a key's
+    /// change therefore does not depend on the number of clients that stay blocked.
     keys: BTreeMap<Vec<u8>, BTreeMap<Wanted, BTreeSet<u64>>>,
     /// The keys whose clients are served once this site can decide.
     stalled: BTreeSet<Vec<u8>>,
@@ -154,7 +154,7 @@ impl Blocked {
         self.clients.get(&ticket).map(|client| &client.task)
     }
 
-    /// Returns the first ticket for each thing that clients want of a key.
+    /// Returns the oldest ticket for each condition that clients wait for on a key.
     pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, Wanted)> {
         let kinds = self.keys.get(name).into_iter().flatten();
         kinds
@@ -162,7 +162,7 @@ impl Blocked {
             .collect()
     }
 
-    /// Returns the first ticket of the clients that want this of a key.
+    /// Returns the oldest ticket among the clients that wait for `wanted` on a key.
     pub(super) fn first(&self, name: &[u8], wanted: &Wanted) -> Option<u64> {
         self.keys.get(name)?.get(wanted)?.first().copied()
     }

@@ -191,7 +191,7 @@ fn placement_of(store: &Store, channel: &[u8]) -> Placement {
     placement_from(store, channel, Mode::Strong)
 }
 
-/// Returns the placement of a call that runs at the home of a channel in the mode `from`, and in stronger ones.
+/// Returns the placement of a call that runs at a channel's home if the channel's mode is `from` or stronger.
 fn placement_from(store: &Store, channel: &[u8], from: Mode) -> Placement {
     if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
         return Placement::Everywhere;

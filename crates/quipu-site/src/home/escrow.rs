@@ -1,11 +1,12 @@
-//! The escrow protocol of bounded counters (*stocks*): units move to the site whose clients need them.
+//! The escrow protocol of bounded counters (*stocks*): units are transferred to the site whose clients need them.
 //!
 //! A *buyer* is a client that waits to take units, and a *sale* is such a decrement.
 //!
-//! - **A site that has too few units asks all linked ones at once.** Each transfers what it can, and answers
-//!   with its version. Once all of that is known here, the site knows exactly what the other one has kept.
-//! - **A buyer is refused only after a later round of requests.** The units are then sold, or unreachable.
-//! - **If several sites have buyers, the first by name gets the units.** Otherwise each could starve another.
+//! - **A site that has too few units asks all linked sites at once.** Each transfers what it can, and answers with
+//!   its version. Once the asking site has that version, it knows exactly how many units the other site has kept.
+//! - **A buyer is refused only after a round of requests that began after its arrival.** The units are then sold out,
+//!   or unreachable.
+//! - **If several sites have buyers, the first by name gets the units.** Otherwise they could starve each other.
 //! - **A sale or transfer must be on disk before anybody learns of it.** `replica/holdback.rs` ensures it.
 
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ pub(crate) struct Demand {
     pub(crate) number: u64,
     /// The units that the buyers lack.
     pub(crate) needed: i64,
-    /// The units beyond those, for a site that sells much.
+    /// Extra units to prefetch, for a site with a high rate of sales.
     pub(crate) more: i64,
 }
 
@@ -64,7 +65,7 @@ struct Round {
 enum Grant {
     Unsent,
     Awaited,
-    /// The site has kept what it has after these changes.
+    /// The site has transferred what it could. This version includes its transfers.
     Given(VersionVector),
 }
 
@@ -82,7 +83,7 @@ impl Escrow {
         self.rounds.entry(stock.to_vec()).or_default();
     }
 
-    /// Forgets a stock without buyers, unless it has sold much.
+    /// Drops the state of a stock that has no buyers, unless it has recently been busy.
     pub(super) fn expire(&mut self, stock: &[u8], now: MonotonicTime) {
         if self
             .rounds
@@ -215,14 +216,14 @@ impl Round {
         cx.now.monotonic.since(self.since) >= MAX_SILENCE || self.asked.keys().all(has_ended)
     }
 
-    /// Returns true if this site knows what another one has kept.
+    /// Returns true if `site` has answered, and its transfers have arrived here.
     fn has_answered(&self, site: NodeName, store: &Store) -> bool {
         matches!(self.asked.get(&site), Some(Grant::Given(latest)) if store.knows(latest))
     }
 }
 
-/// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves
-/// this site. A site that is loading does not answer.
+/// Transfers units to a site that has buyers, and answers its request. Beyond the units that the buyers need, this
+/// site gives away at most half of what it has left. A site that is loading does not answer.
 pub(crate) fn grant(
     site: NodeName,
     stock: &[u8],
@@ -266,7 +267,8 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
     stock_of(store, &name).check_sale(units, |_| false).err()
 }
 
-/// Transfers all units of the stocks at some cells to another site. Returns false if none can.
+/// Transfers all units of the stocks in these cells of the key table to another site. Returns false if no site can
+/// take them.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
     let successor = peers
         .reading(EXTENDED_MESSAGES)

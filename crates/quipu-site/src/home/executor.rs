@@ -1,4 +1,4 @@
-//! The execution of tasks at their home, and its reversal for a client that has gone.
+//! Running tasks at their home, and undoing a pop whose client has disconnected.
 
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ const MAX_GROWTH: u64 = 256 << 20;
 /// The error for a script that calls a command which the [`Guard`] hides.
 pub const HIDDEN_COMMAND: &str = "ERR Unknown Redis command called from script";
 
-/// The permissions of users, and the host's measures for scripts.
+/// The host's permission checks, and its gauges for the time and memory of scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Checks that a user may run a command, which can be one of a script.
     /// `is_blocking` is true for the command of a client that waits for an element.
@@ -62,7 +62,7 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns true if scripts cannot call the command with this name, whatever their user.
     fn hides(&self, name: &[u8]) -> bool;
 
-    /// Returns the host's measures for the budgets of scripts.
+    /// Returns the host's gauges for the time and memory budgets of scripts.
     fn gauges(&self) -> Gauges;
 }
 
@@ -185,7 +185,8 @@ pub(super) fn load_watched(task: &Task, store: &mut Store, source: Option<&mut S
     }
 }
 
-/// Puts back what a task has taken for a client that has gone, last command first. Returns false if it took nothing.
+/// Puts back the elements that a task popped for a client that has disconnected, last command first. Returns false if
+/// it popped nothing.
 pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
     let Ok(database) = store.database(task.database) else {
         return false;
@@ -199,7 +200,7 @@ pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
     for (args, reply) in calls.into_iter().rev() {
         let args = arg_slices(args);
         let addition = match (task.units(), &decode(reply)[..]) {
-            // A buyer with an id asks again.
+            // A buyer that passed an idempotency id will retry, so its units are not put back.
             (Some(_), [Reply::Integer(_)]) if args.len() == 4 => Some(
                 [args[0], b"ADD", args[2], args[3]]
                     .map(<[u8]>::to_vec)
@@ -259,7 +260,7 @@ fn texts(reply: &Reply) -> Vec<Vec<u8>> {
     }
 }
 
-/// Returns the command that adds again what another one has taken.
+/// Returns the command that undoes a pop: it adds the elements `taken` back.
 fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
     if taken.is_empty() {
         return None;
@@ -301,8 +302,8 @@ struct TaskCaller<'a> {
 }
 
 impl TaskCaller<'_> {
-    /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error
-    /// instead. What a command hands out is never dropped: it either does not run, or may exceed the limit.
+    /// Executes a command, and appends its reply. If all replies together would exceed the limit, appends an error
+    /// instead. Popped elements are never dropped: such a command either does not run, or may exceed the limit.
     fn execute_within_limit(&mut self, args: &[&[u8]], reply: &mut Recording) {
         let command = CommandSpec::find(args);
         if command.is_some_and(|command| command.grows) && !self.has_memory_for(args) {

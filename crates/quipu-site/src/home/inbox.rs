@@ -26,7 +26,8 @@ pub(super) struct Inbox {
     incarnation: Option<ReplicaId>,
     /// The requests that have not run yet, by serial number.
     requests: BTreeMap<u64, ReceivedRequest>,
-    /// The requests' serial numbers in order of arrival. Later ones need at least the same version.
+    /// The requests' serial numbers in order of arrival. A later request never needs an older version than an earlier
+    /// request.
     order: VecDeque<u64>,
     /// The size of the requests in bytes.
     bytes: usize,
@@ -41,15 +42,15 @@ pub(super) struct Inbox {
     uncommitted: usize,
     /// The size of the results in the WAL, by the position after them.
     committed: VecDeque<(WalOffset, usize)>,
-    /// The sum of both.
+    /// The sum of `uncommitted` and the sizes in `committed`.
     unconfirmed: usize,
 }
 
 /// A request of another site.
 pub(super) struct ReceivedRequest {
-    /// The changes that the asking site had.
+    /// The version of the asking site. The home must have it before it runs the request.
     pub(super) version: Arc<VersionVector>,
-    /// The position before which it had this site's WAL.
+    /// The position up to which the asking site had this site's WAL.
     pub(super) known: WalOffset,
     pub(super) to: ReplyTo,
     pub(super) task: Task,
@@ -57,7 +58,7 @@ pub(super) struct ReceivedRequest {
 }
 
 impl Inbox {
-    /// Records the incarnation that asks. Returns true if it is another one than before.
+    /// Records the incarnation of the asking site. Returns true if it has changed.
     pub(super) fn set_incarnation(&mut self, incarnation: ReplicaId) -> bool {
         self.incarnation.replace(incarnation) != Some(incarnation)
     }
@@ -65,7 +66,7 @@ impl Inbox {
     pub(super) fn add(&mut self, request: ReceivedRequest) {
         let serial = request.to.number;
         if let Some(earlier) = self.requests.get_mut(&serial) {
-            // A repeated request needs no more than the first one.
+            // A retransmitted request keeps the version of its first transmission.
             if !earlier.task.commands.is_empty() {
                 self.bytes = self.bytes + request.task.size() - earlier.task.size();
                 earlier.task = request.task;
@@ -123,7 +124,7 @@ impl Inbox {
         }
     }
 
-    /// Returns true if a request would overtake a skipped one, whose home has come back to this site since.
+    /// Returns true if a request would overtake a skipped request whose home has since moved back to this site.
     pub(super) fn would_overtake(&mut self, to: ReplyTo, store: &Store) -> bool {
         self.skipped.retain(|serial, _| {
             *serial != to.number

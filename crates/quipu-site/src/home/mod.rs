@@ -1,14 +1,14 @@
 //! Homes: commands that need a single decision run at one site, and the other sites send it requests.
 //!
-//! - **A request has a serial number, counted per incarnation of the asking site, and that site's version.**
-//!   The home executes it once it has this version. So a client finds what it has just written.
-//! - **The result is in the home's frames.** It follows all that the home knew, and survives failures.
-//! - **The asking site repeats a request** after a new link, and after a move to the new home. If its client
-//!   has gone, it repeats only a cancellation. The home then returns a known result, or never runs it.
-//! - **A home ignores serial numbers whose result it knows.** Requests confirm results, so sites forget them.
-//! - **The requests of one site run in order,** so a connection can have several open ones.
+//! - **A request carries a serial number and the version of the asking site.** Serial numbers count per incarnation.
+//!   The home executes the request once it has that version, so a client reads its own writes.
+//! - **The result is part of the home's frames.** It causally follows all that the home knew, and survives failures.
+//! - **The asking site resends a request** on a new link, and to the new home after a move. If the client has
+//!   disconnected, it sends only a cancellation. The home then returns a known result, or never runs the request.
+//! - **A home deduplicates requests by serial number.** Later requests acknowledge results, which sites then forget.
+//! - **The requests of one site run in order,** so a connection can pipeline them.
 //! - **A site that stops recalls its requests,** and awaits their results. Elements in transit still arrive.
-//! - **Only a new link, a move and a stop go through all requests.** Blocked clients thus cost nothing.
+//! - **Only a new link, a move and a stop iterate over all requests.** Idle blocked clients therefore cost nothing.
 //!
 //! An elected home is one more home, named [`ELECTED`]. Its leader has a second [`Homes`], for the draft.
 //!
@@ -74,7 +74,8 @@ struct ReplyTo {
     incarnation: ReplicaId,
     /// The number of the request: the serial number, if the incarnation is another site's.
     number: u64,
-    /// Another site's incarnation has the results of all its requests before this serial number.
+    /// For a request of another site: that site has received the results of all its requests below this serial
+    /// number.
     before: u64,
 }
 
@@ -92,7 +93,8 @@ impl ReplyTo {
     }
 }
 
-/// The limits of requests and their results, in bytes. The last one may exceed them.
+/// The flow-control limits of requests and their results, in bytes. The last request or result admitted may exceed
+/// them.
 struct Limits {
     /// The open requests of one site.
     open: usize,
@@ -123,7 +125,8 @@ pub(crate) struct Homes {
     answered: BTreeSet<NodeName>,
     positions: Positions,
     limits: Limits,
-    /// The store, and its revision of the homes, by which requests and blocked clients are sorted.
+    /// The store's incarnation and its revision of the home map when requests and blocked clients were last assigned
+    /// to homes.
     sorted_by: Option<(ReplicaId, u64)>,
     /// True if this site is about to stop, and executes nothing more for others.
     is_closed: bool,
@@ -207,7 +210,7 @@ impl Homes {
         self.requests.send(home, format, cx);
     }
 
-    /// Ends the own requests that this site can decide by now, or whose home is silent.
+    /// Ends this site's requests if it can now decide them itself, or if their home has timed out.
     pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if self.requests.is_empty() {
             return;
@@ -220,7 +223,7 @@ impl Homes {
         self.requests.time_out(&mut self.blocked, peers, cx);
     }
 
-    /// Forgets what a site has asked over a link that has ended. It asks again, and so does this one.
+    /// Forgets the requests received over a link that has ended. Both sites resend their requests on the next link.
     pub(crate) fn unlink(&mut self, name: NodeName, store: &mut Store) {
         self.forget_received(name, store);
         self.inboxes.entry(name).and_modify(Inbox::unlink);
@@ -232,7 +235,8 @@ impl Homes {
         self.requests.bytes() < self.limits.open && task.size() <= MAX_REQUEST
     }
 
-    /// Sorts requests and blocked clients again if a home has moved. A home that was briefly away forgot them.
+    /// Reassigns requests and blocked clients to their homes after a move. This is needed even if the home has moved
+    /// back, because it dropped them meanwhile.
     fn follow_moves(&mut self, cx: &mut Cx<'_>) {
         let revision = Some((cx.store.id(), cx.store.homes.revision()));
         if self.sorted_by != revision {
@@ -248,7 +252,7 @@ impl Homes {
     /// Executes the requests of this site's own clients, if it is the home by now.
     fn decide_own(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         loop {
-            // The request before can have moved the home.
+            // The previous request may have moved the home.
             self.follow_moves(cx);
             let Some((number, task)) = self.requests.next_own(cx.store) else {
                 return;
@@ -265,7 +269,8 @@ impl Homes {
         }
     }
 
-    /// Receives a peer's requests, which had this version and the results before number `before`.
+    /// Receives a peer's requests. They need `version`, and the peer has the results of all requests numbered below
+    /// `before`.
     pub(crate) fn receive(
         &mut self,
         incarnation: ReplicaId,
@@ -290,7 +295,8 @@ impl Homes {
                 number,
                 before,
             };
-            // The peer has the same limit, unless it runs an older release. It repeats what is left out.
+            // The peer enforces the same limit, unless it runs an older release. It resends the requests that are
+            // dropped here.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
                 inbox.add(ReceivedRequest {
                     version: Arc::clone(&version),
@@ -342,10 +348,11 @@ impl Homes {
         self.answered.pop_first()
     }
 
-    /// Ends the own requests that have a result, executes the received ones, and checks the buyers of bounded counters.
+    /// Ends this site's requests that have a result, executes the received requests, and checks the buyers of bounded
+    /// counters.
     pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.requests.take_results(&mut self.blocked, cx);
-        self.orphans.settle(peers, cx);
+        self.orphans.put_back_results(peers, cx);
         self.positions.record(cx.wal.end(), cx.now);
         self.follow_moves(cx);
 
@@ -378,7 +385,7 @@ impl Homes {
             if buyers.all.is_empty() {
                 self.escrow.expire(&stock, cx.now.monotonic);
             } else if self.decides(cx) {
-                // A site that does not have what the linked ones know may not even know all members.
+                // A site that has not caught up with the linked sites may not even know all members.
                 let verdict = self.escrow.check_buyers(&stock, &buyers, peers, cx);
                 for (ticket, rejection) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
@@ -519,7 +526,8 @@ impl Homes {
             previews,
         } = request;
         let is_for_us = if task.commands.is_empty() {
-            // After a move, the new home may have run the cancelled task, so only it can deny a result.
+            // After a move, the new home may have run the cancelled task, so only the new home can confirm that it
+            // never ran.
             let has_key = cx.source.is_some()
                 || peers
                     .get(to.incarnation.node)

@@ -1,7 +1,7 @@
-//! Requests that a stop could not drain, because their home was unreachable.
+//! Orphans: requests that were still open when the site stopped, because their home was unreachable.
 //!
-//! The host saves them, and the next incarnation puts back what the home has taken for their clients. It
-//! looks only at frames that arrive after its start, so a list that is read twice puts nothing back twice.
+//! The host saves them, and the next incarnation puts back the elements that the home has popped for their clients.
+//! It examines only frames that arrive after its start, so loading the list twice never puts an element back twice.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,8 @@ pub(crate) struct Orphans {
 }
 
 impl Orphans {
-    /// Encodes these requests and this incarnation's sent, open ones. Returns `None` if there are none.
+    /// Encodes the orphans, together with the requests that this incarnation has sent and that are still open.
+    /// Returns `None` if there are none.
     pub(crate) fn save(&self, open: &Requests, incarnation: ReplicaId) -> Option<Vec<u8>> {
         let mut all = self.requests.clone();
         for (home, serial, task) in open.sent().filter(|(.., task)| task.can_put_back()) {
@@ -55,8 +56,9 @@ impl Orphans {
         true
     }
 
-    /// Puts back the elements in new results of these requests.
-    pub(super) fn settle(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+    /// Puts back the popped elements in the orphans' new results, and forgets the orphans that can no longer get a
+    /// result.
+    pub(super) fn put_back_results(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if self.requests.is_empty() || cx.replica.is_loading() {
             return;
         }
@@ -73,10 +75,11 @@ impl Orphans {
             }
         });
 
-        // A home forgets the requests of an ended link, so it has no more results once its frames are here.
+        // A home drops the requests of an ended link, so no further result can come once this site has been in sync
+        // with it.
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
-        // An entry from after this start follows all that an elected home had proposed before.
+        // An entry made after this start follows everything that an elected home had proposed earlier.
         let is_open = |report: RaftGroupReport| {
             peers
                 .started()

@@ -1,8 +1,9 @@
 //! Previews: the replies that a site's own store gives to the reads of a request.
 //!
-//! The result of a request is in the log of every site. A read must not put its value there. So the asking site
-//! runs the read on its own store first, and sends the digest of that reply along. If the leader's reply has the
-//! same digest, the result has a marker in its place. Otherwise, as after a change in between, it has the reply.
+//! The result of a request is stored in the WAL of every site, so large values that were only read should stay out of
+//! it. The asking site therefore runs the read on its own store first, and sends the digest of that reply with the
+//! request. If the leader's reply has the same digest, the result contains only a marker. Otherwise, as after a
+//! concurrent change, it contains the whole reply.
 
 use quipu_store::{CommandSpec, Recording, Store, digest_of_reply, elements_of, split_replies};
 

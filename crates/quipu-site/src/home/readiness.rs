@@ -2,11 +2,11 @@
 //!
 //! A home must know all earlier decisions. It can lack some after a power cut, a restore or a forced move.
 //!
-//! - **After a start, a home gets what each linked site had** in its first heartbeat, without a timeout.
-//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind.
-//!   It then waits until all of them are linked at once, or for an operator.
-//! - **It stops deciding whenever a heartbeat has changes of this site that it lacks.**
-//! - **After a move by force, it first gets what the linked sites have of other sites.**
+//! - **After a start, a home waits for the changes in each linked site's first heartbeat,** without a timeout.
+//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then
+//!   waits until all members are linked at the same time, or until an operator intervenes.
+//! - **It stops deciding whenever a heartbeat reports changes that this site made and has lost.**
+//! - **After a forced move, it first waits for the changes that the linked sites have reported.**
 
 use std::collections::BTreeMap;
 
@@ -24,19 +24,19 @@ const LINK_TIMEOUT: u64 = 2000;
 /// Time after a start from which a non-home site serves its blocked clients in any case, in ms.
 const MAX_START_DELAY: u64 = 10_000;
 
-/// The lag that a home's clock makes up for only slowly, in milliseconds. Beyond it, the clock jumps.
+/// The largest clock lag that a home removes by slewing, in milliseconds. With a larger lag, its clock jumps.
 pub(crate) const MAX_LAG: u64 = 50;
 
-/// The time after which a home tries again to extend too many locks, in milliseconds.
+/// The delay before a home retries a clock jump that would have had to extend too many locks, in milliseconds.
 pub(crate) const CATCH_UP_INTERVAL: u64 = 30_000;
 
-/// The knowledge of a site about the decisions that it may lack.
+/// Tracks whether a site may lack earlier decisions, and which sites it must wait for.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Readiness {
-    /// True while the site has all decisions that it can know of.
+    /// True while the site has every decision that it is aware of.
     is_ready: bool,
-    /// True once the site does what needs no home, such as serving `XREAD`.
+    /// True once the site serves blocking commands that need no home, such as `XREAD`.
     has_started: bool,
     /// True while the data directory may lack any amount of what other sites have.
     is_behind: bool,
@@ -48,11 +48,11 @@ pub(crate) struct Readiness {
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
     /// Whether the site was loading, and its shared log open, at the latest check.
     checked: (bool, bool),
-    /// The sites that the latest check has found to wait for.
+    /// The sites that this site was waiting for at the latest check.
     ahead: Vec<NodeName>,
-    /// True while the site's clock stands still, because that of the previous home was behind.
+    /// True while the site's clock is frozen, because the previous home's clock was behind.
     follows: bool,
-    /// The time at which the clock can catch up by a millisecond.
+    /// The time at which the lag may next be reduced by a millisecond.
     next_millisecond: MonotonicTime,
     /// The time before which the clock does not try to jump.
     next_catch_up: MonotonicTime,
@@ -87,12 +87,12 @@ pub(crate) struct Handover {
     prefix: Vec<u8>,
     /// The previous home's clock at the move.
     time: u64,
-    /// The most by which that clock is behind this site's, in milliseconds.
+    /// An upper bound on how far the previous home's clock is behind this site's, in milliseconds.
     pub(crate) lag: u64,
 }
 
 impl Handover {
-    /// Returns the next move to a store. `leader` is this site's name if the store is a draft.
+    /// Returns the next unconfirmed handover to `store`. `leader` is this site's name if the store is a draft.
     pub(crate) fn next(
         store: &Store,
         leader: Option<NodeName>,
@@ -126,7 +126,7 @@ impl Readiness {
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
         let is_alone =
             members::others(store).is_empty() && (is_new || replica.settings().peers.is_empty());
-        // Such moves come from the WAL.
+        // Forced moves that were replayed from the WAL are old, so ignore them.
         store.homes.take_forced();
         Self {
             is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading()
@@ -177,7 +177,7 @@ impl Readiness {
             .awaited
             .get(&name)
             .is_none_or(|(known, _)| *known != heartbeat.incarnation);
-        // The target stays, or a site that keeps writing would always be ahead.
+        // Keep the first target. Otherwise this site would never catch up with a site that keeps writing.
         if is_first || has_lost && !self.has_lost_to(name, store) {
             self.awaited
                 .insert(name, (heartbeat.incarnation, missing().collect()));
@@ -185,15 +185,15 @@ impl Readiness {
         self.is_ready &= !has_lost;
     }
 
-    /// Makes a site that is behind wait again for a member whose link has ended. That member may get lost
-    /// decisions from a third one, which then loses them, too.
+    /// If this site is behind, waits again for a member whose link has ended. While unlinked, that member may receive
+    /// the lost decisions from a third site, and become their only holder.
     pub(super) fn unlink(&mut self, name: NodeName, store: &Store) {
         if self.is_behind && !self.has_lost_to(name, store) {
             self.awaited.remove(&name);
         }
     }
 
-    /// Lets the site decide as a home, if no other one can have decisions that it lacks.
+    /// Marks the site as ready to decide, once no other site can have decisions that it lacks.
     pub(crate) fn check(
         &mut self,
         others: &[NodeName],
@@ -230,8 +230,8 @@ impl Readiness {
         }
     }
 
-    /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands
-    /// still for that time, and the site decides nothing meanwhile: otherwise locks would end too early.
+    /// Accepts the homes that other sites have handed over. If this site's clock is ahead of the previous home's, it
+    /// is frozen for the difference, and the site decides nothing meanwhile. Otherwise locks would expire early.
     pub(crate) fn take_over(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
         let Sources {
             replica,
@@ -242,7 +242,8 @@ impl Readiness {
             return;
         }
 
-        // A move by force, a snapshot and the opening of the shared log do not wait for a tick.
+        // React at once to a forced move, a loaded snapshot or the opening of the shared log, without waiting for a
+        // tick.
         if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open)
         {
             self.check(&members::others(store), store, sources, now);
@@ -261,9 +262,11 @@ impl Readiness {
         self.catch_up(store, replica, now);
     }
 
-    /// Lets the clock of a fixed home jump to its host's, so that the lags of several moves do not add up.
+    /// Makes the clock of a fixed home jump forward to the host's clock, so that the lags of several moves do not add
+    /// up.
     ///
-    /// The locks are extended by as much. A site that lacks decisions would miss some of them, and waits.
+    /// All locks are extended by the size of the jump. A site that lacks decisions would miss some locks, so it
+    /// waits.
     fn catch_up(&mut self, store: &mut Store, replica: &Replica, now: Now) {
         if store.lag() <= MAX_LAG
             || now.monotonic < self.next_catch_up
@@ -284,7 +287,7 @@ impl Readiness {
         }
     }
 
-    /// Lets a clock that follows that of an earlier home catch up, as slowly as clocks are usually corrected.
+    /// Slews a lagging clock towards the host's clock, by one millisecond per [`SLEW_INTERVAL`].
     pub(crate) fn reduce_lag(&mut self, store: &mut Store, now: Now) {
         if store.lag() > 0 && now.monotonic >= self.next_millisecond {
             store.set_lag(store.lag() - 1);
@@ -305,7 +308,7 @@ impl Readiness {
             return None;
         }
 
-        // The store's clock may still be ahead of that of the previous home.
+        // The store's clock may still be ahead of the previous home's clock.
         let time = store.now().min(now.wall.before(store.lag()).0);
         let linked = members::others(store)
             .into_iter()
@@ -322,7 +325,7 @@ impl Readiness {
         self.is_behind
     }
 
-    /// Returns true if the site can decide about the keys whose home it is, and about those without one.
+    /// Returns true if the site can decide now about the keys whose home it is, and about keys without a home.
     pub(crate) const fn decides(&self, store: &Store, replica: &Replica) -> bool {
         (self.is_ready && !store.homes.is_forced() || self.has_started && !store.homes.has_own())
             && !self.follows
@@ -382,8 +385,8 @@ impl Readiness {
         home_sites(store).map(|site| (site, state(site))).collect()
     }
 
-    /// Makes a new home wait for what the linked sites have reported. Their own latest changes do not count:
-    /// an old home with a full disk reports changes that it cannot send.
+    /// Makes a new home wait for the changes that the linked sites have reported. The changes of a site's current
+    /// incarnation are excluded, because an old home with a full disk reports changes that it cannot send.
     fn await_linked(&mut self, forced: Forced, peers: &Peers) {
         self.is_ready = false;
         self.is_forced |= forced == Forced::Here;
@@ -398,7 +401,7 @@ impl Readiness {
         }
     }
 
-    /// Returns the sites that have, or may have, changes which this one must get before it decides.
+    /// Returns the sites that have, or may have, changes that this site must receive before it decides.
     fn sites_ahead(
         &self,
         others: &[NodeName],
@@ -437,14 +440,15 @@ impl Readiness {
             || !is_early && sources.replica.settings().peers.is_empty()
     }
 
-    /// Returns true if only other sites are homes, and this one has what they had. A move brings the rest.
+    /// Returns true if all homes are other sites, and this site has everything that they reported. If a home later
+    /// moves here, the move brings the remaining changes.
     fn has_all_of_homes(&self, store: &Store) -> bool {
         store.homes.has_others()
             && !self.has_lost_changes(store)
             && home_sites(store).all(|site| self.has_all_of(NodeName::new(site), store))
     }
 
-    /// Returns true if another site has reported changes of this one that are missing here.
+    /// Returns true if any site has reported changes that this site made and has lost.
     fn has_lost_changes(&self, store: &Store) -> bool {
         !self.is_ready
             && self
@@ -453,7 +457,7 @@ impl Readiness {
                 .any(|name| self.has_lost_to(*name, store))
     }
 
-    /// Returns true if a certain site has reported changes of this one that are missing here.
+    /// Returns true if the site `name` has reported changes that this site made and has lost.
     fn has_lost_to(&self, name: NodeName, store: &Store) -> bool {
         let mut awaited = self
             .awaited
@@ -463,7 +467,7 @@ impl Readiness {
         awaited.any(|change| change.0.node == store.id().node && !store.knows_change(*change))
     }
 
-    /// Returns true if a site has reported, and this one has all changes that it awaits from it.
+    /// Returns true if the site `name` has sent a heartbeat, and all changes awaited from it have arrived.
     fn has_all_of(&self, name: NodeName, store: &Store) -> bool {
         let awaited = self.awaited.get(&name);
         awaited.is_some_and(|(_, awaited)| awaited.iter().all(|change| store.knows_change(*change)))

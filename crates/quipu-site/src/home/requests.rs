@@ -33,15 +33,16 @@ const AGAIN: u64 = 1000;
 /// Time after which the request of a blocked client is sent again, in milliseconds.
 const AGAIN_WAITING: u64 = 10_000;
 
-/// Bytes of a request for which it is sent again 1 ms later. On a slow link, it is still on its way.
+/// The retransmission delay grows by 1 ms for this many bytes of a request, since a large request takes long on a
+/// slow link.
 const BYTES_PER_MILLISECOND: usize = 16;
 
 /// Time between two scans for requests to send again, in milliseconds.
 const REPEAT_INTERVAL: u64 = 250;
 
-/// Maximum number of requests that one scan sends again: of those that the home answers at once, and of those
-/// that wait. A link loses nothing until it ends, so repeats are only a safeguard. Their traffic must not
-/// grow with the number of clients.
+/// Maximum number of requests that one scan retransmits: first for non-blocking requests, then for blocking requests.
+/// A link loses nothing until it ends, so retransmission is only a safeguard. Its traffic must not grow with the
+/// number of clients.
 const MAX_REPEATS: [usize; 2] = [16, 1];
 
 /// The open requests, by the host's numbers. Ending one takes its client out of [`Blocked`].
@@ -53,13 +54,13 @@ pub(crate) struct Requests {
     bytes: usize,
     /// The size of their previews, in bytes.
     preview_bytes: usize,
-    /// The numbers of the open requests that were sent, by serial number. Each serial number gets a result,
-    /// so the ranges of answered ones that all sites remember have no lasting gaps.
+    /// The request numbers of the sent, open requests, by serial number. Every serial number eventually gets a
+    /// result, so the ranges of answered numbers that all sites store have no permanent gaps.
     sent: BTreeMap<u64, u64>,
     last_serial: u64,
     /// The open requests that end if their home is silent.
     timed: BTreeSet<u64>,
-    /// The open requests by home. This site's own outbox has those that it has yet to decide.
+    /// The open requests by home. The entry for this site has the requests that it must decide itself.
     outboxes: BTreeMap<NodeName, RequestQueue>,
     /// The incarnation that has asked.
     incarnation: Option<ReplicaId>,
@@ -73,7 +74,7 @@ struct Request {
     /// The size of the task, in bytes.
     size: usize,
     since: MonotonicTime,
-    /// The latest time at which the home was there.
+    /// The latest time at which the home was reachable.
     present: MonotonicTime,
     /// The site in whose outbox the request is.
     home: NodeName,
@@ -111,7 +112,7 @@ impl Request {
         let mut task = Arc::clone(&self.task);
         let changes = versioned_keys(&self.task).map(|name| store.watches.changes_of(name));
         if !changes.eq(self.changes.iter().copied()) {
-            watch::settle(Arc::make_mut(&mut task), false);
+            watch::apply_version_check(Arc::make_mut(&mut task), false);
         }
         Some(task)
     }
@@ -270,7 +271,7 @@ impl Requests {
         }
         .encode();
         if home.as_str() == ELECTED && !previews.is_empty() {
-            // Existing kinds of messages never change, so the digests follow this one.
+            // The encoding of an existing message never changes, so the digests are appended after it.
             message.extend(postcard::to_extend(&previews, Vec::new()).unwrap_or_default());
         }
         cx.out.push(Effect::Send(home, message.into()));
@@ -297,7 +298,7 @@ impl Requests {
     /// Ends the requests whose results have arrived in the frames of their homes.
     pub(super) fn take_results(&mut self, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         if self.incarnation != Some(cx.store.id()) {
-            // A snapshot has replaced the content, and the results would go to the earlier incarnation.
+            // A snapshot has replaced the store, and the results would go to the previous incarnation.
             while let Some(number) = self.open.keys().next().copied() {
                 let request = self.close(number, blocked, cx.store);
                 if request.is_some_and(|request| request.withdrawal != Some(Withdrawal::Cancelled))
@@ -324,7 +325,8 @@ impl Requests {
         blocked: &mut Blocked,
         cx: &mut Cx<'_>,
     ) {
-        // The asked site can become the home again, and must not run the request then. It needs no reply.
+        // The site that was first asked can become the home again, and must not run the request a second time. It
+        // needs no reply.
         if let Some(serial) = self.open.get(&number).and_then(|request| request.serial) {
             cx.store.answer(cx.store.id(), serial, self.before(), &[]);
         }
@@ -394,7 +396,7 @@ impl Requests {
             .filter_map(|request| Some((request.home, request.serial?, &*request.task)))
     }
 
-    /// Returns the serial number before which all requests have their results.
+    /// Returns the serial number below which all requests have their results.
     fn before(&self) -> u64 {
         self.sent
             .keys()
@@ -511,7 +513,7 @@ impl Requests {
 struct RequestQueue {
     /// The requests to send at once, oldest first.
     unsent: BTreeSet<u64>,
-    /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
+    /// The sent requests by retransmission time, in two sets as in [`MAX_REPEATS`].
     repeats: [BTreeSet<(MonotonicTime, u64)>; 2],
     next_repeat: MonotonicTime,
     /// The number and the time of the latest result that the home had no reason to delay.
@@ -545,7 +547,7 @@ impl RequestQueue {
         repeat
     }
 
-    /// Repeats some due requests. Returns true if this incarnation has to send a message now.
+    /// Queues some requests that are due for retransmission. Returns true if a message must be sent now.
     fn prepare(&mut self, incarnation: ReplicaId, now: MonotonicTime) -> bool {
         if now >= self.next_repeat {
             self.next_repeat = now + REPEAT_INTERVAL;
@@ -555,7 +557,8 @@ impl RequestQueue {
             }
         }
 
-        // A message of a new incarnation, even an empty one, makes the home forget the earlier one's clients.
+        // Any message from a new incarnation, even an empty one, makes the home drop the previous incarnation's
+        // blocked clients.
         let is_due = !self.unsent.is_empty()
             || self
                 .incarnation

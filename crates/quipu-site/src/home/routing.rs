@@ -114,8 +114,8 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
     }
 }
 
-/// Returns the placement of a command that changes all keys: the home of the first strong prefix. The prefixes that
-/// every cluster has count only if they are in use, so that a flush needs no home without strong keys.
+/// Returns the placement of a command that changes all keys: the home of the first strong prefix. The preset prefixes
+/// count only if they are in use, so a flush needs no home unless there are strong keys.
 #[cold]
 fn placement_of_all_keys(store: &Store) -> Placement {
     let is_default = |prefix: &[u8]| {
@@ -166,7 +166,7 @@ fn placement_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Placem
         .unwrap_or_else(|| placement_of(store, b"", from))
 }
 
-/// Returns a key's placement for a command that runs at the home in the mode `from`, and in stronger ones.
+/// Returns a key's placement for a command that runs at the home if the key's mode is `from` or stronger.
 #[inline]
 pub(crate) fn placement_of(store: &Store, key: &[u8], from: Mode) -> Placement {
     if store.homes.mode_of(key) < from {
@@ -182,7 +182,7 @@ pub(crate) fn placement_of(store: &Store, key: &[u8], from: Mode) -> Placement {
     }
 }
 
-/// Returns the site that runs a task, or `None` for that of its client.
+/// Returns the site that runs a task, or `None` if the client's own site runs it.
 ///
 /// A task that was meant for the home stays there if the mode changes. Otherwise it could run at both sites.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {

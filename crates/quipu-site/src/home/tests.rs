@@ -21,6 +21,10 @@ const NOW: Now = Now {
 const PARIS: usize = 0;
 const TOKYO: usize = 1;
 
+/// The values of the argument `forced` of `set_home`.
+const FORCED: bool = true;
+const HANDED_OVER: bool = false;
+
 /// Two linked sites, of which paris is the home.
 struct Pair {
     sites: [Host; 2],
@@ -57,9 +61,9 @@ impl Pair {
             answers: BTreeMap::new(),
             traffic: 0,
         };
-        pair.pass(300);
-        pair.sites[PARIS].store.set_home(b"", "paris", true);
-        pair.pass(300);
+        pair.run_for(300);
+        pair.sites[PARIS].store.set_home(b"", "paris", FORCED);
+        pair.run_for(300);
         pair
     }
 
@@ -78,17 +82,21 @@ impl Pair {
         shown(&[reply])
     }
 
-    fn ask(&mut self, task: Task) -> u64 {
+    /// Submits a task at tokyo, and returns the number of its request.
+    fn submit(&mut self, task: Task) -> u64 {
         self.sites[TOKYO].ask(task, self.now).unwrap()
     }
 
-    fn forward(&mut self, task: Task) -> String {
-        let number = self.ask(task);
+    /// Submits a task at tokyo, delivers the request and its result, and returns the reply.
+    fn submit_and_wait(&mut self, task: Task) -> String {
+        let number = self.submit(task);
         self.exchange();
         self.answer(TOKYO, number).unwrap()
     }
 
-    fn block(&mut self, at: usize, line: &str) -> u64 {
+    /// Starts a command that must block, and returns the number of its request.
+    fn start_blocking(&mut self, at: usize, line: &str) -> u64 {
+        // `wait` returns `Err` with the request number if the command blocks, which is the expected case here.
         self.sites[at].wait(task(line), self.now).unwrap_err()
     }
 
@@ -97,7 +105,10 @@ impl Pair {
     }
 
     fn send(&mut self, from: usize) -> Vec<Vec<u8>> {
-        self.step(from, Input::Room(self.sites[1 - from].name(), usize::MAX))
+        self.step(
+            from,
+            Input::Writable(self.sites[1 - from].name(), usize::MAX),
+        )
     }
 
     fn receive(&mut self, at: usize, messages: &[Vec<u8>]) {
@@ -112,13 +123,14 @@ impl Pair {
         self.receive(1 - from, &messages);
     }
 
-    /// Lets tokyo send, and paris answer.
+    /// Delivers tokyo's messages to paris, and then paris's messages to tokyo.
     fn exchange(&mut self) {
         self.deliver(TOKYO);
         self.deliver(PARIS);
     }
 
-    fn pass(&mut self, millis: u64) {
+    /// Advances the time in steps of 100 ms, rounding down. Each step ticks both sites and delivers their messages.
+    fn run_for(&mut self, millis: u64) {
         for _ in 0..millis / 100 {
             self.now = Now {
                 wall: self.now.wall + 100,
@@ -194,7 +206,7 @@ fn linked() -> [Host; 2] {
 #[test]
 fn a_cancelled_request_never_runs() {
     let [mut paris, mut tokyo] = linked();
-    paris.store.set_home(b"", "tokyo", true);
+    paris.store.set_home(b"", "tokyo", FORCED);
     paris.ask(task("SETNX one 1"), NOW).unwrap();
     tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
     let number = paris.ask(task("SETNX two 2"), NOW).unwrap();
@@ -205,11 +217,13 @@ fn a_cancelled_request_never_runs() {
     assert!(tokyo.store.has(b"one") && !tokyo.store.has(b"two"));
 }
 
-/// The site that was asked first learns what the request needs when it is the home again.
+/// The original home receives the causal dependencies of the request only when it is the home again. By then the
+/// sender has run the request itself.
 #[test]
-fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
+fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
+    // Tokyo is the home. It receives two requests, but not the write of paris on which they depend.
     let [mut paris, mut tokyo] = linked();
-    tokyo.at(NOW.wall.0).store.set_home(b"", "tokyo", true);
+    tokyo.at(NOW.wall.0).store.set_home(b"", "tokyo", FORCED);
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     paris.call("INCR n");
     for number in 1..3 {
@@ -221,13 +235,15 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
         };
         tokyo.receive("paris", &[request.into_vec()]);
     }
-    // The client of the second request leaves.
+
+    // The client of the second request leaves. The home moves to paris, which runs the first request itself.
     paris.abandon(2);
-    tokyo.store.set_home(b"", "paris", false);
+    tokyo.store.set_home(b"", "paris", HANDED_OVER);
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     paris.step(Input::Tick);
-    paris.store.set_home(b"", "tokyo", false);
-    // The first frame arrives last, so tokyo applies all of them at once.
+
+    // The home moves back. The first frame arrives last, so tokyo applies all frames at once.
+    paris.store.set_home(b"", "tokyo", HANDED_OVER);
     let mut messages = paris.send("tokyo", 1 << 20);
     messages.reverse();
     tokyo.receive("paris", &messages);
@@ -237,16 +253,17 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     );
 }
 
-/// The first request of a new home moves the home away again. The second one then waits for the other site.
+/// The first request that a new home runs moves the home away again. The second request must then wait for the other
+/// site.
 #[test]
 fn a_request_does_not_run_here_after_one_that_has_moved_the_home() {
     let [mut paris, _] = linked();
     paris.add_member("tokyo");
-    paris.store.set_home(b"", "tokyo", true);
+    paris.store.set_home(b"", "tokyo", FORCED);
     for line in ["QUIPU.HOME * tokyo FORCE", "SETNX two 2"] {
         paris.ask(task(line), NOW).unwrap();
     }
-    paris.store.set_home(b"", "paris", true);
+    paris.store.set_home(b"", "paris", FORCED);
     let (mut cx, homes, peers) = paris.parts();
     homes.decide_own(peers, &mut cx);
     assert!(matches!(paris.out[..], [Effect::Answer(1, _)]) && !paris.store.has(b"two"));

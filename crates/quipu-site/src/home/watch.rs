@@ -1,8 +1,8 @@
 //! Watched keys of a transaction that runs at the home.
 //!
-//! A request has a digest of each small key. A digest of a large key would take too long, so the home looks
-//! at the changes that the asking site had not seen instead: the frames in transit. The asking site watches
-//! the key until the request has ended, and so vouches for it up to the version that it sends.
+//! A request carries a digest of each small key. Hashing a large key would take too long, so the home instead
+//! searches the frames that the asking site had not seen. The asking site watches the key until the request has
+//! ended, which covers all changes up to the version that it sends.
 //!
 //! A digest misses a change that was undone (the ABA problem). The home therefore searches these frames for
 //! small keys too.
@@ -16,7 +16,8 @@ use crate::protocol::{MonotonicTime, Now, Task, WalOffset};
 use crate::replica::{Cx, version_up_to};
 use crate::wal::Entry;
 
-/// The first format whose releases know [`BY_VERSION`]. Earlier ones take it for the digest of other content.
+/// The first format whose releases know [`BY_VERSION`]. Earlier releases mistake it for the digest of a different
+/// value.
 const FORMAT_BY_VERSION: u8 = 6;
 
 /// In place of a digest: the key must have no change beyond the version of the request.
@@ -36,7 +37,8 @@ const MAX_UNSEEN: usize = 32 << 20;
 const POSITION_INTERVAL: u64 = 100;
 const MAX_POSITIONS: usize = 128;
 
-/// Recent WAL ends, newest first. A heartbeat can overtake a request, which then needs confirmed frames.
+/// Recent end positions of the WAL, newest first. A heartbeat can overtake a request, so the check of that request
+/// may need frames that the heartbeat has already confirmed.
 #[derive(Default)]
 pub(super) struct Positions {
     ends: VecDeque<WalOffset>,
@@ -67,7 +69,9 @@ impl Positions {
             .find_map(|start| search(&names, version, start, cx))
         {
             Some(SearchResult::Nothing) => check_expiry(task, cx.store),
-            Some(SearchResult::Change | SearchResult::TooMuch) | None => settle(task, false),
+            Some(SearchResult::Change | SearchResult::TooMuch) | None => {
+                apply_version_check(task, false);
+            }
         }
     }
 
@@ -133,11 +137,11 @@ fn keys_with(task: &Task, mark: [u8; 20]) -> impl Iterator<Item = &[u8]> {
 /// Ends the comparison of large keys that have no new changes. Expiry is the only thing left to look for.
 pub(super) fn check_expiry(task: &mut Task, store: &Store) {
     let is_unchanged = keys_with(task, BY_VERSION).all(|name| store.has(name));
-    settle(task, is_unchanged);
+    apply_version_check(task, is_unchanged);
 }
 
-/// Ends the comparison by version with its result.
-pub(super) fn settle(task: &mut Task, is_unchanged: bool) {
+/// Replaces the by-version markers of a task with the result of the check: removes them, or sets them to [`CHANGED`].
+pub(super) fn apply_version_check(task: &mut Task, is_unchanged: bool) {
     let Some(watched) = &mut task.watched else {
         return;
     };

@@ -1,4 +1,4 @@
-//! Edited strings: the progress up to which their edits are folded, and the end of their conflicts.
+//! Garbage collection for edited strings: folding causally stable edits into the value, and resolving conflicts.
 
 use quipu_crdt::NodeName;
 use quipu_store::{CommonProgress, EDITS, RaftGroupReport, Store, fold_edits, rewrite_string};
@@ -15,8 +15,8 @@ const MAX_REWRITTEN: usize = 100;
 /// Time between two requests of a read replica for the same strings, in milliseconds.
 const ASK_EVERY: u64 = 1000;
 
-/// Folds the edits that no site can still precede, and rewrites the strings on which sites may differ.
-/// `others` includes the sites that are joining over links.
+/// Folds the causally stable edits, before which no site can insert an edit any more, and rewrites the strings on
+/// which sites may differ. `others` includes the sites that are joining over links.
 pub(super) fn fold(
     others: &[NodeName],
     peers: &Peers,

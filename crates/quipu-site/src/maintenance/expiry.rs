@@ -1,7 +1,7 @@
-//! The removal of expired keys. A key stays, hidden, until no member can extend its TTL any more.
+//! The removal of expired keys. An expired key is hidden, but stays until no member can extend its TTL any more.
 //!
-//! A linked member cannot once its clock is past the expiry. An unlinked one cannot if it never had the key.
-//! An elected home counts as a linked member, with its latest entry as its heartbeat.
+//! A linked member cannot extend the TTL once its clock is past the expiry. An unlinked member cannot extend it if it
+//! never received the key. An elected home counts as a linked member, with its latest entry as its heartbeat.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ pub(crate) fn expire(
         MAX_EXPIRED,
     );
 
-    // Absent members hold back the removal above, but not that of keys that they never received.
+    // Absent members block the removal above, but keys that they never received can still be removed.
     if let Some((since, until)) = Absence::new(store, peers, shared_log).common(store, peers) {
         others.retain(|name| peers.is_linked(*name));
         count = count.max(store.expire(
@@ -55,7 +55,7 @@ pub(crate) fn expire(
     count == MAX_EXPIRED
 }
 
-/// Tells the linked sites which members have no link to this one, if there are any.
+/// Tells the linked sites which members have no link to this site, if there are any.
 pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>, cx: &mut Cx<'_>) {
     let absence = Absence::new(cx.store, peers, shared_log);
     if cx.store.format() >= EXTENDED_MESSAGES && !absence.since.is_empty() {
@@ -107,9 +107,9 @@ impl Absence {
         }
     }
 
-    /// Returns the time since which these members can have received nothing from any site, and the time that
-    /// all linked sites have reached. Returns `None` if no member is absent, or if one of them may be linked
-    /// to another site. Format 4 does not tell.
+    /// Returns the time since which the absent members cannot have received anything from any site, and the time that
+    /// all linked sites have reached. Returns `None` if no member is absent, or if an absent member may be linked to
+    /// another site. Sites with format 4 do not report their absent members.
     fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
         if store.format() < EXTENDED_MESSAGES {
             return None;

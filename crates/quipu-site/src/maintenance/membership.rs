@@ -24,8 +24,8 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// Records the other members, and writes the newest format that every site can read. Until then, each site
-    /// can return to the previous release. A member that is not linked could run that one by now.
+    /// Records the other members, and switches to the newest format that every site can read. Until that switch, each
+    /// site can be rolled back to the previous release. An unlinked member may have been rolled back already.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;

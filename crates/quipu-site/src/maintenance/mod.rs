@@ -1,4 +1,4 @@
-//! The periodic work that depends on what all members have. This file drops what no site needs any more.
+//! Periodic work that depends on the progress of all members. This file trims the WAL and collects garbage.
 //!
 //! `membership.rs` dials and chooses the format, `expiry.rs` removes keys, `values.rs` requests values.
 //! `edits.rs` folds the edits of strings.
@@ -30,7 +30,7 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
     ));
 }
 
-/// Drops the store's metadata that no member can need any more, and frees removed content that is left.
+/// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values.
 pub(crate) fn collect_garbage(
     others: &[NodeName],
     peers: &mut Peers,
@@ -39,15 +39,15 @@ pub(crate) fn collect_garbage(
 ) {
     peers.fold_incarnations(others, cx.store);
 
-    // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site
-    // without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
+    // `FLUSHALL` can be a single change only if this site lacks no frame that a member may have discarded. A diskless
+    // site may have no peer to fetch such frames from, and a snapshot does not show which keys survive the flush.
     let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
     cx.store
         .recent
         .allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
 
     if others.iter().all(|name| peers.get(*name).is_some()) {
-        // A site can have flushed before it was forgotten, and return.
+        // A site may have flushed before it was removed from the cluster, and may rejoin.
         let has_change =
             |author, number| peers.versions().all(|version| version.of(author) >= number);
         cx.store
@@ -59,7 +59,7 @@ pub(crate) fn collect_garbage(
     peers.collect_read_keys(cx.store);
     quipu_store::settle_disputes(cx.store);
 
-    // A site writes before this one knows it as a member. Through a shared log it can join without any link.
+    // A new site can write before this site knows it as a member. With a shared log, it can join without any link.
     let writers: Vec<_> = peers.with_recently_linked(others, cx.store.now()).collect();
     cx.store.expect_others(shared_log.is_some());
     cx.store.update_stable(&writers);

@@ -1,4 +1,4 @@
-//! Values that a site lacks because it could not apply a patch. Another site writes them out.
+//! Recovery of missing values. A site that could not apply a patch asks another site to write the whole value again.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::replication::Peers;
 /// Time after which a site asks again, in milliseconds.
 const AGAIN: u64 = 1000;
 
-/// Time for which only the author's site is asked, so that one answer is made.
+/// Time for which only the author's site is asked, so that only one site answers, in milliseconds.
 const AUTHOR_ONLY: u64 = 5000;
 
 /// Time after which a value that no member has counts as lost, in milliseconds. A killed process can lose a
@@ -85,7 +85,8 @@ impl ValueRequests {
             match &members {
                 None => asked.complete = now,
                 Some(members) if now.since(asked.complete) >= LOST => {
-                    // One site settles the value for all: the author's, or the first if that was forgotten.
+                    // Only one site gives the value up, on behalf of all: the author's site, or the first member if
+                    // the author was removed.
                     let decider = if members.contains(&author) {
                         Some(&author)
                     } else {

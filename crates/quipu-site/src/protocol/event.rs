@@ -15,19 +15,20 @@ pub enum Input<'a> {
     Tick,
     /// A message has arrived from a linked site.
     Received(NodeName, &'a [u8]),
-    /// The link to a site can take about this many bytes. It comes every 100 ms, and soon after a commit.
-    Room(NodeName, usize),
+    /// Flow control: the link to a site can take about this many bytes. The runtime sends this every 100 ms, and soon
+    /// after a commit.
+    Writable(NodeName, usize),
     /// The WAL was synced, or the site [needs a poll](crate::Site::needs_poll). Every other input polls, too.
     Poll,
     /// The link to a site has ended.
     Unlinked(NodeName),
     /// The disk can take a further part of the snapshot that is [being saved](crate::Site::is_snapshotting).
-    SnapshotRoom,
+    SnapshotWritable,
     /// The snapshot up to this position is durable and has this size, or could not be written.
     SnapshotSaved(WalOffset, Option<u64>),
-    /// More memory is used than allowed, or no longer.
+    /// Memory use has exceeded the limit (true), or has fallen below it again (false).
     Full(bool),
-    /// The engine of the shared log has answered, or there may be frames for it.
+    /// The shared log's server has replied, or is ready for more frames.
     SharedLog(EngineReply<'a>),
 }
 
@@ -74,6 +75,9 @@ pub const IN_SYNC: &str = "in sync";
 pub const CLOCKS_DIFFER: &str =
     "in sync, but the clocks of the two sites differ by more than 10 seconds";
 
+/// The state of a link while this site merges the peer's snapshot with its own data.
+pub const MERGING: &str = "both sites have writes that no log has any more: merging";
+
 /// The end of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -92,14 +96,17 @@ pub struct Reason {
     pub text: String,
     /// True if the operator of the other site must know it as well.
     pub is_for_both: bool,
+    /// True if the sites have diverged and cannot merge, so an operator must restart one with an empty directory.
+    pub needs_reset: bool,
 }
 
 impl Reason {
     /// Creates a reason for the operator of this site.
-    pub(crate) fn local(text: impl Into<String>) -> Self {
+    pub fn local(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
             is_for_both: false,
+            needs_reset: false,
         }
     }
 
@@ -108,6 +115,19 @@ impl Reason {
         Self {
             text: text.into(),
             is_for_both: true,
+            needs_reset: false,
+        }
+    }
+
+    /// Creates the reason for a link to a site whose data has diverged, and cannot be merged.
+    pub(crate) fn diverged(peer: NodeName) -> Self {
+        let text = format!(
+            "this site and {peer} each lack changes that the other's log no longer has: start one with an empty data \
+             directory and --peer"
+        );
+        Self {
+            needs_reset: true,
+            ..Self::for_both(text)
         }
     }
 
@@ -134,12 +154,13 @@ pub enum SnapshotStep {
     End(u64),
 }
 
-/// A request to the engine.
+/// A request to the *engine*: the server that stores the shared log, such as NATS JetStream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineRequest {
     /// Begin a session. The runtime no longer answers earlier requests.
     Begin,
-    /// Append a message of this site if its last one has this position. 0 means that the shared log has none.
+    /// Append a message, on condition that this site's previous message has this position. 0 means that the shared
+    /// log has no message of this site.
     Append(u64, Vec<u8>),
     /// Read the messages after this position, and wait until there is one.
     Read(u64),
@@ -175,8 +196,8 @@ pub enum EngineReply<'a> {
     Saved,
     /// The session has ended. A request without an answer may have had its effect.
     Failed,
-    /// The site may have frames to append. This comes soon after a commit.
-    Room,
+    /// Flow control: the engine can take the site's next frames. The runtime sends this soon after a commit.
+    Writable,
     /// The engine no longer has the message at this position. It may lack earlier ones too.
     Removed(u64),
 }

@@ -20,10 +20,11 @@ pub(crate) const EXTENDED_MESSAGES: u8 = 5;
 /// The first format whose releases know [`Message::Subscriptions`] and shard channels.
 pub(crate) const BARRIERS: u8 = 6;
 
-/// A message on a link. New kinds are added at the end, because the position is their number.
+/// A message on a link. Add new variants at the end, because a variant is encoded by its index.
 #[derive(Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// A site's version and clocks, sent after a commit. It has others' changes only once they are written.
+    /// A site's version and clocks, sent after a commit. The version includes other sites' changes only once they are
+    /// written to the WAL.
     Heartbeat {
         /// The incarnation that the site writes as.
         incarnation: ReplicaId,
@@ -52,10 +53,10 @@ pub enum Message<'a> {
         /// The message.
         payload: &'a Bytes,
     },
-    /// A problem that the other site has found, for the operator of this one.
+    /// An error that the sender has found, for the receiver's operator.
     Problem(&'a str),
-    /// The other site lacks a value under this key, because it could not apply a patch. A site that has the
-    /// value writes it out for all. The request is repeated until it has arrived. Since format 5.
+    /// The sender lacks the value of this key, because it could not apply a patch. A site that has the value writes
+    /// it again for all sites. The request is repeated until the value has arrived. Since format 5.
     MissingValue(&'a Bytes),
     /// The members without a link to the site, each with the time since which it has been sent nothing. This
     /// kind is only sent to sites that can read format 5.
@@ -66,9 +67,9 @@ pub enum Message<'a> {
         #[serde(borrow)]
         members: Vec<(&'a str, u64)>,
     },
-    /// The other site cannot apply a frame that this one has, and needs a snapshot. Since format 5.
+    /// The sender cannot apply a frame that the receiver has, and needs a snapshot. Since format 5.
     Stuck,
-    /// Commands that the other site, a home, runs for the clients of this one. Since format 5.
+    /// Commands that the receiver, a home, should run for the sender's clients. Since format 5.
     Requests {
         /// The incarnation that asks.
         incarnation: ReplicaId,
@@ -91,7 +92,7 @@ pub enum Message<'a> {
         number: u64,
         /// The number of units that the buyers lack.
         needed: i64,
-        /// The number of units that the other site wants beyond that, because it sells much.
+        /// The number of extra units that the sender wants to prefetch, because it has a high rate of sales.
         more: i64,
     },
     /// The other site has transferred the units that it can spare. Since format 5.
@@ -116,8 +117,8 @@ pub enum Message<'a> {
         /// The text, or `None` if the other site has flushed the script.
         text: Option<&'a Bytes>,
     },
-    /// A client of the other site waits until this one has on disk what it has confirmed. The number is the
-    /// position of that in the other site's WAL. Since format 6.
+    /// A client of the sender waits until the receiver has synced the changes that it has confirmed. The offset is
+    /// the end of those changes in the sender's WAL. Since format 6.
     SyncRequest(WalOffset),
     /// The other site has done the fsync for the [request](Self::SyncRequest) with this number. Since format 6.
     Synced(WalOffset),
@@ -144,7 +145,7 @@ pub enum Message<'a> {
         #[serde(borrow)]
         message: RaftMessage<'a>,
     },
-    /// Like [`Message::Raft`], but with entries. They travel behind the frames that they have seen.
+    /// Like [`Message::Raft`], but with entries. They are queued behind the frames of their causal past.
     Entries {
         /// The Raft group that the message is about.
         group: ReplicaId,
@@ -193,7 +194,8 @@ pub struct Divergence {
     pub(crate) wants_snapshot: bool,
 }
 
-/// A kind of traffic. A link keeps the order within each, and shares bandwidth. The numbers are sent.
+/// A traffic class. A link keeps the order within each class, and shares its bandwidth between classes. The
+/// discriminants are part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     /// Heartbeats and what goes with them. They go first.
@@ -279,15 +281,15 @@ fn encode_bytes(kind: u8, bytes: &Rope) -> Rope {
     message
 }
 
-/// The part that a site takes in the election of a home. The numbers are sent.
+/// A site's role in the election of a home. The discriminants are part of the wire format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
     /// The site can be a voter, and the leader.
     #[default]
     Voter = 0,
-    /// The site has the content, but never votes.
+    /// The site has the data, but never votes.
     NonVoter = 1,
-    /// The site only votes. It has no content, and is not a member.
+    /// The site only votes. It has no data, and is not a member.
     Witness = 2,
 }
 
@@ -306,8 +308,8 @@ pub struct Hello {
     pub challenge: u128,
     /// The answer to the other end's challenge, if there was one.
     pub proof: ByteBuf,
-    /// The oldest and the newest format that the site can read. They follow the rest, which the first release
-    /// with links (format 4) ignores. It sends none itself.
+    /// The oldest and the newest format that the site can read. They are encoded after the fields above. The first
+    /// release with links (format 4) ignores them, and sends none.
     #[serde(skip, default = "first_release")]
     pub formats: (u8, u8),
     /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.

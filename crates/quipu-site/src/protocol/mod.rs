@@ -13,7 +13,7 @@ mod time;
 mod topic;
 
 pub use event::{
-    CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, Outcome, Reason,
+    CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, MERGING, Outcome, Reason,
     SnapshotStep, StoredMessage,
 };
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};

@@ -6,7 +6,7 @@ use serde_bytes::Bytes;
 
 use crate::protocol::WallTime;
 
-/// A message of the consensus protocol. New kinds are added at the end, because the position is their number.
+/// A message of the consensus protocol. Add new variants at the end, because a variant is encoded by its index.
 ///
 /// Any message may be lost. Entries travel with the data, so the other kinds can overtake them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -73,7 +73,7 @@ pub struct RaftHeartbeat {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Append<'a> {
     pub(crate) term: Term,
-    /// The number of rejections that the leader has acted on. Each one makes those of earlier rounds obsolete.
+    /// The number of times that the leader has rewound the stream. It ignores rejections from earlier rounds.
     pub(crate) round: u64,
     /// The latest entry that the leader has applied. Entries up to it arrive as ordinary frames.
     pub(crate) committed: Position,

@@ -84,7 +84,7 @@ pub struct Now {
 pub struct Reading {
     /// The sender's monotonic clock.
     pub(crate) sent: MonotonicTime,
-    /// The least that the receiver's monotonic clock showed at that moment, or 0 if that is unknown.
+    /// A lower bound on the receiver's monotonic clock at the time of sending, or 0 if none is known.
     pub(crate) echo: MonotonicTime,
     /// The time that the sender uses, and its host's wall clock.
     pub(crate) time: WallTime,
@@ -96,11 +96,11 @@ pub struct Reading {
 /// The evidence for a site's time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Trust {
-    /// The site has no data yet, or data from later than its host clock.
+    /// The site has no data yet, or has data that is newer than its host clock.
     #[default]
     Suspect,
     /// The site has only its host clock.
     Unconfirmed,
-    /// Another site has had the same time, or there was no other one.
+    /// Another site has agreed with the time, or the site has no peers.
     Confirmed,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use quipu_store::{Frame, FrameError, Receipt, Rope, Store};
 
-/// Frames that arrived before something that their authors had seen.
+/// Frames that arrived before their causal dependencies.
 #[derive(Clone, Debug, Default)]
 pub struct CausalBuffer {
     /// Waiting frames by author and first number. Only the first of each author can be the next to apply, so
@@ -48,7 +48,8 @@ impl CausalBuffer {
         learned
     }
 
-    /// Returns the frame that is stuck: the store no longer remembers what it needs for it.
+    /// Returns the *stuck* frame, if there is one: a flush that needs earlier frames which the store no longer keeps
+    /// in memory.
     pub(crate) fn stuck(&self) -> Option<&Frame> {
         self.early.get(&self.stuck?)?.values().next()
     }

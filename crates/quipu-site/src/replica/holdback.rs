@@ -1,4 +1,4 @@
-//! Own frames that no other site may get before they are durable.
+//! Holding back this site's frames until they are durable, where sending them earlier would be unsafe.
 //!
 //! After a crash, a home must know the results that it has sent. After a power cut, a site must know which
 //! units of a bounded counter it has sold or transferred, or it would sell them again. For the same reason,
@@ -14,7 +14,8 @@ pub(crate) struct Holdback {
     results: WalOffset,
     /// The end of the WAL after the latest sale or transfer, of units or of keys.
     escrow: WalOffset,
-    /// True while a start would count the directory as behind. Results may then be sent unsynced.
+    /// True while the directory is marked as behind, so that a restart would first catch up with all members. Results
+    /// may then be sent unsynced.
     is_marked: bool,
     /// True if frames were held back since the last call of `take_withheld`.
     has_withheld: bool,
@@ -35,7 +36,7 @@ impl Holdback {
         self.is_marked = is_marked;
     }
 
-    /// Returns the position up to which others may have this site's own frames.
+    /// Returns the WAL position up to which this site's own frames may be sent.
     pub(super) fn sendable(&mut self, wal: &dyn Wal) -> WalOffset {
         let results = if self.has_unwritten_results(wal) {
             wal.durable()

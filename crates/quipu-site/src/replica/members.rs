@@ -109,7 +109,7 @@ pub(crate) fn record_site_of_witness(store: &mut Store, site: &Hello) {
     }
 }
 
-/// Sets the modes of prefixes that have another one. Returns false if the format has no modes.
+/// Sets the modes of the prefixes whose current mode differs. Returns false if the format has no modes.
 pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
     if store.format() < MODES {
         return false;

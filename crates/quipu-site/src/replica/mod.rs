@@ -1,4 +1,4 @@
-//! The local replica: how changes enter the store and the WAL, and whether clients may use the content.
+//! The local replica: how changes enter the store and the WAL, and whether clients may use the data.
 //!
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
@@ -32,7 +32,7 @@ const STUCK_INTERVAL: u64 = 2000;
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
-    /// The site does not have the content of its cluster yet.
+    /// The site has not loaded its cluster's data yet.
     Loading,
     /// More memory is used than allowed.
     Full,
@@ -49,7 +49,7 @@ pub(crate) struct Replica {
     uses_shared_log: bool,
     only_reads: bool,
     rejection: Option<Rejection>,
-    /// The version that the content must reach after a snapshot has replaced it.
+    /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<VersionVector>,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
     next_request: MonotonicTime,
@@ -104,7 +104,7 @@ impl Replica {
         }
     }
 
-    /// Lets clients use the content.
+    /// Ends the loading state, so that clients may use the data.
     pub(crate) fn open(&mut self, store: &mut Store) {
         self.target = None;
         self.rejection = None;
@@ -130,7 +130,8 @@ impl Replica {
         is_due
     }
 
-    /// Records whether a start would count the data directory as behind. Results may then be sent unwritten.
+    /// Records whether the data directory is marked as behind. While it is, results may be sent before they are
+    /// written.
     pub(crate) const fn set_marked(&mut self, is_marked: bool) {
         self.holdback.set_marked(is_marked);
     }
@@ -166,7 +167,8 @@ impl Replica {
         self.rejection == Some(Rejection::Loading)
     }
 
-    /// Returns `None` unless a snapshot has replaced the content, and then whether its last frames are here.
+    /// Returns whether the store has reached the target version of a received snapshot, or `None` if there is no such
+    /// target.
     pub(crate) fn has_reached_target(&self, store: &Store) -> Option<bool> {
         self.target.as_ref().map(|target| store.knows(target))
     }
@@ -202,7 +204,7 @@ impl Replica {
     }
 }
 
-/// The context of one step: everything with which a part changes the content and causes effects.
+/// The context of one step: everything that a component needs to change the store and to emit effects.
 pub(crate) struct Cx<'a> {
     pub(crate) store: &'a mut Store,
     /// The site's own store, if `store` is the draft of an elected home.
@@ -242,7 +244,7 @@ impl Cx<'_> {
         }
     }
 
-    /// Returns the position of the WAL up to which others may have this site's own frames.
+    /// Returns the WAL position up to which this site's own frames may be sent.
     pub(crate) fn sendable(&mut self) -> WalOffset {
         self.replica.holdback.sendable(self.wal)
     }
@@ -315,8 +317,8 @@ impl Cx<'_> {
         self.replica.rejection = Some(Rejection::Loading);
     }
 
-    /// Applies flushes for which the store has to apply frames again that it no longer remembers. The WAL has
-    /// them, because the author of a flush lacked them.
+    /// Applies the stuck flushes, which must reapply frames that the store no longer keeps in memory. The WAL still
+    /// has those frames, because the author of the flush lacked them.
     fn free_stuck(&mut self) {
         if self.replica.buffer.stuck().is_some() {
             self.commit();

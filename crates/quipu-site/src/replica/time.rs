@@ -10,7 +10,7 @@ use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, WallTime};
 /// The consequences of a decision about the time for the higher layers.
 #[derive(Default)]
 pub(crate) struct TimeChange {
-    /// True if the time went back. A start would begin with the wrong time of the latest snapshot.
+    /// True if the time went back. A restart would otherwise resume from the wrong time in the latest snapshot.
     pub(crate) needs_snapshot: bool,
     /// True if earlier times are from another clock.
     pub(crate) has_jumped: bool,

@@ -48,7 +48,8 @@ impl Audience {
         self.here.set(kind, name, number);
 
         for site in self.sites.values_mut().filter(|site| site.knows(kind)) {
-            // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
+            // A subscription that ends before it is reported leaves no entry, so the backlog of a slow link stays
+            // bounded.
             let topic = (kind, name.to_vec());
             let is_unknown = site
                 .unsent

@@ -30,8 +30,8 @@ pub(crate) fn max_silence(site: &str) -> u64 {
     }
 }
 
-/// Time for which a site may lack changes that the WAL no longer has, before it receives a snapshot, in
-/// milliseconds. Another site could have the changes.
+/// Time for which a peer may lack changes that the WAL no longer has, before it is sent a snapshot, in milliseconds.
+/// A third site may supply the changes meanwhile.
 const GAP: u64 = 2000;
 
 /// Time for which a site that has begun to join may still become a member, in milliseconds.
@@ -141,7 +141,7 @@ impl Peers {
         }
     }
 
-    /// Makes the next message about keys that were read here. Links take it when they have room.
+    /// Builds the next message about keys that were read here. Each link sends it when it is writable.
     pub(crate) fn collect_read_keys(&mut self, store: &mut Store) {
         let keys = store.keys.take_read();
         if !keys.is_empty() {
@@ -184,8 +184,8 @@ impl Peers {
         needed
     }
 
-    /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A
-    /// site without others could be a copy of another such site, and both would fold the same increments.
+    /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site
+    /// without peers never folds: it could be a copy of another such site, and both would fold the same increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
         if !self.has_folded
             && !others.is_empty()
@@ -297,7 +297,7 @@ impl Peers {
         members.iter().copied().chain(joining.map(|(name, _)| name))
     }
 
-    /// Returns true if no linked site on the shared log has a name before this one.
+    /// Returns true if this site's name sorts first among the linked sites that use the shared log.
     pub(crate) fn is_first_on_shared_log(&self, me: NodeName) -> bool {
         self.linked()
             .all(|(name, peer)| !peer.is_on_shared_log || name > me)
@@ -336,7 +336,7 @@ impl Peers {
             .chain(self.forgotten.values())
     }
 
-    /// Returns the changes that this site and all these others have, and that an elected home has seen.
+    /// Returns the changes that this site, all `others` and any elected home have seen.
     pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> VersionVector {
         let version = RaftGroupReport::version(store).unwrap_or_else(|| store.version());
         let mut common = VersionVector::default();
@@ -363,13 +363,15 @@ pub struct Peer {
     /// The incarnation that began the link. A snapshot replaces it, maybe before slower handshakes end.
     linked_as: Option<ReplicaId>,
     reads: u8,
-    /// The number of the site's directory, if the site can vote.
+    /// The site's directory id, if the site can vote.
     voter: Option<u64>,
     progress: FrameProgress,
     known: WalOffset,
-    /// The first WAL position that a `FLUSHALL` of the site can need, as it may have lacked the frame.
+    /// The first WAL position that may have to be reapplied after a `FLUSHALL` of the peer, because the peer may have
+    /// lacked that frame.
     needed: WalOffset,
-    /// A version of the site, and what it then had of the WAL. The rest is needed until this version is here.
+    /// A version of the peer, and the WAL position that the peer had at that version. The WAL after `needed` must be
+    /// kept until this site has that version.
     reached: Option<(VersionVector, WalOffset)>,
     last_seen: u64,
     arrived: MonotonicTime,
@@ -392,7 +394,8 @@ pub struct Peer {
     read_keys: u64,
 }
 
-/// The [classes](crate::Class) with messages waiting in a link. The site adds none, but sends heartbeats.
+/// The [traffic classes](crate::Class) that have messages queued on a link. The site adds no messages to these
+/// classes, but still sends heartbeats.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Backlog {
     /// True if frames or parts of a snapshot wait.
@@ -441,7 +444,8 @@ impl Peer {
         self.reads
     }
 
-    /// Returns true if the link's latest [`Room`](crate::Input::Room) was not used, except for a heartbeat.
+    /// Returns true if the site had nothing but a heartbeat to send at the latest
+    /// [`Writable`](crate::Input::Writable).
     pub const fn is_idle(&self) -> bool {
         self.is_idle
     }
@@ -455,7 +459,7 @@ impl Peer {
         }
     }
 
-    /// Returns the number of the site's directory, if the site can vote.
+    /// Returns the site's directory id, if the site can vote.
     pub(crate) const fn voter(&self) -> Option<u64> {
         self.voter
     }
@@ -474,7 +478,8 @@ impl Peer {
         self.progress.version()
     }
 
-    /// Returns the site's clock at its last fully known heartbeat. It has hidden all keys expired by then.
+    /// Returns the peer's clock at the latest heartbeat whose changes have all arrived here. The peer has hidden all
+    /// keys that expired by then.
     pub(crate) const fn time(&self) -> u64 {
         self.time
     }
@@ -484,7 +489,7 @@ impl Peer {
         self.arrived
     }
 
-    /// Returns true once both sites had all that the other one had at some time since this start.
+    /// Returns true if the two sites have been in sync at some time since this site's start.
     pub(crate) const fn was_in_sync(&self) -> bool {
         self.was_in_sync
     }
@@ -578,7 +583,7 @@ impl Peer {
             self.incarnation = Some(incarnation);
             // Until the version is here, a later expiry that was set before this time may be missing.
             if cx.store.knows(&version) {
-                // A site takes back a time that is further ahead.
+                // Cap the time, because the peer would correct a clock that is further ahead.
                 self.time = time.min((cx.now.wall + MAX_CLOCK_SKEW).0);
                 self.version = version;
                 self.was_in_sync |= has_ours;
@@ -723,7 +728,7 @@ impl Peer {
                     "snapshot transfer aborted: this site is itself loading one",
                 ));
             }
-            // The rest of the snapshot would be that of another content.
+            // After a flush, the remaining chunks would belong to a different data set.
             Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => {
                 self.transfer = Transfer::Wanted;
             }

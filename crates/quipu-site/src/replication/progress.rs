@@ -38,7 +38,7 @@ const STEPS: usize = 1000;
 #[derive(Clone, Copy)]
 pub(crate) struct Sender<'a> {
     pub(crate) name: NodeName,
-    /// The position up to which others may have the site's own frames.
+    /// The WAL position up to which the site's own frames may be sent.
     pub(crate) until: WalOffset,
     /// True if the frames of the elected home count as the site's own, because the peer gets no proposals.
     pub(crate) owns_group: bool,
@@ -69,7 +69,7 @@ pub(crate) struct FrameProgress {
     last_progress: MonotonicTime,
     /// The time at which frames were last sent.
     sent: MonotonicTime,
-    /// Frames can only be lost if a heartbeat that was sent after this time has arrived.
+    /// A frame counts as lost only once the peer has received a heartbeat that was sent after this time.
     in_transit: MonotonicTime,
     /// The time of the latest heartbeat that has arrived at the peer.
     arrived: MonotonicTime,
@@ -124,7 +124,8 @@ impl FrameProgress {
         self.in_flight = 0;
     }
 
-    /// Records that frames still wait in the link. Heartbeats overtake them, and so do not prove a loss.
+    /// Records that frames are still queued on the link. Heartbeats overtake queued frames, so they do not prove a
+    /// loss.
     pub(crate) const fn on_queued(&mut self, now: MonotonicTime) {
         self.sent = now;
         self.in_transit = now;
@@ -201,7 +202,8 @@ impl FrameProgress {
         self.in_flight += size;
         self.is_reading = steps == 0;
         if self.is_reading && size == 0 {
-            // The peer cannot make progress before something is found. Beginning again would then never end.
+            // The peer cannot make progress until the scan finds a frame to send. Without this reset, the scan could
+            // time out and restart forever.
             self.last_progress = now;
         }
         Ok(size)
@@ -236,7 +238,7 @@ impl FrameProgress {
         Ok(steps)
     }
 
-    /// Returns the next frame to send: one of another site that is overdue, or else an own one.
+    /// Returns the next frame to send: an overdue frame of another site, or else a frame of this site.
     fn next_frame<'a>(
         &mut self,
         wal: &'a mut dyn Wal,

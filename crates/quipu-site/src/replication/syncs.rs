@@ -1,7 +1,8 @@
 //! The fsyncs that `WAITAOF` waits for, at this site and at its peers.
 //!
-//! A heartbeat confirms only what the operating system has. While a client waits, the site therefore asks each
-//! peer to sync what that has confirmed. A link has one open request at a time, which serves all clients.
+//! A heartbeat confirms only that frames have reached the operating system. While a client waits, the site therefore
+//! asks each peer to sync the frames that the peer has confirmed. A link has one open request at a time, which serves
+//! all clients.
 
 use std::collections::BTreeMap;
 

@@ -15,7 +15,7 @@ pub(super) enum LoadError {
     Content(FrameError),
     /// The snapshot belongs to another cluster.
     OtherCluster(Reason),
-    /// The site and the snapshot each lack changes of the other.
+    /// Both the site and the snapshot have changes that the other lacks.
     Diverged,
 }
 

@@ -1,7 +1,8 @@
 //! Keepalive messages in the shared log, which show what a member without a link can know.
 //!
-//! Such a member could still read the shared log, and extend a TTL. So a site that lacks a link to any member
-//! appends a message every two seconds. A member without link or recent messages receives nothing.
+//! A member without a link could still read the shared log, and extend a TTL. So a site that lacks a link to any
+//! member appends a message every two seconds. A member that has neither a link nor recent messages is assumed to
+//! receive nothing.
 
 use std::collections::BTreeMap;
 

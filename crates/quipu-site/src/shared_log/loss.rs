@@ -12,7 +12,7 @@ use crate::replication::Peers;
 const LOST: &str = "the shared log has lost messages that no snapshot covers: waiting for a snapshot from a site with all \
     changes (start or forget the members that are down)";
 
-/// Time for which a site leaves the snapshot to the first site and waits for links, in milliseconds.
+/// Time for which a site waits for links, and for the usual writer to save the snapshot, in milliseconds.
 const DELAY: u64 = 3000;
 
 /// The messages that the engine has removed, and their effect on this site.

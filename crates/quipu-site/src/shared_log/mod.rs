@@ -1,4 +1,4 @@
-//! Replication through a log that all sites share. An engine such as NATS JetStream keeps it.
+//! Replication through a log that all sites share. The *engine* is the server that stores it, such as NATS JetStream.
 //!
 //! Each site appends its frames, and reads those of all others in one order. The shared log takes the place
 //! of links for frames and snapshots. Everything else still goes over links. These rules make it safe:
@@ -73,7 +73,7 @@ pub(crate) struct SharedLog {
     founder: Option<NodeName>,
     /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
-    /// The frames of the shared log, as if it were a peer that has another incarnation in each session.
+    /// The frames that the shared log has. It is tracked like a peer that has a new incarnation in each session.
     progress: FrameProgress,
     incarnation: u64,
     /// The WAL position up to which the shared log is durable, the next such position, and its time.
@@ -87,7 +87,8 @@ pub(crate) struct SharedLog {
     outgoing: OutgoingContent,
     /// The last message that was read.
     read: Mark,
-    /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
+    /// The changes that were read back from the shared log. Changes that were only appended can be lost when a
+    /// session ends.
     seen: VersionVector,
     /// The sites that have begun a session without a cluster and are not members yet, and when that was read.
     joining: BTreeMap<NodeName, MonotonicTime>,
@@ -136,7 +137,8 @@ struct Head<'a> {
     /// The cluster's number, or 0 without one. The very first message names the one that its site creates.
     cluster: u64,
     incarnation: ReplicaId,
-    /// A number that makes the message unique. Otherwise the loss of what came before could be overlooked.
+    /// A number that makes the message unique, so that a truncated and rewritten log never has the same checksum at
+    /// this position.
     number: u64,
     /// The newest snapshot that the site has made: its position and encoded version.
     #[serde(borrow)]
@@ -173,7 +175,7 @@ impl SharedLog {
                     self.record_snapshot(position, version, true, cx.now);
                 }
             }
-            EngineReply::Room => self.append_frames(cx),
+            EngineReply::Writable => self.append_frames(cx),
             EngineReply::Removed(position) => self.loss.record_removed(position),
         }
     }
@@ -227,7 +229,8 @@ impl SharedLog {
         kept
     }
 
-    /// Opens the session once the site has read up to its beginning, and the site once it has the content.
+    /// Opens the session for appends once the site has read up to the session's first message. Ends the loading state
+    /// once the site has the data.
     pub(crate) fn open_if_caught_up(&mut self, cx: &mut Cx<'_>) {
         // A read-only site has no message of its own to wait for.
         let read = self.read.position.max(self.loss.until()) + u64::from(cx.replica.only_reads());
@@ -275,8 +278,8 @@ impl SharedLog {
         self.is_open().then_some(self.progress.known())
     }
 
-    /// Returns the changes that each site which is not a member yet has before it writes. A new site reads up to its
-    /// first message, so these are the changes that were read here without meeting such a message.
+    /// Returns the changes that any joining site is certain to have before it writes. A new site reads the log up to
+    /// its own first message, so these are the changes read here before any such message.
     pub(crate) fn preceding_joins(&self) -> VersionVector {
         if self.joining.is_empty() {
             self.seen.clone()
@@ -344,7 +347,7 @@ impl SharedLog {
         self.outgoing.cancel();
     }
 
-    /// Begins again, because the engine has lost messages.
+    /// Forgets what was read and starts over, because the engine has lost messages.
     fn forget(&mut self, now: Now) {
         self.read = Mark::default();
         self.newest = None;
@@ -355,7 +358,7 @@ impl SharedLog {
         self.reset_progress(now);
     }
 
-    /// Takes back what the site assumed of messages that it has not read.
+    /// Discards the assumption that the shared log has the messages that the site has appended but not read back.
     fn reset_progress(&mut self, now: Now) {
         self.incarnation += 1;
         self.record_stored(&self.seen.clone(), now);

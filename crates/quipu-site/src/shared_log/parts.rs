@@ -1,4 +1,4 @@
-//! Contents that travel as several messages, because they are large or the connection is slow.
+//! Splitting a payload (the *content*) into several messages, because it is large or the connection is slow.
 
 use std::collections::BTreeMap;
 

@@ -25,7 +25,7 @@ pub(super) struct Saver {
     saving: Option<Saving>,
     /// True if the shared log lacks changes that the WAL no longer has. Only a snapshot can bring them.
     is_required: bool,
-    /// The store's flushes when the newest snapshot began. A new site could not apply the flushes since then.
+    /// The store's flush count when the newest snapshot began. A new site could not apply the later flushes.
     flushes: u64,
     /// The size of the messages since the newest snapshot.
     grown: u64,
@@ -82,8 +82,8 @@ impl Saver {
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }
 
-    /// Begins a snapshot if `begin` has its last message, or ends the unfinished one. `newest` is the
-    /// position of the newest complete one, and the shared log has the WAL up to `known`.
+    /// Begins a snapshot that ends at the message `begin`, if given, or finishes the unfinished snapshot. `newest` is
+    /// the position of the newest complete snapshot, and the shared log has the WAL up to `known`.
     pub(super) fn tick(
         &mut self,
         begin: Option<Mark>,

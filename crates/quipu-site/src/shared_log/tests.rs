@@ -65,12 +65,12 @@ fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_f
 
 #[test]
 fn frames_are_appended_only_after_the_first_message_of_the_session_was_read() {
-    use EngineReply::{Appended, Part, Read, Room};
+    use EngineReply::{Appended, Part, Read, Writable};
     let mut paris = site("paris", 5);
     let fence = [begin(&mut paris, 1)];
     paris.call("INCR n");
     let appends = |reply| {
-        let out = [reply, Room]
+        let out = [reply, Writable]
             .map(|reply| paris.step(Input::SharedLog(reply)))
             .concat();
         out.iter()

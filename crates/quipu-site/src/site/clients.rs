@@ -1,4 +1,4 @@
-//! The methods with which the host runs its clients' commands at their sites. `home/` implements them.
+//! The API through which the host sends its clients' commands to their homes. `home/` implements it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -101,7 +101,7 @@ impl Site {
         )
     }
 
-    /// Returns a key's placement for a command that runs at the home in the mode `from`, and in stronger ones.
+    /// Returns a key's placement for a command that runs at the home if the key's mode is `from` or stronger.
     pub fn placement_of(&self, key: &[u8], from: Mode) -> Placement {
         routing::placement_of(&self.store, key, from)
     }
@@ -230,7 +230,8 @@ impl Site {
             .open(task, &mut self.store, &self.replica, now))
     }
 
-    /// Returns the site to which an open request goes. The runtime should offer room to its link at once.
+    /// Returns the site to which an open request goes. The runtime should step
+    /// [`Input::Writable`](crate::Input::Writable) for its link at once.
     pub fn asked_site(&self, number: u64) -> Option<NodeName> {
         self.homes
             .requests
@@ -246,7 +247,8 @@ impl Site {
             .is_some_and(|home| home.as_str() == ELECTED)
     }
 
-    /// Takes a site for whose clients there are new results. The runtime should offer room to its link at once.
+    /// Takes a site for whose clients there are new results. The runtime should step
+    /// [`Input::Writable`](crate::Input::Writable) for its link at once.
     pub fn take_answered_site(&mut self) -> Option<NodeName> {
         self.homes
             .take_answered()
@@ -328,9 +330,9 @@ impl Site {
         );
     }
 
-    /// Puts back what a task has taken for a client that has gone. An element of a list returns to its
-    /// position. One moved to another list stays there, where programs look for unfinished work.
-    /// Returns false if there is nothing to put back.
+    /// Puts back the elements that a task popped for a client that has disconnected. A list element returns to its
+    /// position. An element that was moved to another list stays there, because programs look there for unfinished
+    /// work. Returns false if there is nothing to put back.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) -> bool {
         executor::put_back(task, reply, &mut self.store)
     }
@@ -377,7 +379,8 @@ impl Site {
         self.homes.readiness.is_behind()
     }
 
-    /// Records whether a start would call [`Site::mark_behind`]. Meanwhile, peers may have unlogged results.
+    /// Records whether the directory is marked as behind, so that a restart would call [`Site::mark_behind`]. While
+    /// it is, peers may be sent results that the WAL lacks.
     pub const fn set_marked(&mut self, is_marked: bool) {
         self.replica.set_marked(is_marked);
     }
@@ -408,13 +411,14 @@ impl Site {
         self.store.keys.end()
     }
 
-    /// Transfers all units of the bounded counters at some cells to another site. Returns false if none can.
+    /// Transfers all units of the bounded counters in these cells of the key table to another site. Returns false if
+    /// no site can take them.
     pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
         escrow::give_stocks_away(cells, &mut self.store, &self.peers)
     }
 
-    /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the
-    /// home has already taken one still get it. The others get no answer.
+    /// Withdraws the requests of all blocked clients, before a stop. A client for which the home has already popped
+    /// an element still gets it. The other clients get no answer.
     pub fn recall_requests(&mut self) {
         self.homes
             .requests
@@ -486,7 +490,7 @@ impl Site {
         self.election.uncommitted_bytes() + self.homes.requests.preview_bytes()
     }
 
-    /// Lets another voter lead, if this site does. Returns that voter.
+    /// Transfers the leadership, if this site is the leader. Returns the successor.
     pub fn transfer_leadership(
         &mut self,
         wal: &mut impl Wal,

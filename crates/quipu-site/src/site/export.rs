@@ -1,9 +1,10 @@
-//! The export of the content as an RDB file, for `SAVE` and `SYNC`. The host adds the file's head and end.
+//! The export of the data set as an RDB file, for `SAVE` and `SYNC`. The host adds the file's header and footer.
 
 use super::Site;
 
 impl Site {
-    /// Begins to export the content as it is now. Later writes do not affect the export. An earlier one ends.
+    /// Begins to export the data set as it is now. Later writes do not affect the export. A running export is
+    /// cancelled.
     pub fn begin_export(&mut self) {
         self.store.begin_save();
     }

@@ -1,4 +1,4 @@
-//! Links: their beginning and end, what they send, and the part that each received message goes to.
+//! Links: opening and closing them, choosing what to send, and dispatching received messages.
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
@@ -78,7 +78,8 @@ impl Site {
         Ok(is_new)
     }
 
-    /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A runtime with one queue has none.
+    /// Sets the backlog of a link for the next [`Writable`](crate::Input::Writable). A runtime with a single queue
+    /// per link need not call this.
     pub fn set_backlog(&mut self, name: NodeName, backlog: Backlog) {
         self.peers.update(name, |peer| peer.set_backlog(backlog));
     }
@@ -163,7 +164,7 @@ impl Site {
             .filter(|(name, peer)| peer.is_linked() || self.membership.others().contains(name))
     }
 
-    /// Returns true if a site is this one, or is linked and not silent.
+    /// Returns true if `site` is this site, or is linked and has not timed out.
     pub fn is_reachable(&self, site: &str) -> bool {
         self.peers.is_reachable(site, &self.store)
     }
@@ -177,7 +178,7 @@ impl Site {
             .filter(|name| self.peer(*name).is_none())
     }
 
-    /// Returns the sites that keep this one on an older format: they run an older release, or are not linked.
+    /// Returns the sites that keep this site on an older format: they run an older release, or are not linked.
     pub fn outdated(&self) -> &[NodeName] {
         if self.store.format() < self.replica.settings().format {
             self.membership.outdated()
@@ -234,7 +235,8 @@ impl Site {
         let version = wire::encode(&cx.confirmed());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
 
-        // A request finds the subscribers that this site had when it was made.
+        // Send the subscriber counts first, so that a request sees the subscribers that this site had when it was
+        // made.
         let has_requests = peers
             .get(name)
             .is_none_or(|peer| peer.backlog().has_requests);

@@ -67,11 +67,11 @@ pub struct Site {
     missing_values: ValueRequests,
 }
 
-/// The content of a data directory.
+/// The state recovered from a data directory.
 pub struct Opened {
     /// The store, which writes as a new incarnation.
     pub store: Store,
-    /// Frames of the WAL that still wait for others.
+    /// Frames of the WAL that still wait for their causal dependencies.
     pub waiting: CausalBuffer,
     /// The position up to which the newest snapshot covers the WAL.
     pub last_snapshot: WalOffset,
@@ -80,7 +80,7 @@ pub struct Opened {
 }
 
 impl Opened {
-    /// Returns the number of the data directory, or 0 if it has none. A new store has a random number.
+    /// Returns the directory id, or 0 if the directory has none. A new store has a random id.
     pub fn directory_number(&self) -> u64 {
         self.store.directories.own()
     }
@@ -144,9 +144,10 @@ impl Io<'_> {
 }
 
 impl Site {
-    /// Creates the site after its directory was read. `seed` is a secret random number. Step [`Input::Tick`]
-    /// before the first client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author
-    /// lacked what the snapshot has.
+    /// Creates the site after its directory was read. `seed` is a secret random number.
+    ///
+    /// Step [`Input::Tick`] before serving clients. If the WAL has a `FLUSHALL` that is concurrent with the snapshot,
+    /// some changes are applied only at that tick.
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
         let Opened {
             mut store,
@@ -193,7 +194,7 @@ impl Site {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
             Input::Tick => self.tick(io),
             Input::Poll => self.poll(io),
-            Input::SnapshotRoom => self.snapshots.save_chunk(&mut self.peers, cx),
+            Input::SnapshotWritable => self.snapshots.save_chunk(&mut self.peers, cx),
             Input::SnapshotSaved(position, size) => self.snapshots.on_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
             Input::Unlinked(name) => {
@@ -215,7 +216,7 @@ impl Site {
                     io.out.push(Effect::Unlink(name, reason));
                 }
             }
-            Input::Room(name, room) => {
+            Input::Writable(name, room) => {
                 if let Err(reason) = self.send(name, room, io) {
                     io.out.push(Effect::Unlink(name, reason));
                 }
@@ -255,7 +256,7 @@ impl Site {
     /// Leaves the cluster and creates a new one of its own. The old one's sites refuse links to it.
     pub fn leave(&mut self, number: u64) {
         members::leave(&mut self.store, number);
-        // After damage to the old WAL, the site would rejoin the old cluster, and nobody would fill the gap.
+        // If the old WAL were corrupted later, the site would rejoin the old cluster, and no peer would fill the gap.
         self.snapshots.request();
     }
 
@@ -314,7 +315,8 @@ impl Site {
         self.store.format()
     }
 
-    /// Returns the latest changes that the site has. A site that [knows](Site::knows) them has all the others too.
+    /// Returns the causal frontier: the site's latest changes. A site that [knows](Site::knows) them has all of this
+    /// site's changes.
     pub fn frontier(&self) -> VersionVector {
         self.store.frontier()
     }
@@ -349,7 +351,7 @@ impl Site {
         self.store.set_id_retention(millis);
     }
 
-    /// Returns true while the site lacks its cluster's content: at first, and after a snapshot replaced it.
+    /// Returns true while the site lacks its cluster's data: when it is new, and while it installs a peer's snapshot.
     #[inline]
     pub fn is_loading(&self) -> bool {
         self.replica.is_loading()
@@ -422,7 +424,7 @@ impl Site {
         self.homes.tick(&self.peers, cx);
     }
 
-    /// Stops the site if a start could not restore its content from the newest snapshot and the WAL.
+    /// Panics if recovery could not restore the store from the newest snapshot and the WAL.
     fn assert_wal(&self, wal: &dyn Wal) {
         let begin = wal.begin();
         let end = wal.end();

@@ -9,7 +9,7 @@ use super::Site;
 pub struct KeyspaceStats {
     /// The keys that clients can see.
     pub keys: usize,
-    /// The keys that stay in memory until all sites know of their removal.
+    /// The tombstones: removed keys that stay in memory until all sites know of their removal.
     pub tombstones: usize,
     /// The keys that clients have read with `CLIENT TRACKING`.
     pub tracked_keys: usize,

@@ -28,7 +28,8 @@ pub(crate) struct Snapshots {
     /// The newest complete snapshot, and its size if it was made since the start.
     newest: WalOffset,
     size: u64,
-    /// The first snapshot of content that came from another site. The directory needs it to be complete.
+    /// The first local snapshot after a peer's snapshot replaced the store. The directory is incomplete until it is
+    /// saved.
     awaited: Option<WalOffset>,
     /// True if a snapshot must begin although the WAL is short.
     is_requested: bool,
@@ -52,16 +53,16 @@ impl Snapshots {
     }
 
     pub(crate) fn save_if_due(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
-        // The WAL may become as large as the snapshot, so that snapshots of much content are rare.
+        // The WAL may grow as large as the snapshot, so that large data sets are saved rarely.
         let is_long =
             cx.wal.end().since(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
-        // After a flush there is little content, and a snapshot frees the disk.
+        // After a flush the data set is small, and a snapshot frees disk space.
         let is_needed =
             self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
         let is_free =
             self.unfinished.is_none() && self.ended >= self.begun && cx.now.monotonic >= self.next;
-        // Content from another site has changes that this one has not received yet. A start could not tell
-        // them from others, so that content is saved once they have arrived.
+        // A peer's snapshot can contain changes whose frames have not arrived yet. Recovery could not recognize these
+        // changes, so the store is saved only after the frames have arrived.
         if (is_long || is_needed)
             && is_free
             && cx.replica.has_reached_target(cx.store) != Some(false)
@@ -114,8 +115,8 @@ impl Snapshots {
         }
     }
 
-    /// Uses the complete snapshot of a linked site, in place of the content or beside it, or refuses it. Its
-    /// content is valid from the version `target` on.
+    /// Handles the complete snapshot of a linked site: installs it, merges it, or refuses it. The snapshot is
+    /// consistent once the store has the version `target`.
     pub(crate) fn receive_end(
         &mut self,
         name: NodeName,
@@ -143,7 +144,8 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Replaces the content with a snapshot valid from `target` on. Returns false if that would lose changes.
+    /// Replaces the store with a snapshot that is consistent from the version `target` on. Returns false if that
+    /// would lose changes.
     pub(crate) fn install(
         &mut self,
         mut snapshot: Store,
@@ -160,7 +162,7 @@ impl Snapshots {
         is_used
     }
 
-    /// Lets clients use a peer's content, once it is complete here and in the data directory.
+    /// Ends the loading state once a peer's snapshot is consistent and saved in the data directory.
     pub(crate) fn open_if_complete(&mut self, store: &mut Store, replica: &mut Replica) {
         if replica.has_reached_target(store) == Some(true) && self.awaited.is_none() {
             self.rejoin.end_merge();
@@ -191,7 +193,7 @@ impl Snapshots {
         !self.incoming.is_empty()
     }
 
-    /// Gives up the snapshot of the replaced content. Clients wait until the directory has the new one.
+    /// Abandons any snapshot of the replaced store. Clients wait until the directory has a snapshot of the new store.
     fn save_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         self.unfinished = None;
         self.begun = self.ended;
@@ -208,7 +210,8 @@ impl Snapshots {
 
         cx.commit();
         if self.awaited.is_some() && self.ended >= Some(cx.wal.end()) && !cx.replica.only_reads() {
-            // A snapshot is known by its position, so its end would look like that of the previous one.
+            // Snapshots are identified by their WAL position. Write a change, so that this snapshot's position
+            // differs from the previous snapshot's.
             members::set_address(cx.store, &cx.replica.settings().address);
             cx.commit();
         }
@@ -226,7 +229,8 @@ impl Snapshots {
     }
 }
 
-/// Returns true if no change is lost when a store replaces the content. A read replica can reread the log.
+/// Returns true if `store` can replace the current store without losing changes. A read replica can reread the shared
+/// log.
 fn can_replace(store: &Store, cx: &Cx<'_>) -> bool {
     store.version().includes(&cx.store.version()) || cx.replica.only_reads()
 }
@@ -286,7 +290,7 @@ mod tests {
         // The site has the snapshot, and what only its own WAL had.
         assert!(paris.store.has(b"tokyo0") && paris.store.has(b"paris0"));
         assert!(
-            matches!(paris.step(Input::Room(oslo, 100))[..], [Effect::Unlink(name, _)] if name == oslo)
+            matches!(paris.step(Input::Writable(oslo, 100))[..], [Effect::Unlink(name, _)] if name == oslo)
         );
     }
 

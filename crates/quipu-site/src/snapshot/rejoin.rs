@@ -1,20 +1,20 @@
 //! Sites that each lack frames which the other's WAL no longer has, such as after forgetting each other.
 //!
-//! Each sends the other a snapshot, and each refuses it, because it lacks a part of the own content. That is
-//! no reason to merge yet: a site that joins gets snapshots of different ages, and a third site can have the
-//! missing frames. A site *needs a merge* only if all its members are linked, and it has refused a snapshot
-//! of every site that has something of what it lacks.
+//! Each site sends the other a snapshot, and each refuses the snapshot that it receives, because it lacks some local
+//! changes. That alone is not a reason to merge: a joining site gets snapshots of different ages, and a third site
+//! may have the missing frames. A site *needs a merge* only if all members are linked, and it has refused a snapshot
+//! from every site that has any of its missing changes.
 //!
-//! Among the sites that need a merge, the one with the last name asks for another snapshot. It sets its own
-//! content aside, loads the snapshot as usual, and merges the two before it saves them. The other sites then
-//! get the merged snapshot. A crash before the merge is saved leaves the old content in the data directory.
+//! Among the sites that need a merge, the site whose name sorts last asks for another snapshot. It sets its own data
+//! aside, loads the snapshot as usual, and merges the two before it saves them. The other sites then get the merged
+//! snapshot. A crash before the merge is saved leaves the old data in the data directory.
 
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::LoadedSnapshot;
 
-use crate::protocol::{Divergence, Message, MonotonicTime, Reason};
+use crate::protocol::{Divergence, MERGING, Message, MonotonicTime, Reason};
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 
@@ -33,7 +33,7 @@ pub(crate) struct Rejoin {
     links: BTreeMap<NodeName, Negotiation>,
     /// The time since which only a merge can supply what this site lacks.
     needs_merge: Option<MonotonicTime>,
-    /// The content from before a snapshot that lacked a part of it, until the two are merged.
+    /// This site's own data, set aside while it loads the snapshot with which the data will be merged.
     unmerged: Option<LoadedSnapshot>,
     /// True from the beginning of a merge until the site serves clients again.
     is_merging: bool,
@@ -50,7 +50,7 @@ struct Negotiation {
     theirs: Divergence,
 }
 
-/// A snapshot that lacked a part of this site's content.
+/// A snapshot that was refused because it lacked some of this site's changes.
 struct Refused {
     /// The version of the snapshot.
     target: VersionVector,
@@ -61,7 +61,7 @@ struct Refused {
 }
 
 impl Rejoin {
-    /// Resets the state for a new link to a site. `is_joining` is true if this one is empty.
+    /// Resets the state for a new link to the site `name`. `is_joining` is true if this site is empty.
     pub(crate) fn link(&mut self, name: NodeName, is_joining: bool) {
         self.links.insert(
             name,
@@ -76,21 +76,19 @@ impl Rejoin {
         self.links.remove(&name);
     }
 
-    /// Returns true if a peer's snapshot is for an empty site, but this one serves another's content by now.
+    /// Returns true if the peer sent its snapshot because this site was empty, but this site has since loaded another
+    /// site's snapshot.
     pub(super) fn has_joined_since(&self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
         let was_empty = self.links.get(&name).is_some_and(|link| link.is_joining);
         was_empty && !cx.replica.is_loading() && can_merge(name, peers, cx)
     }
 
-    /// Sets the content aside if a snapshot of this site is to be merged with it. Returns false otherwise.
+    /// Sets the local data aside if the snapshot from `name` is to be merged with it. Returns false otherwise.
     pub(super) fn begin_merge(&mut self, name: NodeName, peers: &Peers, cx: &mut Cx<'_>) -> bool {
         let is_partner = self.merge_partner(peers, cx) == Some(name);
         if is_partner && self.unmerged.replace(cx.store.snapshot()).is_none() {
             self.is_merging = true;
-            cx.show(
-                name,
-                "both sites have writes that no log has any more: merging",
-            );
+            cx.show(name, MERGING);
         }
         is_partner
     }
@@ -153,10 +151,7 @@ impl Rejoin {
         // Incomplete content cannot be merged.
         let is_valid = cx.replica.has_reached_target(cx.store) != Some(false);
         if !(can_merge(name, peers, cx) && (is_valid || is_joining || self.is_merging)) {
-            return Err(Reason::for_both(format!(
-                "this site and {name} each lack changes that the other's log no longer has: start one with an empty data \
-                 directory and --peer"
-            )));
+            return Err(Reason::diverged(name));
         }
 
         let ours = (!is_joining && !cx.replica.is_loading()).then(|| cx.store.version());
@@ -261,7 +256,7 @@ impl Rejoin {
         rejections.filter(|(name, _)| peers.is_linked(*name))
     }
 
-    /// Returns the linked sites of which neither the WAL nor the snapshot has what this site needs.
+    /// Returns the linked sites that can supply the missing changes neither from their WAL nor by a snapshot.
     fn diverged<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = NodeName> {
         self.rejections(peers)
             .filter(|(_, refused)| refused.ours.is_some())

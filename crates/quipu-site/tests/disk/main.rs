@@ -10,8 +10,8 @@ mod simulated;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    File as _, Files as _, Keeper, PendingSync, WalWriter, append_record, file_name, has_manifest,
-    identify, open,
+    DataDirWriter, File as _, Files as _, PendingSync, WalWriter, append_record, file_name,
+    has_manifest, identify, open,
 };
 use quipu_store::{Cursor, Database, Replies, Reply, Rope, Store, execute};
 use simulated::{Disk, OpenFile};
@@ -23,7 +23,7 @@ const SEEDS: u64 = 1_000;
 struct Process {
     store: Store,
     writer: WalWriter<Disk>,
-    keeper: Keeper<Disk>,
+    dir_writer: DataDirWriter<Disk>,
     /// True once its own file of the WAL was written.
     has_file: bool,
     /// A sync that is running.
@@ -63,12 +63,12 @@ impl Process {
         if !opened.content.waiting.is_empty() {
             return Err("a frame is missing in the middle of the WAL".to_owned());
         }
-        let keeper = Keeper::new(disk.clone(), opened.tail.snapshot);
+        let dir_writer = DataDirWriter::new(disk.clone(), opened.tail.snapshot);
         let writer = WalWriter::new(disk.clone(), opened.tail);
         Ok(Self {
             store: opened.content.store,
             writer,
-            keeper,
+            dir_writer,
             has_file: false,
             sync: None,
             snapshot: None,
@@ -108,18 +108,18 @@ impl Process {
     fn snapshot(&mut self) {
         match self.snapshot {
             None => {
-                self.keeper.begin_snapshot();
-                self.keeper.add_part(&self.store.snapshot_head().into());
+                self.dir_writer.begin_snapshot();
+                self.dir_writer.add_part(&self.store.snapshot_head().into());
                 self.snapshot = Some((self.writer.end(), Some(Cursor::default())));
             }
             Some((position, Some(from))) => {
                 let (part, next) = self.store.snapshot_chunk(from, 20);
-                self.keeper.add_part(&part);
+                self.dir_writer.add_part(&part);
                 self.snapshot = Some((position, next));
             }
             Some((position, None)) if self.writer.synced() == self.writer.end() => {
                 self.snapshot = None;
-                if self.keeper.end_snapshot(position).is_some() {
+                if self.dir_writer.end_snapshot(position).is_some() {
                     self.writer.drop_before(position);
                 }
             }
@@ -135,7 +135,7 @@ fn run(seed: u64) -> Result<usize, String> {
     let mut counts = Counts::default();
     let mut incarnation = 1;
     let mut process = Process::start(&disk, incarnation)?;
-    // The highest counts that were confirmed: a kill must keep the first, and a power cut the second.
+    // The highest confirmed counts: `written` must survive a kill, and `synced` a power cut.
     let mut written = 0;
     let mut synced = 0;
     let mut max = 0;
@@ -159,8 +159,8 @@ fn run(seed: u64) -> Result<usize, String> {
             80..87 => process.snapshot(),
             87..90 => {
                 _ = process
-                    .keeper
-                    .record(process.writer.segments(), process.writer.synced());
+                    .dir_writer
+                    .write_manifest(process.writer.segments(), process.writer.synced());
             }
             90..93 => disk.set_room(if rng.bool() {
                 rng.usize(..300)
@@ -250,8 +250,8 @@ fn a_missing_emptied_or_shortened_file_is_named() {
         }
     }
     process
-        .keeper
-        .record(process.writer.segments(), process.writer.synced())
+        .dir_writer
+        .write_manifest(process.writer.segments(), process.writer.synced())
         .unwrap();
 
     let names = disk
@@ -296,8 +296,8 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
 
     let middle = commit(&mut process);
     process
-        .keeper
-        .record(process.writer.segments(), middle)
+        .dir_writer
+        .write_manifest(process.writer.segments(), middle)
         .unwrap();
     let other = disk.copy();
     commit(&mut process);
@@ -346,14 +346,22 @@ fn a_full_disk_does_not_look_like_a_deleted_manifest() {
 
     let logs = process.writer.segments();
     let synced = process.writer.synced();
-    process.keeper.record(logs, synced).unwrap();
+    process.dir_writer.write_manifest(logs, synced).unwrap();
 
     disk.set_room(0);
-    assert!(process.keeper.record(&logs[1..], synced).is_err());
+    assert!(
+        process
+            .dir_writer
+            .write_manifest(&logs[1..], synced)
+            .is_err()
+    );
     assert!(disk.open("folder").is_err() && has_manifest(&disk).unwrap());
 
     disk.set_room(usize::MAX);
-    process.keeper.record(&logs[1..], synced).unwrap();
+    process
+        .dir_writer
+        .write_manifest(&logs[1..], synced)
+        .unwrap();
     disk.remove("folder").unwrap();
     assert!(!has_manifest(&disk).unwrap());
 }

@@ -1,4 +1,4 @@
-//! The classes of faults, and the run of one seed.
+//! The fault classes, and the run of one seed. A *class* is a scenario: a configuration of faults and clients.
 
 use quipu_store::{FORMAT, OLDEST};
 
@@ -49,7 +49,7 @@ pub(crate) enum Clients {
     Strong,
     /// Connections with several open requests.
     Pipelines,
-    /// The same, with local commands between the others. Commands that cannot run yet wait in the input.
+    /// Like `Pipelines`, with local commands mixed in. Commands that cannot run yet wait in the input.
     MixedPipelines,
 }
 
@@ -409,7 +409,10 @@ fn play(world: &mut World) -> Result<(), String> {
             }
         }
         // One site after the other is upgraded, one in each step.
-        if let Some(site) = world.edits_from.and_then(|first| step.checked_sub(first)) {
+        if let Some(site) = world
+            .upgrade_at_step
+            .and_then(|first| step.checked_sub(first))
+        {
             world.install_edits(site);
         }
 
@@ -517,8 +520,8 @@ impl World {
             Event::Cut | Event::Expiry if self.rng.bool() => self.cuts.clear(),
             Event::Cut | Event::Expiry => self.cut(site),
             Event::Corruption => {
-                // The content must exist somewhere else.
-                if self.open_sites().len() == self.class.sites {
+                // The data must exist at another site.
+                if self.loaded_sites().len() == self.class.sites {
                     self.crash(site);
                     let mut directory = std::mem::take(&mut self.machines[site].directory);
                     directory.corrupt(&mut self.rng);

@@ -1,4 +1,4 @@
-//! Clients: random commands, and the comparison of each site's content with the specification.
+//! Clients: random commands, and the comparison of each site's data with the specification.
 
 use std::collections::BTreeSet;
 
@@ -129,7 +129,7 @@ impl World {
                 Change::Clear(Some(part)),
             ),
             15 => {
-                let element = self.history.0.len();
+                let element = self.history.operations.len();
                 (
                     format!("p{key}"),
                     format!("PFADD p{key} {element}"),
@@ -265,7 +265,7 @@ impl World {
         }
 
         let key = format!("q{}", self.rng.u8(..2));
-        let value = self.history.0.len();
+        let value = self.history.operations.len();
         let before = self.list(site, &key);
         let index = self.rng.usize(..before.len().max(1));
         let chosen = before.get(index).copied().unwrap_or_default();
@@ -309,7 +309,7 @@ impl World {
     /// Changes a stream. Its entries are those of a list to which all push at the tail.
     fn change_stream(&mut self, site: usize) {
         let key = format!("q{}", self.rng.u8(2..4));
-        let value = self.history.0.len();
+        let value = self.history.operations.len();
         let before = self.list(site, &key);
         let left = self.rng.usize(..=before.len());
         let add = Change::Element {
@@ -387,7 +387,7 @@ impl World {
     /// Changes a long string.
     fn patch(&mut self, site: usize) {
         let key = format!("l{}", self.rng.u8(..2));
-        let number = self.history.0.len();
+        let number = self.history.operations.len();
         let shown = text(self.call(site, &format!("GET {key}"))).unwrap_or_default();
         let store = self.site(site).inspect();
         let seen = store.version();
@@ -439,7 +439,12 @@ impl World {
         let is_one_change = self.site(site).inspect().flushes() > flushes;
         self.trace(|| format!("s{site}: FLUSHALL -> {reply:?}"));
 
-        let keys: BTreeSet<String> = self.history.0.iter().map(|op| op.key.clone()).collect();
+        let keys: BTreeSet<String> = self
+            .history
+            .operations
+            .iter()
+            .map(|op| op.key.clone())
+            .collect();
         for key in keys {
             let change = if is_one_change {
                 Change::Flush
@@ -464,19 +469,19 @@ impl World {
         }
     }
 
-    /// Adds an operation to the history. `seen` is the version of the site before it.
+    /// Adds an operation to the history. `seen` is the site's version before the operation.
     pub(crate) fn record(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
         let store = self.site(site).inspect();
         let incarnation = store.id();
         let time = store.now();
-        self.history.0.push(Operation {
+        self.history.operations.push(Operation {
             key,
             change,
             incarnation,
             frame: None,
             seen,
             time,
-            is_safe: false,
+            must_survive: false,
         });
     }
 
@@ -493,20 +498,20 @@ impl World {
     /// Records that the latest operations of a site are in this frame.
     pub(crate) fn record_frame(&mut self, frame: &Frame) {
         let keeps_all = !self.class.cuts_power && self.class.event != Event::Diskless;
-        let is_safe = keeps_all || self.sabotage == Some(Sabotage::AcknowledgesEarly);
+        let must_survive = keeps_all || self.sabotage == Some(Sabotage::AcknowledgesEarly);
         let open = self
             .history
-            .0
+            .operations
             .iter_mut()
             .filter(|op| op.incarnation == frame.incarnation && op.frame.is_none());
         for op in open {
             op.frame = Some(frame.last);
-            op.is_safe = is_safe;
+            op.must_survive = must_survive;
         }
     }
 
-    /// Commits what a site has changed without its clients, and records the removal of expired keys. A client of another
-    /// member must not have prolonged one of them.
+    /// Commits the changes that a site has made on its own, and records the removal of expired keys. No client of
+    /// another member may have extended the TTL of such a key.
     pub(crate) fn commit_expired(&mut self, site: usize) {
         let version = self.site(site).inspect().version();
         let incarnation = self.site(site).id();
@@ -542,7 +547,7 @@ impl World {
         }
     }
 
-    /// Checks that nothing is lost, and that each site shows what follows from the operations that it knows.
+    /// Checks that nothing is lost, and that each site shows the result of the operations that it has received.
     pub(crate) fn check(&mut self) -> Result<(), String> {
         if let Some(violation) = self.violation.take() {
             return Err(violation);
@@ -555,9 +560,9 @@ impl World {
             };
             if let Some(lost) = self
                 .history
-                .0
+                .operations
                 .iter()
-                .find(|op| op.is_safe && !is_known(op.incarnation, op.frame))
+                .find(|op| op.must_survive && !is_known(op.incarnation, op.frame))
             {
                 return Err(format!("s{site} lacks {lost:?}"));
             }
@@ -595,14 +600,14 @@ impl World {
         Ok(())
     }
 
-    /// Checks that a site shows what follows from the operations that it knows.
+    /// Checks that a site shows the result of the operations that it has received.
     pub(crate) fn check_content(&mut self, site: usize) -> Result<(), String> {
         let version = self.site(site).inspect().version();
         let incarnation = self.site(site).id();
-        // The other checks know the keys with expiries.
+        // Other checks cover the keys with expiries.
         let keys = self
             .history
-            .0
+            .operations
             .iter()
             .map(|op| &op.key)
             .filter(|key| !key.starts_with('x'));
@@ -630,7 +635,7 @@ impl World {
 
         let all = || {
             self.history
-                .0
+                .operations
                 .iter()
                 .filter(|op| op.key == key)
                 .map(|op| &op.change)
@@ -642,7 +647,7 @@ impl World {
                 .any(|step| all().any(|other| other.covers(step)))
         {
             // A merge can bring back the removed part of a sum. Sites with the same version still agree.
-            let mut same = self.open_sites();
+            let mut same = self.loaded_sites();
             same.retain(|other| {
                 self.site(*other).inspect().version() == *version
                     && self.site(*other).now() == self.site(site).now()

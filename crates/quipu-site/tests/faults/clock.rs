@@ -48,7 +48,7 @@ impl World {
     pub(crate) fn play_clocks(&mut self) -> Result<(), String> {
         let mut written = Vec::new();
         let mut wrong = 0;
-        self.settle_clocks(&mut written)?;
+        self.converge_clocks(&mut written)?;
 
         for _ in 0..self.rng.usize(10..30) {
             let at = self.rng.usize(..self.class.sites);
@@ -56,7 +56,7 @@ impl World {
                 0..3 => {
                     self.set_clock(wrong, false);
                     if at != wrong {
-                        self.settle_clocks(&mut written)?;
+                        self.converge_clocks(&mut written)?;
                     }
                     wrong = at;
                     self.set_clock(wrong, true);
@@ -74,7 +74,7 @@ impl World {
             (0..self.rng.u8(1..6)).try_for_each(|_| self.use_clocks(&mut written))?;
         }
         self.set_clock(wrong, false);
-        self.settle_clocks(&mut written)?;
+        self.converge_clocks(&mut written)?;
         self.converge()?;
 
         for at in 0..self.class.sites {
@@ -104,7 +104,7 @@ impl World {
         wrong: usize,
         written: &mut Vec<ExpiringKey>,
     ) -> Result<(), String> {
-        self.settle_clocks(written)?;
+        self.converge_clocks(written)?;
         if self.rng.bool() {
             let now = self.clocks(at);
             let is_wrong = self.machines[wrong].clock_offset.abs() > MAX_SKEW;
@@ -121,11 +121,11 @@ impl World {
         }
         self.start(at);
         self.trace(|| format!("s{at} has restarted"));
-        self.settle_clocks(written)
+        self.converge_clocks(written)
     }
 
     /// Links all sites, and lets them compare their clocks.
-    fn settle_clocks(&mut self, written: &mut Vec<ExpiringKey>) -> Result<(), String> {
+    fn converge_clocks(&mut self, written: &mut Vec<ExpiringKey>) -> Result<(), String> {
         self.cuts.clear();
         (0..8).try_for_each(|_| self.use_clocks(written))
     }

@@ -29,7 +29,7 @@ pub(crate) struct Connection {
     requests: VecDeque<u64>,
 }
 
-/// The first thing that happens to a client's commands.
+/// The immediate outcome of submitting a client's commands.
 pub(crate) enum Submitted<T> {
     /// The caller runs them at this site.
     Local,

@@ -4,7 +4,7 @@ use std::io;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    Files, HEAD, Keeper, OpenError, PendingSync, Tail, WalWriter, append_record, file_name,
+    DataDirWriter, Files, HEAD, OpenError, PendingSync, Tail, WalWriter, append_record, file_name,
     identify, is_behind, mark_behind, open, record, records,
 };
 use quipu_site::{Entry, MonotonicTime, Opened, SnapshotStep, Wal, WalOffset};
@@ -17,7 +17,7 @@ use crate::simulated::{Disk, OpenFile};
 pub(crate) struct Directory<const SEGMENT: u64 = { Disk::SEGMENT_SIZE }> {
     disk: Disk,
     pub(crate) wal: DirectoryWal<SEGMENT>,
-    keeper: Keeper<Disk>,
+    dir_writer: DataDirWriter<Disk>,
     last_snapshot: u64,
     /// True if the WAL ended with an incomplete write when it was opened.
     is_torn: bool,
@@ -62,9 +62,9 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             running_sync: None,
             syncs_always: false,
         };
-        let keeper = Keeper::new(disk.clone(), None);
+        let dir_writer = DataDirWriter::new(disk.clone(), None);
         Self {
-            keeper,
+            dir_writer,
             disk,
             wal,
             last_snapshot: 0,
@@ -107,7 +107,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             .content
             .set_directory_numbers(numbers.expect("some attempt succeeds"));
 
-        self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
+        self.dir_writer = DataDirWriter::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot.0;
         self.is_torn = found.is_torn;
         self.wal.writer = WalWriter::new(Segmented(self.disk.clone()), found.tail);
@@ -143,8 +143,8 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             .is_err()
         {}
         let _ = self
-            .keeper
-            .record(self.wal.writer.segments(), self.wal.writer.synced());
+            .dir_writer
+            .write_manifest(self.wal.writer.segments(), self.wal.writer.synced());
     }
 
     /// Begins a sync that takes time. Returns false if one is running, or if everything is on disk.
@@ -174,11 +174,11 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
     /// Saves a part of a snapshot. Returns the position of a snapshot that has ended, and the size of a complete one.
     pub(crate) fn save(&mut self, step: SnapshotStep) -> Option<(u64, Option<u64>)> {
         match step {
-            SnapshotStep::Begin => self.keeper.begin_snapshot(),
-            SnapshotStep::Part(part) => self.keeper.add_part(&part),
+            SnapshotStep::Begin => self.dir_writer.begin_snapshot(),
+            SnapshotStep::Part(part) => self.dir_writer.add_part(&part),
             SnapshotStep::End(position) => {
                 self.sync();
-                let size = self.keeper.end_snapshot(position);
+                let size = self.dir_writer.end_snapshot(position);
                 if size.is_some() {
                     self.last_snapshot = position;
                 }
@@ -213,8 +213,8 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
     pub(crate) fn drop_wal_before(&mut self, position: u64) {
         self.wal.writer.drop_before(position);
         let _ = self
-            .keeper
-            .record(self.wal.writer.segments(), self.wal.writer.synced());
+            .dir_writer
+            .write_manifest(self.wal.writer.segments(), self.wal.writer.synced());
         let WalOffset(begin) = self.wal.begin();
         self.wal.frames.retain(|stored| stored.at >= begin);
     }

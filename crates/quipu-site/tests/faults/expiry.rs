@@ -1,5 +1,6 @@
-//! The guarantees about expiry: what has expired everywhere stays away, what is written after an expiry is kept, and so is what
-//! a client has prolonged in time. A value that survives a removal keeps the expiry that its writer saw.
+//! The guarantees about expiry. A value that has expired everywhere never reappears. A value that is written after an
+//! expiry is kept, and so is a value whose TTL a client extended in time. A value that survives a removal keeps the
+//! expiry that its writer saw.
 //!
 //! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a counter.
 
@@ -44,7 +45,7 @@ impl World {
         let name = format!("x{key}");
         let used = self
             .history
-            .0
+            .operations
             .iter()
             .filter(|op| op.key == name)
             .filter_map(Operation::value);
@@ -93,7 +94,7 @@ impl World {
 
     /// Removes a key at another site, which has not seen the latest write of `site`.
     fn remove_elsewhere(&mut self, site: usize, key: usize) {
-        let mut others = self.open_sites();
+        let mut others = self.loaded_sites();
         others.retain(|other| *other != site && !self.machines[*other].only_reads);
         let Some(other) = self.rng.choice(others) else {
             return;
@@ -114,7 +115,7 @@ impl World {
         u64::try_from(until).ok()
     }
 
-    /// Checks that a site shows no value without an expiry whose writer saw one, unless a client has ended that.
+    /// Checks that a value whose writer saw an expiry still has one, unless a client has removed the expiry.
     fn check_retained(&mut self, site: usize, key: usize) -> Result<(), String> {
         if self.shown_expiry(site, key).is_some() {
             return Ok(());
@@ -178,7 +179,7 @@ impl World {
         let all = self.running();
         if self.class.event != Event::Expiry
             || all.len() < self.machines.len()
-            || self.open_sites().len() < all.len()
+            || self.loaded_sites().len() < all.len()
         {
             return;
         }
@@ -215,7 +216,7 @@ impl World {
             // A site that does not know an expiry yet can learn it before a later and shorter one.
             let on_the_way = self
                 .history
-                .0
+                .operations
                 .iter()
                 .filter(|op| op.key == name && !is_everywhere(op));
             if alive.map(|(_, op)| op).chain(on_the_way).any(is_ahead) {
@@ -224,7 +225,7 @@ impl World {
 
             let all_values = self
                 .history
-                .0
+                .operations
                 .iter()
                 .filter(|op| op.key == name && op.value().is_some());
             // A counter has one sum for each incarnation: a step that is on its way can prolong the earlier ones.
@@ -247,7 +248,7 @@ impl World {
         }
     }
 
-    /// Checks the guarantees once all sites know the same.
+    /// Checks the guarantees once all sites have the same version.
     pub(crate) fn check_expiry(&mut self) -> Result<(), String> {
         self.running()
             .into_iter()
@@ -282,7 +283,7 @@ impl World {
             let name = format!("x{key}");
             let all = self
                 .history
-                .0
+                .operations
                 .iter()
                 .enumerate()
                 .filter(|(_, op)| op.key == name)
@@ -296,7 +297,7 @@ impl World {
 
 /// Checks that each missing value was removed, or written before an expiry.
 fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<(), String> {
-    for last in all.iter().filter(|(_, op)| op.is_safe) {
+    for last in all.iter().filter(|(_, op)| op.must_survive) {
         let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else {
             continue;
         };
@@ -315,14 +316,14 @@ fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<()
     Ok(())
 }
 
-/// Checks that what a client saw when it set an expiry is there until then, unless a client has changed it since, or another
-/// expiry had passed that the client did not know.
+/// Checks that the values that a client saw when it set an expiry last until that expiry. Exceptions: a client has
+/// changed the expiry since, or a concurrent expiry had already passed.
 fn check_prolonged(
     all: &[(usize, &Operation)],
     shown: &BTreeSet<usize>,
     now: u64,
 ) -> Result<(), String> {
-    for last in all.iter().filter(|(_, op)| op.is_safe) {
+    for last in all.iter().filter(|(_, op)| op.must_survive) {
         let Change::Prolong(until, values) = &last.1.change else {
             continue;
         };

@@ -86,7 +86,7 @@ impl World {
     fn count_fields(&self) -> usize {
         let fields = self
             .history
-            .0
+            .operations
             .iter()
             .filter(|op| op.key.starts_with("xh"))
             .filter_map(Operation::value);

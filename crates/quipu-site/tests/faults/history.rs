@@ -1,6 +1,6 @@
-//! The specification: all executed commands, what each had seen, and the content that follows from them.
+//! The specification: all executed commands, the changes that each had seen, and the data that must result.
 //!
-//! A command removes what it covers and had seen. Everything else counts, exactly once.
+//! A command removes the changes that it covers and had seen. Every other change counts exactly once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,16 +77,18 @@ pub(crate) struct Operation {
     /// The site's clock.
     pub(crate) time: u64,
     /// True once the change must never be lost.
-    pub(crate) is_safe: bool,
+    pub(crate) must_survive: bool,
 }
 
 /// All operations, in the order of their execution.
 #[derive(Default)]
-pub(crate) struct History(pub(crate) Vec<Operation>);
+pub(crate) struct History {
+    pub(crate) operations: Vec<Operation>,
+}
 
 impl History {
-    /// Returns the operations on a key that a site knows. `incarnation` is the site's id; it also knows its changes that are in no
-    /// frame yet.
+    /// Returns the operations on a key that a site has. These include the uncommitted operations of its own
+    /// `incarnation`.
     pub(crate) fn known(
         &self,
         key: &str,
@@ -97,11 +99,15 @@ impl History {
             Some(number) => version.of(op.1.incarnation) >= number,
             None => op.1.incarnation == incarnation,
         };
-        let there = self.0.iter().enumerate().filter(|(_, op)| op.key == key);
+        let there = self
+            .operations
+            .iter()
+            .enumerate()
+            .filter(|(_, op)| op.key == key);
         there.filter(|op| is_known(&op)).collect()
     }
 
-    /// Returns the known operations on a key that no other known one has removed.
+    /// Returns the known operations on a key that no other known operation has removed.
     pub(crate) fn alive(
         &self,
         key: &str,
@@ -184,7 +190,7 @@ impl History {
 
     /// Returns the position of a value in a list.
     pub(crate) fn position_of(&self, key: &str, expected: usize) -> Option<usize> {
-        self.0
+        self.operations
             .iter()
             .filter(|op| op.key == key)
             .find_map(|op| match op.change {
@@ -239,9 +245,9 @@ impl History {
         until: u64,
     ) -> Option<&Operation> {
         let here = self.alive(key, version, incarnation);
-        let mut longer = self.0.iter().enumerate().filter(|(_, op)| {
+        let mut longer = self.operations.iter().enumerate().filter(|(_, op)| {
             op.key == key
-                && op.is_safe
+                && op.must_survive
                 && matches!(op.change, Change::Expire(expiry) if expiry > until)
                 && op
                     .frame
@@ -263,7 +269,7 @@ impl History {
     /// Returns true if the author of `by` had seen that `old` was removed.
     fn is_removed(&self, by: (usize, &Operation), old: (usize, &Operation)) -> bool {
         let mut others = self
-            .0
+            .operations
             .iter()
             .enumerate()
             .filter(|(_, op)| op.key == old.1.key);
@@ -278,7 +284,7 @@ impl History {
         incarnation: ReplicaId,
     ) -> Option<&Operation> {
         let here = self.alive(key, version, incarnation);
-        let (_, removal) = self.0.iter().enumerate().find(|removal| {
+        let (_, removal) = self.operations.iter().enumerate().find(|removal| {
             let (_, op) = *removal;
             op.key == key
                 && op.change == Change::Expired
@@ -302,7 +308,7 @@ impl History {
     ) -> bool {
         let is_own =
             |op: &Operation| op.incarnation == incarnation && op.key == key && op.is_expiry();
-        if !self.0.iter().any(is_own) {
+        if !self.operations.iter().any(is_own) {
             return false;
         }
         let alive = self.alive(key, version, incarnation);

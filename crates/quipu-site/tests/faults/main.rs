@@ -1,5 +1,5 @@
-//! Several sites with faulty networks, disks, clocks and operators. Nothing acknowledged is lost, nothing counts twice,
-//! and all sites end with the same content.
+//! Several sites with faulty networks, disks, clocks and operators. No acknowledged write is lost, nothing counts
+//! twice, and all sites converge.
 //!
 //! `QUIPU_SEEDS=10000 cargo test --package quipu-site --test faults class:: -- --nocapture` runs more seeds, from
 //! `QUIPU_FIRST_SEED` on, and `QUIPU_SEED=7` runs one seed and prints its events. Each class of faults is a test.

@@ -1,4 +1,4 @@
-//! Steps of counters that have ids. Clients repeat them at any site, and each counts once.
+//! Increments with idempotency ids. Clients retry them at any site, and each counts once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

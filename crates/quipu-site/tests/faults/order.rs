@@ -97,8 +97,8 @@ pub(crate) fn check_linearizable(history: &[&Access], log: &[usize]) -> Result<(
     Ok(())
 }
 
-/// Checks what holds in every mode: a read shows all earlier appends of its own site, and at the home also all that ran
-/// there.
+/// Checks the guarantees of every mode: a read sees all earlier appends of its own site, and a read at the home also
+/// sees all appends that ran there.
 pub(crate) fn check_visibility(history: &[&Access]) -> Result<(), String> {
     for read in history {
         let Completion::Read { values, .. } = &read.completion else {

@@ -279,7 +279,7 @@ impl World {
     /// Moves the home between the two other sites and back, before this site learns of it. Its client keeps sending.
     fn move_and_return(&mut self, at: usize) {
         let mut others = [(at + 1) % 3, (at + 2) % 3];
-        if self.open_sites().len() < 3 {
+        if self.loaded_sites().len() < 3 {
             return;
         }
         if !self.site(others[0]).home_map().has_own() {

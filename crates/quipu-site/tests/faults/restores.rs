@@ -20,7 +20,7 @@ impl World {
 
         let ahead = (site + 1) % 3;
         let behind = (site + 2) % 3;
-        if self.open_sites().len() < 3 {
+        if self.loaded_sites().len() < 3 {
             return;
         }
 

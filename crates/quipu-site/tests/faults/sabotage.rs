@@ -19,7 +19,7 @@ pub(crate) enum Sabotage {
     IgnoresChecksums,
     /// The WAL is shortened although a member still needs it.
     DropsWal,
-    /// The other site never learns which of its heartbeats have arrived, so that lost frames are not sent again.
+    /// A site never learns which of its heartbeats have arrived, so it never resends lost frames.
     HidesArrivals,
     /// Frames of other sites are not passed on.
     DropsPassedOn,

@@ -137,7 +137,7 @@ impl SharedLog {
             number,
             ..Session::default()
         };
-        // What a process has sent may still arrive after its end.
+        // A request that is in flight may still arrive after its process has ended.
         self.calls
             .retain(|call| call.at != at || matches!(call.request, EngineRequest::Append(..)));
     }
@@ -191,7 +191,7 @@ impl SharedLog {
 
 impl World {
     /// Sends a request to the engine.
-    pub(crate) fn ask_engine(&mut self, at: usize, request: EngineRequest) {
+    pub(crate) fn ask_shared_log(&mut self, at: usize, request: EngineRequest) {
         if request == EngineRequest::Begin {
             self.shared_log.end_session(at);
         }
@@ -381,7 +381,7 @@ impl World {
         Ok(())
     }
 
-    /// Takes the engine back to what it had synced last.
+    /// Rolls the engine back to its last synced state.
     pub(crate) fn roll_back_engine(&mut self) {
         self.trace(|| "the engine loses its end".to_owned());
         // The snapshot is in another file.

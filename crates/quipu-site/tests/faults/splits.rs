@@ -14,7 +14,7 @@ impl World {
         }
 
         let count = self.machines.len();
-        if self.open_sites().len() < count {
+        if self.loaded_sites().len() < count {
             return;
         }
         self.trace(|| "the halves forget each other".to_owned());

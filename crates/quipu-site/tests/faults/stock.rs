@@ -202,7 +202,7 @@ impl World {
         };
         match outcome {
             Outcome::Reply(reply) => self.end_purchase(at, buyer, reply),
-            // The site has received all content from another one.
+            // A snapshot from another site has replaced this site's store.
             Outcome::Refused(_) | Outcome::Unknown => {}
         }
         true
@@ -325,7 +325,7 @@ impl World {
         self.check_retried()?;
         for (key, name) in KEYS.iter().enumerate() {
             let at = self.rng.usize(..self.machines.len());
-            // A buyer gets no answer if the site is filled meanwhile, and tries again.
+            // A buyer gets no answer if its site installs a snapshot meanwhile, and tries again.
             for _ in 0..3 {
                 let left = stock_of(self.site(at).inspect(), name.as_bytes()).left();
                 if left > 0 {

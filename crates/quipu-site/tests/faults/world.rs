@@ -7,7 +7,8 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_site::{
-    Effect, Input, MonotonicTime, Now, ON_SHARED_LOG, Settings, Site, Wal as _, WalOffset, WallTime,
+    Effect, Input, MERGING, MonotonicTime, Now, ON_SHARED_LOG, Outcome, Settings, Site, Wal as _,
+    WalOffset, WallTime,
 };
 use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 
@@ -25,15 +26,21 @@ use crate::strong::Logs;
 /// Size of the chunks of a snapshot, small enough for changes between them.
 const CHUNK: usize = 100;
 
-/// Bytes of frames that a site remembers for a flush. What is on its way can be more, and is then read from the WAL. The WAL
-/// is not kept for a site that was forgotten.
-const RECENT: usize = 1000;
+/// Bytes of recent frames kept for replay after a flush. Older frames are read from the WAL. Scenarios that remove a
+/// member do not use this limit, because the WAL is not kept for a removed site.
+const RECENT_FRAME_BYTES: usize = 1000;
 
-/// Time for which ids are remembered if no directory can lose them, in milliseconds.
-const IDS: u64 = 100;
+/// The retention of idempotency ids in scenarios in which no directory can lose them.
+const ID_RETENTION_MS: u64 = 100;
 
-/// The last format in which sites that have others write patches.
-const PATCHING: u8 = 6;
+/// The last format in which sites with peers write patches.
+const LAST_PATCH_FORMAT: u8 = 6;
+
+/// The step at which a rolling upgrade from [`LAST_PATCH_FORMAT`] begins.
+const UPGRADE_STEP: usize = 20;
+
+/// The approximate size of a frame in bytes. It converts a number of frames into a size of the WAL.
+const FRAME_BYTES: u64 = 25;
 
 pub(crate) struct World {
     pub(crate) class: Class,
@@ -47,10 +54,10 @@ pub(crate) struct World {
     pub(crate) escrow: Escrow,
     pub(crate) logs: Logs,
     pub(crate) pipelines: Pipelines,
-    /// Values that had expired: no site showed them any more, although all sites knew them.
+    /// The key and the value of each write that has expired: all sites had received it, and no site showed it any more.
     pub(crate) expired: BTreeSet<(usize, usize)>,
     pub(crate) shared_log: SharedLog,
-    /// Messages on their way: sender, receiver, content.
+    /// Messages in flight: sender, receiver, bytes.
     pub(crate) network: Vec<(usize, usize, Vec<u8>)>,
     /// Linked sites, the lower number first.
     links: BTreeSet<(usize, usize)>,
@@ -58,17 +65,17 @@ pub(crate) struct World {
     pub(crate) cuts: BTreeSet<(usize, usize)>,
     /// Directions that hold their messages back, by sender and receiver.
     pub(crate) delays: BTreeMap<(usize, usize), Delay>,
-    /// The incarnations of copied directories that ran under the name of the original. They are no members.
+    /// The incarnations of copied directories that ran under the name of the original. They are not members.
     pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that its operator must restart with an empty directory, as an error message advises.
     needs_reset: Option<usize>,
     /// True if new sites run the last release in which `APPEND` and `SETRANGE` write patches.
     pub(crate) writes_patches: bool,
-    /// The step from which these sites get the current release, if they do.
-    pub(crate) edits_from: Option<usize>,
+    /// The step at which the rolling upgrade of these sites to the current release begins, if there is one.
+    pub(crate) upgrade_at_step: Option<usize>,
     /// True once a site has merged two snapshots.
     pub(crate) has_merged: bool,
-    /// The first violation that the final content does not show.
+    /// The first violation that the final data does not show.
     pub(crate) violation: Option<String>,
     /// The events so far, if they are recorded.
     pub(crate) events: Option<Vec<String>>,
@@ -85,7 +92,7 @@ pub(crate) struct Machine {
     pub(crate) backup: Option<Directory>,
     /// The newest format of the release that is installed.
     pub(crate) format: u8,
-    /// The sites that it joins when it starts without content.
+    /// The sites that it joins when it starts with an empty directory.
     peers: Vec<String>,
     /// True if the site uses the shared log from its next start on.
     pub(crate) is_on_shared_log: bool,
@@ -121,8 +128,10 @@ impl World {
             delays: BTreeMap::new(),
             twins: BTreeSet::new(),
             needs_reset: None,
+            // For strings, a third of the seeds each run the old release, a rolling upgrade, and the current release.
             writes_patches: class.clients == Clients::Strings && seed % 3 < 2,
-            edits_from: (class.clients == Clients::Strings && seed % 3 == 1).then_some(20),
+            upgrade_at_step: (class.clients == Clients::Strings && seed % 3 == 1)
+                .then_some(UPGRADE_STEP),
             has_merged: false,
             violation: None,
             events: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
@@ -132,7 +141,7 @@ impl World {
         world.start(0);
         world.sync(0);
         for at in 1..class.sites {
-            // The first sites begin with the same content.
+            // The first sites begin with the same data.
             let directory = if class.shared_log {
                 Directory::default()
             } else {
@@ -161,6 +170,7 @@ impl World {
             _ => {}
         }
 
+        // `converge` has turned message loss off.
         world.class = class;
         world.sabotage = sabotage;
         world
@@ -188,7 +198,7 @@ impl World {
         let format = if is_old {
             OLDEST
         } else if self.writes_patches {
-            PATCHING
+            LAST_PATCH_FORMAT
         } else {
             FORMAT
         };
@@ -217,15 +227,15 @@ impl World {
             .collect()
     }
 
-    /// Returns the sites that have the cluster's content.
-    pub(crate) fn open_sites(&self) -> Vec<usize> {
-        let is_open = |at: &usize| {
+    /// Returns the sites that have loaded the cluster's data.
+    pub(crate) fn loaded_sites(&self) -> Vec<usize> {
+        let has_loaded = |at: &usize| {
             self.machines[*at]
                 .site
                 .as_ref()
                 .is_some_and(|site| !site.is_loading())
         };
-        (0..self.machines.len()).filter(is_open).collect()
+        (0..self.machines.len()).filter(has_loaded).collect()
     }
 
     pub(crate) fn clocks(&self, at: usize) -> Now {
@@ -254,11 +264,11 @@ impl World {
         let mut opened = opened.expect("an empty directory is not corrupt");
         opened.store.set_time(wall.0);
         if !matches!(self.class.event, Event::Forget | Event::Split) {
-            opened.store.recent.set_max_bytes(RECENT);
+            opened.store.recent.set_max_bytes(RECENT_FRAME_BYTES);
         }
-        // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
+        // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the shared log.
         if self.class.event == Event::Cut && !self.class.cuts_power && !self.class.shared_log {
-            opened.store.set_id_retention(IDS);
+            opened.store.set_id_retention(ID_RETENTION_MS);
         }
 
         let is_on_shared_log = self.machines[at].is_on_shared_log;
@@ -267,7 +277,7 @@ impl World {
         } else {
             at.to_string()
         };
-        let bootstraps = at == 0 && self.history.0.is_empty() && !is_on_shared_log;
+        let bootstraps = at == 0 && self.history.operations.is_empty() && !is_on_shared_log;
         let settings = Settings {
             address: if is_on_shared_log {
                 format!("{ON_SHARED_LOG}{address}")
@@ -280,7 +290,7 @@ impl World {
                 self.machines[at].peers.clone()
             },
             cluster: bootstraps.then_some(NonZeroU64::MIN),
-            snapshot_after: 25 * self.class.snapshot_after as u64,
+            snapshot_after: FRAME_BYTES * self.class.snapshot_after as u64,
             snapshot_every: 0,
             chunk: CHUNK,
             format: self.machines[at].format,
@@ -306,7 +316,7 @@ impl World {
         self.commit_expired(at);
     }
 
-    /// Replaces a directory. What only the old one had may be missing from now on.
+    /// Replaces a directory. Operations that only the old directory had no longer have to survive.
     pub(crate) fn lose_directory(&mut self, at: usize, directory: Directory) {
         self.machines[at].directory = directory;
         let others = self.running().into_iter().filter(|other| *other != at);
@@ -316,15 +326,15 @@ impl World {
             .map(|other| self.site(other).inspect().version())
             .collect();
 
-        for op in &mut self.history.0 {
-            op.is_safe &= versions.iter().any(|version| {
+        for op in &mut self.history.operations {
+            op.must_survive &= versions.iter().any(|version| {
                 op.frame
                     .is_some_and(|number| version.of(op.incarnation) >= number)
             });
         }
     }
 
-    /// Ends a site's process. Operations that are in no frame were not acknowledged.
+    /// Ends a site's process, and forgets the operations that it never committed.
     pub(crate) fn stop(&mut self, at: usize) {
         for other in 0..self.machines.len() {
             self.unlink(at, other);
@@ -338,7 +348,7 @@ impl World {
             self.drop_calls(at, site.id());
             self.replace_connection(at);
             self.history
-                .0
+                .operations
                 .retain(|op| op.incarnation != site.id() || op.frame.is_some());
         }
     }
@@ -349,9 +359,9 @@ impl World {
         let version = self.site(at).inspect().version();
         let new = self.commit_frames(at);
         self.record_frames(at, new, incarnation, version);
-        // What is in no frame has changed nothing.
+        // An operation that produced no frame changed nothing, so forget it.
         self.history
-            .0
+            .operations
             .retain(|op| op.incarnation != incarnation || op.frame.is_some());
     }
 
@@ -369,7 +379,7 @@ impl World {
         directory.frames_from(from)
     }
 
-    /// Records what new frames of the WAL mean for the history. `version` is that before them.
+    /// Records what new frames of the WAL mean for the history. `version` is the site's version before these frames.
     fn record_frames(
         &mut self,
         at: usize,
@@ -394,7 +404,7 @@ impl World {
         self.hand_over_units(at);
     }
 
-    /// Marks the operations of a site that are in a frame as acknowledged. Without a disk, the shared log must have it.
+    /// Marks a site's committed operations as acknowledged. For a diskless site, their frames must be in the shared log.
     pub(crate) fn acknowledge(&mut self, at: usize) {
         let incarnation = self.site(at).id();
         let last = if self.class.event == Event::Diskless {
@@ -405,11 +415,11 @@ impl World {
         let is_done = |number: Option<u64>| number.is_some_and(|number| number <= last);
         let done = self
             .history
-            .0
+            .operations
             .iter_mut()
             .filter(|op| op.incarnation == incarnation && is_done(op.frame));
         for op in done {
-            op.is_safe = true;
+            op.must_survive = true;
         }
     }
 
@@ -440,7 +450,7 @@ impl World {
         }
 
         if was_loading && !self.site(at).is_loading() {
-            self.trace(|| format!("s{at} is open"));
+            self.trace(|| format!("s{at} has loaded"));
             if let Err(violation) = self.check_content(at) {
                 self.violation.get_or_insert(violation);
             }
@@ -462,7 +472,7 @@ impl World {
                 let others: Vec<usize> = (0..self.machines.len())
                     .filter(|other| self.is_named(*other, name))
                     .collect();
-                if reason.text.contains("each lack changes") {
+                if reason.needs_reset {
                     self.needs_reset = others.first().copied();
                 }
                 for other in others {
@@ -480,16 +490,13 @@ impl World {
                     self.step(at, Input::SnapshotSaved(WalOffset(position), size));
                 }
             }
-            Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
-            Effect::Answer(number, outcome) if self.end_access(at, number, &outcome) => {}
-            Effect::Answer(number, outcome) if self.end_pipelined(at, number, &outcome) => {}
-            Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
-            Effect::SharedLog(request) => self.ask_engine(at, request),
+            Effect::Answer(number, outcome) => self.route_answer(at, number, &outcome),
+            Effect::SharedLog(request) => self.ask_shared_log(at, request),
             Effect::DropWalBefore(position) => {
                 self.machines[at].directory.drop_wal_before(position.0);
             }
             Effect::LinkState(name, state) => {
-                self.has_merged |= state.ends_with("merging");
+                self.has_merged |= state == MERGING;
                 if self.has_merged
                     && !self.class.loses_directories()
                     && self.class.event != Event::Split
@@ -500,6 +507,16 @@ impl World {
                 self.trace(|| format!("s{at} reports of {name}: {state}"));
             }
             Effect::Confirmed | Effect::Publish { .. } | Effect::Subscribers(..) => {}
+        }
+    }
+
+    /// Passes the outcome of a request to the client that waits for it.
+    fn route_answer(&mut self, at: usize, number: u64, outcome: &Outcome) {
+        let is_handled = self.serve_buyer(at, number, outcome)
+            || self.end_access(at, number, outcome)
+            || self.end_pipelined(at, number, outcome);
+        if !is_handled {
+            self.end_call(at, number, outcome);
         }
     }
 
@@ -536,7 +553,7 @@ impl World {
         }
     }
 
-    /// Ends the link between two sites, if there is one. What is on its way is lost.
+    /// Ends the link between two sites, if there is one. Messages in flight are lost.
     pub(crate) fn unlink(&mut self, at: usize, other: usize) {
         if self.links.remove(&(at.min(other), at.max(other))) {
             self.network
@@ -553,7 +570,7 @@ impl World {
         self.step(at, Input::Unlinked(name));
     }
 
-    /// Lets a site do its periodic work, and offers room to its links and its disk.
+    /// Lets a site do its periodic work, and signals that its links and its disk are writable.
     pub(crate) fn round(&mut self, at: usize) {
         self.commit(at);
         self.set_time(at);
@@ -570,12 +587,12 @@ impl World {
         }
 
         if self.site(at).is_snapshotting() {
-            self.step(at, Input::SnapshotRoom);
+            self.step(at, Input::SnapshotWritable);
         }
         for other in 0..self.machines.len() {
             if self.is_linked(at, other) {
                 let name = NodeName::new(&self.machines[other].name);
-                self.step(at, Input::Room(name, CHUNK * 100));
+                self.step(at, Input::Writable(name, CHUNK * 100));
             }
         }
         self.save_escrow(at, 4);

@@ -206,6 +206,11 @@ fn the_name_is_a_setting_and_other_settings_of_a_sentinel_are_refused() {
         let reply = client.call(command);
         assert!(reply.contains(part), "{command}: {reply}");
     }
+
+    let help = client.call("SENTINEL HELP");
+    for refused in ["FAILOVER", "MONITOR", "RESET"] {
+        assert!(!help.contains(refused), "{help}");
+    }
 }
 
 #[test]

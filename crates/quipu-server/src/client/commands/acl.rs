@@ -109,7 +109,8 @@ pub(super) fn setuser(
     OK
 }
 
-/// Applies rules to the stored `default`, if that leaves it without a password. Each site then keeps its own.
+/// Applies rules to the stored user `default`, if the result has no password. Each site then keeps its own
+/// `requirepass`.
 fn without_site_password(site: &Site, rules: &[&str]) -> Option<User> {
     let stored = stored_users(catalog(), site).remove(DEFAULT);
     let mut user = stored.unwrap_or_else(|| User::unlimited(catalog()));

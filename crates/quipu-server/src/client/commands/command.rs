@@ -159,7 +159,7 @@ fn describe_keys(keys: KeySpec) -> Response {
     map!("flags" => bits(keys.access, &key_spec::NAMES), "begin_search" => begin, "find_keys" => find)
 }
 
-/// Returns the names of the bits that are set. `names` begins with that of the lowest bit.
+/// Returns the names of the bits that are set. `names` begins with the lowest bit.
 fn bits(bits: impl Into<u64> + Copy, names: &[impl Into<Cow<'static, str>> + Clone]) -> Response {
     let set = names
         .iter()

@@ -19,7 +19,7 @@ use crate::server::{Server, sentinel};
 
 /// Replies when the `dump.rdb` of each shard is complete. Other clients are served meanwhile.
 pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    session.save_all(&mut server.shards, false);
+    session.save_all(&mut server.shards);
     Ok(Response::Written)
 }
 
@@ -47,10 +47,10 @@ pub(super) fn lastsave(server: &mut Server, _: &mut Session, range: u16, _: &[&[
     Ok(server.shard(range)?.saves.last().into())
 }
 
-/// Sends the content as an RDB file, for `redis-cli --rdb`.
+/// Sends the data set as an RDB file, for `redis-cli --rdb`.
 pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     if session.is_replica() {
-        // It would copy the content again and again, because no changes follow.
+        // A replica would copy the data set again and again, because no changes follow.
         return Err(
             "ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into(),
         );
@@ -58,7 +58,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
 
     let functions = match session.export_filter {
         ExportFilter::All => {
-            session.save_all(&mut server.shards, true);
+            session.save_and_send(&mut server.shards);
             return Ok(Response::Written);
         }
         ExportFilter::Functions => Some(&server.shards.first().site),
@@ -117,28 +117,34 @@ pub(super) fn replicaof(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let shard = server.shards.first();
-    let following = server.global.migration.following();
     if is(args[0], "no") && is(args[1], "one") {
-        if let Some(Following {
-            progress, source, ..
-        }) = following
-        {
-            Arc::clone(progress).leave(source.clone());
-            session.wait(
-                server.shard(range)?,
-                &server.global,
-                WaitFor::Independent(Arc::clone(progress)),
-                0,
-            );
-        } else {
-            session
-                .out()
-                .status(&take_interruption(shard.directory(), &shard.logger));
-        }
-        return Ok(Response::Written);
+        stop_following(server, session, range)
+    } else {
+        start_following(server, session, args)
     }
+}
 
+/// `REPLICAOF NO ONE`: stops the replication, and replies once it has ended.
+fn stop_following(server: &Server, session: &mut Session, range: u16) -> Result {
+    let Some(Following {
+        progress, source, ..
+    }) = server.global.migration.following()
+    else {
+        let shard = server.shards.first();
+        session
+            .out()
+            .status(&take_interruption(shard.directory(), &shard.logger));
+        return Ok(Response::Written);
+    };
+
+    Arc::clone(progress).leave(source.clone());
+    let stopped = WaitFor::ReplicationStopped(Arc::clone(progress));
+    session.wait(server.shard(range)?, &server.global, stopped, 0);
+    Ok(Response::Written)
+}
+
+/// `REPLICAOF host port`: starts following a Redis. This site must have no keys.
+fn start_following(server: &mut Server, session: &Session, args: &[&[u8]]) -> Result {
     let host = text(args[0]);
     if host.contains(['/', '@']) {
         return Err(
@@ -151,6 +157,7 @@ pub(super) fn replicaof(
         .and_then(|port| u16::try_from(port).ok())
         .ok_or("ERR Invalid master port")?;
 
+    let following = server.global.migration.following();
     if let Some(Following { source, .. }) =
         following.filter(|following| following.progress.stage() != SyncStage::Ended)
     {
@@ -161,7 +168,8 @@ pub(super) fn replicaof(
         };
     }
 
-    shard.check_available(&server.global.config, true, true)?;
+    let shard = server.shards.first();
+    shard.check_can_grow(&server.global.config)?;
     if server
         .shards
         .iter()
@@ -173,8 +181,8 @@ pub(super) fn replicaof(
     }
 
     let source = source(server, host, port)?;
-    let held = server.shards.ranges();
-    let loopback = Loopback::new(&server.global.config, server.startup.port, &held);
+    let ranges = server.shards.ranges();
+    let loopback = Loopback::new(&server.global.config, server.startup.port, &ranges);
     let (target, socket) =
         loopback.map_err(|error| format!("ERR cannot open a connection: {error}"))?;
 
@@ -197,14 +205,14 @@ pub(super) fn replicaof(
     let started = server
         .global
         .migration
-        .follow(source, target, held, shard.directory());
+        .follow(source, target, ranges, shard.directory());
     started.map_err(|error| format!("ERR cannot write to the data directory: {error}"))?;
     OK
 }
 
 /// Describes the Redis at an address, with the current login and TLS settings.
 fn source(server: &Server, host: String, port: u16) -> Result<Source> {
-    let setting = |name: &str| server.tunables.ignored.get(name).map_or("", String::as_str);
+    let setting = |name: &str| server.tunables.stored.get(name).map_or("", String::as_str);
     let mut remote = Remote::new(Location::Tcp(format!("{host}:{port}")))
         .with_login(setting("masteruser"), setting("masterauth"));
 
@@ -217,35 +225,49 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source> {
     Ok(Source { host, port, remote })
 }
 
-/// Replies that this is a primary without replicas, as `INFO` does, or names the server that it follows. With
-/// `sentinel-replica-role`, that is the master for Sentinel clients.
+/// Replies with the replication role, as `INFO` reports it:
+///
+/// - A read-only site is a replica of its upstream.
+/// - A site that follows a Redis is a replica of that Redis.
+/// - With `sentinel-replica-role`, a site is a replica of the master that it names to Sentinel clients.
+/// - Any other site is a primary without replicas.
 pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let shard = server.shard(range)?;
-    let ((host, port), state, offset) = match server.global.migration.following() {
-        _ if shard.site.only_reads() => {
-            let state = if shard.site.known_to_shared_log().is_some() {
-                "connected"
-            } else {
-                "connect"
-            };
-            (shard.upstream(), state, shard.wal.end().0)
-        }
-        Some(Following {
-            source, progress, ..
-        }) => {
-            let state = match progress.stage() {
-                SyncStage::Connecting | SyncStage::Ended => "connect",
-                SyncStage::Syncing => "sync",
-                SyncStage::Streaming => "connected",
-            };
-            ((source.host.clone(), source.port), state, progress.offset())
-        }
-        None => match sentinel::other_master(server, session.client()) {
-            Some(master) if server.tunables.has_replica_role => {
-                ((master.host, master.port), "connected", shard.wal.end().0)
-            }
-            _ => return Ok(array!["master", shard.wal.end().0, array![]]),
-        },
-    };
-    Ok(array!["slave", host, port, state, offset])
+    let wal_end = shard.wal.end().0;
+
+    if shard.site.only_reads() {
+        let (host, port) = shard.upstream();
+        let state = if shard.site.known_to_shared_log().is_some() {
+            "connected"
+        } else {
+            "connect"
+        };
+        return Ok(array!["slave", host, port, state, wal_end]);
+    }
+
+    if let Some(Following {
+        source, progress, ..
+    }) = server.global.migration.following()
+    {
+        let state = match progress.stage() {
+            SyncStage::Connecting | SyncStage::Ended => "connect",
+            SyncStage::Syncing => "sync",
+            SyncStage::Streaming => "connected",
+        };
+        let host = source.host.clone();
+        return Ok(array!["slave", host, source.port, state, progress.offset()]);
+    }
+
+    if server.tunables.has_replica_role
+        && let Some(master) = sentinel::other_master(server, session.client())
+    {
+        return Ok(array![
+            "slave",
+            master.host,
+            master.port,
+            "connected",
+            wal_end
+        ]);
+    }
+    Ok(array!["master", wal_end, array![]])
 }

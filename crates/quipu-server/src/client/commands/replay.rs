@@ -68,7 +68,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     let mut has_more = false;
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
-        shard.check_available(&global.config, true, false)?;
+        shard.check_can_write(&global.config)?;
         has_more |= shard.site.release_expiries(MAX_RELEASED);
         session.record_write(shard, global);
     }

@@ -39,7 +39,7 @@ pub(super) fn masters(server: &mut Server, session: &mut Session, _: &[&[u8]]) -
     ))
 }
 
-/// Lists the sites other than the master. No site knows the read replicas, so each of these lists itself.
+/// Lists the sites other than the master. No site knows the read replicas, so each read replica lists only itself.
 pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
     let site = &server.shards.first().site;

@@ -84,7 +84,7 @@ impl SettingError {
 struct Setting {
     name: &'static str,
     read: fn(&Server) -> String,
-    /// Without it, the setting accepts only its current value.
+    /// The setter. Without one, the setting accepts only its current value.
     write: Option<WriteSetting>,
 }
 
@@ -306,7 +306,8 @@ const SETTINGS: &[Setting] = &[
     fixed("witness", |server| yes_or_no(server.global.config.is_witness())),
 ];
 
-/// Redis's settings that have no effect here, with defaults. Changes are stored, as tools read them back.
+/// Redis settings that are only stored, with their defaults. Tools read them back. Apart from `masteruser` and
+/// `masterauth`, which `REPLICAOF` reads, they have no effect.
 const IGNORED: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("activedefrag", "no"),
@@ -372,7 +373,7 @@ pub(super) fn read(server: &Server, name: &str) -> Option<String> {
     }
 
     let (name, default) = IGNORED.iter().find(|(known, _)| *known == name)?;
-    let stored = server.tunables.ignored.get(*name);
+    let stored = server.tunables.stored.get(*name);
     Some(stored.map_or(*default, String::as_str).to_owned())
 }
 
@@ -388,7 +389,7 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
     }
 }
 
-/// Checks and stores the value of a setting without an effect.
+/// Checks and stores the value of one of the [`IGNORED`] settings.
 fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
     let (_, default) = IGNORED
         .iter()
@@ -406,7 +407,7 @@ fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), Set
 
     server
         .tunables
-        .ignored
+        .stored
         .insert(name.to_owned(), value.to_owned());
     Ok(())
 }

@@ -30,7 +30,7 @@ pub(super) fn members(
 ) -> Result {
     let long_names = server.shards.long_names();
     let lists = in_each_shard(server, session, range, |shard, global| {
-        shard.check_available(&global.config, false, false)?;
+        shard.check_can_read(&global.config)?;
         let describe = |(name, address): (String, String)| {
             let state = match shard.site.peer(name.as_str().into()) {
                 _ if name == shard.site.name().as_str() => "this site",
@@ -62,7 +62,7 @@ pub(super) fn forget(
     args: &[&[u8]],
 ) -> Result {
     let counts = in_each_shard(server, session, range, |shard, global| {
-        shard.check_available(&global.config, false, false)?;
+        shard.check_can_read(&global.config)?;
         let name = NodeName::new(&text(args[0]));
         let is_voter =
             |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
@@ -185,7 +185,8 @@ fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
 
 /// Runs a move of a home that was rejected only because of the WAL. Returns false for any other command.
 ///
-/// The move is sent unlogged. After a crash, the directory's mark makes the site learn of it first.
+/// The move is sent although the WAL lacks it. The directory is marked as behind, so after a crash the site learns of
+/// the move from its peers before it decides anything.
 #[cold]
 pub(crate) fn move_home_unlogged(
     server: &mut Server,

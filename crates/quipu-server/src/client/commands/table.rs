@@ -93,6 +93,16 @@ fn help(container: &str, session: &mut Session) -> Result {
     Ok(Response::Written)
 }
 
+/// `SENTINEL HELP`: lists the subcommands, except those that the server always refuses.
+fn sentinel_help(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let supported = specs().filter(|spec| spec.summary != NOT_SUPPORTED);
+    write_help(named(b"sentinel").ok_or(SYNTAX)?, supported, session.out());
+    Ok(Response::Written)
+}
+
+/// The summary of a subcommand that is in the table only so that it can be refused with an explanation.
+const NOT_SUPPORTED: &str = "Not supported";
+
 // Flags that many commands share.
 const ANY_STATE: Flags = LOADING | STALE;
 const CONTROL: Flags = ANY_STATE | NO_SCRIPT;
@@ -292,24 +302,24 @@ const CLUSTER: &[(Spec, Run)] = &[
     (Spec::new("cluster|nodes", 2, STALE).doc("", "Lists the servers"), OnServer(cluster::list)),
     (Spec::new("cluster|shards", 2, STALE).doc("", "Lists the ranges with their servers"), OnServer(cluster::shards)),
     (Spec::new("cluster|slots", 2, STALE).doc("", "Maps slots to servers"), OnServer(cluster::slots)),
-    (Spec::new("cluster|addslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|addslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|bumpepoch", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
+    (Spec::new("cluster|addslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|addslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|bumpepoch", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
     (Spec::new("cluster|count-failure-reports", 3, OPERATOR | STALE).doc("id", "Always 0: servers report no failures"), OnServer(cluster::failure_reports)),
-    (Spec::new("cluster|delslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|delslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|failover", -2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|flushslots", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|forget", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
+    (Spec::new("cluster|delslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|delslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|failover", -2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|flushslots", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|forget", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
     (Spec::new("cluster|help", 2, ANY_STATE).doc("", "Lists the subcommands"), OnServer(|server, session, _| cluster::require(server).and_then(|()| help("cluster", session)))),
     (Spec::new("cluster|links", 2, STALE).doc("", "Always empty: there is no cluster bus"), OnServer(cluster::links)),
-    (Spec::new("cluster|meet", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
+    (Spec::new("cluster|meet", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
     (Spec::new("cluster|replicas", 3, OPERATOR | STALE).doc("id", "Lists the other holders of a server's ranges"), OnServer(cluster::replicas)),
-    (Spec::new("cluster|replicate", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|reset", -2, OPERATOR | NO_SCRIPT | STALE).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|saveconfig", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|set-config-epoch", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
-    (Spec::new("cluster|setslot", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), OnServer(cluster::refused)),
+    (Spec::new("cluster|replicate", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|reset", -2, OPERATOR | NO_SCRIPT | STALE).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|saveconfig", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|set-config-epoch", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|setslot", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
     (Spec::new("cluster|slaves", 3, OPERATOR | STALE).doc("id", "Old name of REPLICAS"), OnServer(cluster::replicas)),
 ];
 
@@ -327,19 +337,19 @@ const SENTINEL: &[(Spec, Run)] = &[
     (Spec::new("sentinel|replicas", 3, DISCOVERY).doc("name", "Lists the sites other than the master"), OnServer(sentinel::replicas)),
     (Spec::new("sentinel|sentinels", 3, DISCOVERY).doc("name", "Lists the other sites"), OnServer(sentinel::sentinels)),
     (Spec::new("sentinel|slaves", 3, DISCOVERY).doc("name", "Old name of REPLICAS"), OnServer(sentinel::replicas)),
-    (Spec::new("sentinel|failover", -3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::failover)),
-    (Spec::new("sentinel|config", -4, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|debug", -2, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|flushconfig", 2, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|info-cache", -3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|is-master-down-by-addr", 6, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|monitor", 6, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|pending-scripts", 2, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|remove", 3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|reset", 3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|set", -5, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|simulate-failure", -3, DISCOVERY).doc("", "Not supported"), OnServer(sentinel::refused)),
-    (Spec::help("sentinel|help"), OnServer(|_, session, _| help("sentinel", session))),
+    (Spec::new("sentinel|failover", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::failover)),
+    (Spec::new("sentinel|config", -4, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|debug", -2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|flushconfig", 2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|info-cache", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|is-master-down-by-addr", 6, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|monitor", 6, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|pending-scripts", 2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|remove", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|reset", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|set", -5, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|simulate-failure", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::help("sentinel|help"), OnServer(sentinel_help)),
 ];
 
 #[rustfmt::skip]

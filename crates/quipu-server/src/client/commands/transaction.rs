@@ -143,7 +143,7 @@ fn run_queue(
 ) -> Result<()> {
     session.start_transaction(&mut server.shards);
 
-    // The remaining commands fail at this memory. Redis has no such limit, and is killed by the system.
+    // The remaining commands fail once memory use reaches this limit. Redis has no such limit, and risks an OOM kill.
     let used = |server: &Server| {
         server
             .shard(range)

@@ -38,7 +38,7 @@ pub(super) fn split_input<'a>(
             };
             let call = ParsedCall::new(args.into_vec(), renames);
             match call.name() {
-                // The holder would run the transaction without its condition.
+                // The holder would run the transaction without checking the watched keys.
                 "watch" => return None,
                 "multi" => is_open = true,
                 "exec" | "discard" => is_open = false,

@@ -159,7 +159,7 @@ impl AnyRange<'_> {
     }
 
     fn route_of(&self, unit: &InputUnit<'_>) -> UnitRoute {
-        // The commands of a script would meet only the holder's rules for the user, and not those of this server.
+        // The holder would check a script's commands only against its own ACL rules, and not against this server's.
         let is_unlimited = || {
             self.server
                 .borrow()

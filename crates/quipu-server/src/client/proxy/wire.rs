@@ -117,7 +117,7 @@ fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> 
         .or(config.password.as_deref())
         .unwrap_or_default();
 
-    // A link between sites answers anybody's challenge. With the same key, that answer would be valid here.
+    // A site answers any challenge on a link. A separate key keeps such an answer from being replayed here.
     let key = format!("proxy {secret}");
     let binding = reader
         .session()

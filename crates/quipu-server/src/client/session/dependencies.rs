@@ -38,7 +38,7 @@ impl Dependencies {
         }
     }
 
-    /// Records that a command uses the shard of a range. Returns true if the previous one used another.
+    /// Records that a command uses the shard of a range. Returns true if the previous command used a different shard.
     #[inline]
     pub(super) fn record_use(&mut self, range: u16) -> bool {
         let is_other = range != self.latest.range;
@@ -97,7 +97,7 @@ impl Dependencies {
         self.latest.range
     }
 
-    /// Returns the position of a shard's WAL up to which other sites need it to have the client's changes.
+    /// Returns the WAL position that another site must reach to have the client's changes in this shard.
     pub(super) fn written(&self, shard: &Shard) -> WalOffset {
         // A command that changed nothing has not made a frame.
         if self.latest.range == shard.range() {

@@ -51,7 +51,7 @@ struct SocketChannel {
     max_body: usize,
     /// The path and the generation for the verb `delta`.
     selected: Option<(String, String)>,
-    /// The number of further comparisons that the last counted one has paid for.
+    /// The number of further comparisons that are already charged to the rate limit.
     prepaid: usize,
     watch: Option<Sender<WatchUpdate>>,
     outbox: Option<SocketWorker>,

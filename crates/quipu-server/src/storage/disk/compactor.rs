@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use quipu_site::SnapshotStep;
-use quipu_site::data_dir::Keeper;
+use quipu_site::data_dir::DataDirWriter;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Disk, DiskJob, DiskState};
@@ -30,12 +30,13 @@ pub(super) enum CompactorJob {
 }
 
 pub(super) struct Compactor {
-    keeper: Keeper<Directory>,
+    dir_writer: DataDirWriter<Directory>,
     state: Arc<DiskState>,
     wal_jobs: Sender<DiskJob>,
-    /// The time of the manifest's last update, and the WAL's synced position at the latest check.
-    updated: Instant,
-    seen: u64,
+    /// The time of the manifest's last update.
+    manifest_updated_at: Instant,
+    /// The WAL's synced position at the latest check.
+    last_synced: u64,
     /// True if the latest update of the manifest failed, which was reported.
     has_failed: bool,
 }
@@ -43,11 +44,11 @@ pub(super) struct Compactor {
 impl Compactor {
     pub(super) fn new(directory: Directory, snapshot: Option<u64>, disk: &Disk) -> Self {
         Self {
-            keeper: Keeper::new(directory, snapshot),
+            dir_writer: DataDirWriter::new(directory, snapshot),
             state: Arc::clone(&disk.state),
             wal_jobs: disk.jobs.clone(),
-            updated: instant(),
-            seen: 0,
+            manifest_updated_at: instant(),
+            last_synced: 0,
             has_failed: false,
         }
     }
@@ -63,10 +64,10 @@ impl Compactor {
 
             let (segments, synced) = self
                 .state
-                .write(|writer| (writer.segments().to_vec(), writer.synced()));
-            let is_quiet = std::mem::replace(&mut self.seen, synced) == synced;
-            if self.keeper.is_outdated(&segments, synced)
-                && (is_quiet || self.updated.elapsed() >= MAX_MANIFEST_LAG)
+                .with_writer(|writer| (writer.segments().to_vec(), writer.synced()));
+            let is_quiet = std::mem::replace(&mut self.last_synced, synced) == synced;
+            if self.dir_writer.is_outdated(&segments, synced)
+                && (is_quiet || self.manifest_updated_at.elapsed() >= MAX_MANIFEST_LAG)
             {
                 self.update_manifest();
             }
@@ -75,22 +76,23 @@ impl Compactor {
 
     fn execute(&mut self, job: CompactorJob) {
         match job {
-            CompactorJob::Snapshot(SnapshotStep::Begin) => self.keeper.begin_snapshot(),
+            CompactorJob::Snapshot(SnapshotStep::Begin) => self.dir_writer.begin_snapshot(),
             CompactorJob::Snapshot(SnapshotStep::Part(part)) => {
-                self.keeper.add_part(&part);
+                self.dir_writer.add_part(&part);
                 lock(&self.state.status).queued_chunks -= 1;
                 // The next chunk can be made.
                 self.state.progress.send_modify(|_| {});
             }
             CompactorJob::Snapshot(SnapshotStep::End(position)) => {
                 self.sync_wal();
-                if let Some(size) = self.while_busy(|keeper| keeper.end_snapshot(position)) {
+                if let Some(size) = self.while_busy(|dir_writer| dir_writer.end_snapshot(position))
+                {
                     lock(&self.state.status).snapshots.size = size;
                     lock(&self.state.status).snapshots.completed = Some(position);
                     self.update_manifest();
                 }
 
-                if let Some(error) = self.keeper.take_error() {
+                if let Some(error) = self.dir_writer.take_error() {
                     self.state.warn(format!(
                         "a snapshot cannot be written, so the write-ahead log keeps growing: {error}"
                     ));
@@ -98,7 +100,8 @@ impl Compactor {
                 lock(&self.state.status).snapshots.ended = Some(position);
             }
             CompactorJob::DropBefore(position) => {
-                self.state.write(|writer| writer.drop_before(position));
+                self.state
+                    .with_writer(|writer| writer.drop_before(position));
                 self.state.publish_segments();
                 self.update_manifest();
             }
@@ -114,6 +117,7 @@ impl Compactor {
     /// Waits until everything that was handed over is synced.
     fn sync_wal(&self) {
         let (done, wait) = channel();
+        // The WAL thread decrements this when the job is done.
         self.state.busy.fetch_add(1, Ordering::Relaxed);
         if self.wal_jobs.send(DiskJob::Sync(done)).is_ok() {
             let _ = wait.recv();
@@ -124,9 +128,9 @@ impl Compactor {
     fn update_manifest(&mut self) {
         let (segments, synced) = self
             .state
-            .write(|writer| (writer.segments().to_vec(), writer.synced()));
-        self.updated = instant();
-        let result = self.while_busy(|keeper| keeper.record(&segments, synced));
+            .with_writer(|writer| (writer.segments().to_vec(), writer.synced()));
+        self.manifest_updated_at = instant();
+        let result = self.while_busy(|dir_writer| dir_writer.write_manifest(&segments, synced));
 
         let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
         if !had_failed && let Err(error) = result {
@@ -136,10 +140,11 @@ impl Compactor {
         }
     }
 
-    /// Runs work that syncs. A WAL write could wait for it, so the main thread makes none meanwhile.
-    fn while_busy<T>(&mut self, work: impl FnOnce(&mut Keeper<Directory>) -> T) -> T {
+    /// Runs work that calls fsync. Meanwhile the main thread hands its WAL writes to the WAL thread, because they
+    /// could block.
+    fn while_busy<T>(&mut self, work: impl FnOnce(&mut DataDirWriter<Directory>) -> T) -> T {
         self.state.busy.fetch_add(1, Ordering::Relaxed);
-        let result = work(&mut self.keeper);
+        let result = work(&mut self.dir_writer);
         self.state.busy.fetch_sub(1, Ordering::Release);
         result
     }

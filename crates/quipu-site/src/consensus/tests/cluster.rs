@@ -159,7 +159,7 @@ impl TestCluster {
         self.proposals += 1;
         let number = self.proposals;
         self.with(at, |raft, host| {
-            let previous = raft.position();
+            let previous = raft.last_position();
             let position = Position {
                 term: raft.term(),
                 index: previous.index + 1 + number % 3,
@@ -335,7 +335,7 @@ impl TestCluster {
             self.apply(at, entry);
         }
         let raft = self.raft(at);
-        if self.is_automatic && raft.is_leader() && raft.position().term < raft.term() {
+        if self.is_automatic && raft.is_leader() && raft.last_position().term < raft.term() {
             self.propose(at);
         }
         self.transmit(at);

@@ -46,7 +46,7 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
 #[should_panic(expected = "a second vote in term 1")]
 fn a_planted_double_vote_stops_at_an_assertion() {
     let mut cluster = TestCluster::led("vvv");
-    let (candidate, last) = (cluster.raft(C).me, cluster.raft(C).position());
+    let (candidate, last) = (cluster.raft(C).me, cluster.raft(C).last_position());
     cluster.with(B, |raft, host| {
         raft.grant_vote(
             Ballot {

@@ -25,7 +25,7 @@ fn a_minority_commits_nothing_and_its_entries_are_dropped() {
     let lost = cluster.propose(A);
     cluster.run(3000);
     assert_eq!(
-        (cluster.is_committed(lost), cluster.raft(B).position()),
+        (cluster.is_committed(lost), cluster.raft(B).last_position()),
         (false, lost)
     );
     cluster.heal();
@@ -49,11 +49,11 @@ fn a_committed_frame_voids_the_entries_that_conflict_with_it() {
     cluster.run(100);
     cluster.pass_frames(B, A);
     assert_eq!(
-        (cluster.raft(A).is_leader(), cluster.raft(A).position()),
+        (cluster.raft(A).is_leader(), cluster.raft(A).last_position()),
         (false, winner)
     );
     cluster.start(A);
-    assert_eq!(cluster.raft(A).position(), winner);
+    assert_eq!(cluster.raft(A).last_position(), winner);
 }
 
 #[test]
@@ -89,26 +89,26 @@ fn an_entry_waits_for_its_causal_past_and_for_the_end_of_loading() {
 #[test]
 fn a_voter_refuses_the_entries_of_an_earlier_term() {
     let mut cluster = TestCluster::scripted("vvv");
-    let before = cluster.raft(B).position();
+    let before = cluster.raft(B).last_position();
     cluster.partition(&[A]);
     cluster.propose(A);
     assert!(cluster.elect(C));
     cluster.wires[A][B].is_silent = false;
     cluster.run(100);
-    assert_eq!(cluster.raft(B).position(), before);
+    assert_eq!(cluster.raft(B).last_position(), before);
 }
 
 #[test]
 fn a_vote_ends_the_wait_of_held_entries() {
     let mut cluster = TestCluster::scripted("vvv");
-    let before = cluster.raft(B).position();
+    let before = cluster.raft(B).last_position();
     cluster.sites[A].host.learn_plain_writes(1);
     cluster.propose(A);
     cluster.run(100);
     assert!(cluster.elect(C));
     cluster.pass_frames(A, B);
     cluster.run(100);
-    assert_eq!(cluster.raft(B).position(), before);
+    assert_eq!(cluster.raft(B).last_position(), before);
 }
 
 /// Figure 8 of the Raft paper.
@@ -131,7 +131,10 @@ fn an_entry_of_an_earlier_term_is_not_committed_by_counting_its_copies() {
     cluster.relink(A, C);
     cluster.run(100);
     assert_eq!(
-        (cluster.raft(C).position(), cluster.is_committed(inherited)),
+        (
+            cluster.raft(C).last_position(),
+            cluster.is_committed(inherited)
+        ),
         (inherited, false)
     );
 
@@ -229,11 +232,11 @@ fn an_acknowledged_entry_survives_a_start_at_which_its_predecessor_is_not_applie
         .wal
         .retain(|written| !matches!(written, Written::Applied(_)));
     cluster.start(B);
-    assert_eq!(cluster.raft(B).position(), acknowledged);
+    assert_eq!(cluster.raft(B).last_position(), acknowledged);
     assert!(!cluster.elect(B) && !cluster.elect(C));
     cluster.pass_frames(C, B);
     assert!(cluster.elect(B));
-    assert_eq!(cluster.raft(B).position(), acknowledged);
+    assert_eq!(cluster.raft(B).last_position(), acknowledged);
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn inject_fault(cluster: &mut TestCluster, rng: &mut Rng) {
     }
 }
 
-/// Lets every site that takes itself for the leader propose something.
+/// Lets every site that believes it is the leader propose an entry.
 fn work(cluster: &mut TestCluster, rng: &mut Rng) {
     for at in 0..cluster.sites.len() {
         if !(cluster.sites[at].is_up && cluster.raft(at).accepts_proposals()) {

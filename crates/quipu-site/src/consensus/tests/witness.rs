@@ -82,7 +82,7 @@ fn the_witness_refuses_a_position_of_an_earlier_term() {
     cluster.with(C, |raft, host| {
         raft.receive(from, RaftMessage::Witness(position), host);
     });
-    assert_eq!(cluster.raft(C).position(), Position::default());
+    assert_eq!(cluster.raft(C).last_position(), Position::default());
 }
 
 #[test]

@@ -10,13 +10,13 @@ fn cost_beside(clients: usize) -> (u64, usize) {
     pair.exchange();
     for at in [PARIS, TOKYO] {
         for client in 0..clients {
-            pair.block(at, "BLPOP jobs 0");
-            pair.block(at, &format!("BZPOPMIN own{client} 0"));
-            pair.block(at, "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
-            pair.block(at, "XREAD BLOCK 0 STREAMS quiet $");
+            pair.start_blocking(at, "BLPOP jobs 0");
+            pair.start_blocking(at, &format!("BZPOPMIN own{client} 0"));
+            pair.start_blocking(at, "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+            pair.start_blocking(at, "XREAD BLOCK 0 STREAMS quiet $");
         }
     }
-    pair.pass(200);
+    pair.run_for(200);
     assert_eq!(pair.sites[PARIS].waiting_clients(), 7 * clients);
     (pair.traffic, _) = (0, WORK.replace(0));
     for at in [PARIS, TOKYO, PARIS, TOKYO] {
@@ -24,9 +24,9 @@ fn cost_beside(clients: usize) -> (u64, usize) {
             pair.call(at, line);
             pair.exchange();
         }
-        assert_eq!(pair.forward(task("LPOP none")), "null");
+        assert_eq!(pair.submit_and_wait(task("LPOP none")), "null");
     }
-    pair.pass(30_000);
+    pair.run_for(30_000);
     assert_eq!(pair.answers.len(), 8);
     (WORK.get(), pair.traffic)
 }
@@ -43,20 +43,20 @@ fn work_and_traffic_do_not_grow_with_blocked_clients() {
 #[test]
 fn a_lost_request_of_a_blocked_client_is_repeated() {
     let mut pair = Pair::new();
-    let number = pair.block(TOKYO, "BLPOP jobs 0");
+    let number = pair.start_blocking(TOKYO, "BLPOP jobs 0");
     drop(pair.send(TOKYO));
     pair.call(PARIS, "RPUSH jobs a");
-    pair.pass(11_000);
+    pair.run_for(11_000);
     assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("[jobs a]"));
 }
 
 #[test]
 fn a_large_request_is_not_repeated_while_it_can_be_on_its_way() {
     let mut pair = Pair::new();
-    pair.ask(task(&format!("SETNX k {}", "x".repeat(100_000))));
+    pair.submit(task(&format!("SETNX k {}", "x".repeat(100_000))));
     drop(pair.send(TOKYO));
     pair.traffic = 0;
-    pair.pass(5000);
+    pair.run_for(5000);
     assert!(pair.traffic < 100_000, "{}", pair.traffic);
 }
 
@@ -64,26 +64,26 @@ fn a_large_request_is_not_repeated_while_it_can_be_on_its_way() {
 #[test]
 fn blocked_clients_ask_again_at_once_after_the_home_was_away() {
     let mut pair = Pair::new();
-    let number = pair.block(TOKYO, "BLPOP jobs 0");
+    let number = pair.start_blocking(TOKYO, "BLPOP jobs 0");
     pair.exchange();
     for home in ["oslo", "paris"] {
         pair.sites[PARIS].store.set_home(b"", home, true);
         pair.step(PARIS, Input::Tick);
     }
     pair.call(PARIS, "RPUSH jobs a");
-    pair.pass(200);
+    pair.run_for(200);
     assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("[jobs a]"));
 }
 
 #[test]
 fn requests_that_no_home_has_seen_leave_nothing_behind() {
     let mut pair = Pair::new();
-    pair.block(TOKYO, "BLPOP jobs 0");
+    pair.start_blocking(TOKYO, "BLPOP jobs 0");
     let mut size_after = |rounds| {
         for _ in 0..rounds {
-            let local = pair.block(TOKYO, "XREAD BLOCK 1 STREAMS s $");
+            let local = pair.start_blocking(TOKYO, "XREAD BLOCK 1 STREAMS s $");
             assert!(!pair.sites[TOKYO].end_waiting(local));
-            pair.forward(task("LPOP none"));
+            pair.submit_and_wait(task("LPOP none"));
         }
         pair.sites[PARIS].store.recent.set_max_bytes(0);
         pair.sites[PARIS].store.snapshot_head().len()
@@ -117,7 +117,7 @@ fn each_command_that_fills_a_key_wakes_a_client_at_any_site() {
             let mut pair = Pair::new();
             pair.call_in(writer, 1, "RPUSH jobs a");
             pair.call(writer, "RPUSH source a");
-            let number = pair.block(client, "BLPOP jobs 0");
+            let number = pair.start_blocking(client, "BLPOP jobs 0");
             pair.exchange();
             let reply = pair.call_in(writer, database, line);
             pair.exchange();
@@ -136,10 +136,10 @@ fn clients_stay_in_their_database_and_their_order_after_a_swap() {
     pair.call(PARIS, "XGROUP CREATE gone g $ MKSTREAM");
     pair.call_in(PARIS, 1, "XADD s 1-1 a b");
     pair.exchange();
-    let first = pair.block(PARIS, "BLPOP jobs 0");
-    let second = pair.block(TOKYO, "BRPOP jobs 0");
-    let reader = pair.block(TOKYO, "XREAD BLOCK 0 STREAMS s $");
-    let consumer = pair.block(TOKYO, "XREADGROUP GROUP g c BLOCK 0 STREAMS gone >");
+    let first = pair.start_blocking(PARIS, "BLPOP jobs 0");
+    let second = pair.start_blocking(TOKYO, "BRPOP jobs 0");
+    let reader = pair.start_blocking(TOKYO, "XREAD BLOCK 0 STREAMS s $");
+    let consumer = pair.start_blocking(TOKYO, "XREADGROUP GROUP g c BLOCK 0 STREAMS gone >");
     pair.exchange();
     pair.call(PARIS, "SWAPDB 0 1");
     pair.call_in(PARIS, 1, "RPUSH jobs other");
@@ -161,9 +161,9 @@ fn clients_stay_in_their_database_and_their_order_after_a_swap() {
 #[test]
 fn a_forwarded_push_serves_a_blocked_client_before_the_next_request() {
     let mut pair = Pair::new();
-    let waiting = pair.block(PARIS, "BLPOP jobs 0");
-    pair.ask(transaction(&["RPUSH jobs a"]));
-    assert_eq!(pair.forward(task("LPOP jobs")), "null");
+    let waiting = pair.start_blocking(PARIS, "BLPOP jobs 0");
+    pair.submit(transaction(&["RPUSH jobs a"]));
+    assert_eq!(pair.submit_and_wait(task("LPOP jobs")), "null");
     assert_eq!(pair.answer(PARIS, waiting).as_deref(), Some("[jobs a]"));
 }
 
@@ -171,7 +171,7 @@ fn a_forwarded_push_serves_a_blocked_client_before_the_next_request() {
 fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
     let mut pair = Pair::new();
     let [reader, worker] =
-        ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.block(PARIS, line));
+        ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.start_blocking(PARIS, line));
     pair.sites[PARIS].mark_behind();
     pair.call(PARIS, "XADD s 1-0 a b");
     pair.call(PARIS, "RPUSH jobs a");
@@ -183,14 +183,14 @@ fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
 #[test]
 fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
     let mut pair = Pair::new();
-    let [served, recalled, gone] = [(); 3].map(|()| pair.block(TOKYO, "BLPOP jobs 0"));
-    let last = pair.block(TOKYO, "BLPOP other 0");
+    let [served, recalled, gone] = [(); 3].map(|()| pair.start_blocking(TOKYO, "BLPOP jobs 0"));
+    let last = pair.start_blocking(TOKYO, "BLPOP other 0");
     pair.exchange();
-    let unsent = pair.block(TOKYO, "BLPOP jobs 0");
+    let unsent = pair.start_blocking(TOKYO, "BLPOP jobs 0");
     pair.call(PARIS, "RPUSH jobs a");
     pair.call(PARIS, "RPUSH other b");
     pair.call(PARIS, "SADD set c");
-    let pop = pair.ask(task("SPOP set"));
+    let pop = pair.submit(task("SPOP set"));
     pair.sites[TOKYO].abandon(last);
     pair.sites[TOKYO].recall_requests();
     pair.sites[TOKYO].abandon(gone);
@@ -219,18 +219,18 @@ fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
 #[test]
 fn a_home_that_is_about_to_stop_takes_nothing_for_others() {
     let mut pair = Pair::new();
-    let waiting = pair.block(TOKYO, "BLPOP jobs 0");
+    let waiting = pair.start_blocking(TOKYO, "BLPOP jobs 0");
     pair.exchange();
     pair.sites[PARIS].close_to_requests();
     pair.call(TOKYO, "RPUSH jobs a b");
-    let pop = pair.ask(task("RPOP jobs"));
+    let pop = pair.submit(task("RPOP jobs"));
     pair.exchange();
     assert_eq!(
         (pair.call(PARIS, "LLEN jobs"), pair.answers.len()),
         ("2".to_owned(), 0)
     );
     pair.sites[PARIS].store.set_home(b"", "tokyo", false);
-    pair.pass(500);
+    pair.run_for(500);
     assert_eq!(
         [waiting, pop].map(|number| pair.answer(TOKYO, number).unwrap()),
         ["[jobs a]", "b"]

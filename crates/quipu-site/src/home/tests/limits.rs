@@ -13,7 +13,7 @@ fn limited() -> Pair {
         site.limit_replies(10_000);
     }
     pair.call(PARIS, &format!("SET k {}", "x".repeat(4000)));
-    pair.pass(200);
+    pair.run_for(200);
     pair.traffic = 0;
     pair
 }
@@ -21,18 +21,18 @@ fn limited() -> Pair {
 #[test]
 fn a_reply_beyond_the_limit_becomes_an_error() {
     let mut pair = limited();
-    assert_eq!(pair.forward(task("MGET k k")), "[<4000> <4000>]");
+    assert_eq!(pair.submit_and_wait(task("MGET k k")), "[<4000> <4000>]");
     assert!(
-        pair.forward(task("MGET k k k"))
+        pair.submit_and_wait(task("MGET k k k"))
             .starts_with("ERR the reply is too large")
     );
     pair.call(TOKYO, "SADD s member");
-    let reply = pair.forward(transaction(&["SRANDMEMBER s -100000", "INCR n"]));
+    let reply = pair.submit_and_wait(transaction(&["SRANDMEMBER s -100000", "INCR n"]));
     assert!(
         reply.starts_with("[ERR the reply is too large") && reply.ends_with(" 1]"),
         "{reply}"
     );
-    let reply = pair.forward(transaction(&["GETEX k"; 50]));
+    let reply = pair.submit_and_wait(transaction(&["GETEX k"; 50]));
     assert_eq!(
         (
             reply.matches("<4000>").count(),
@@ -42,14 +42,14 @@ fn a_reply_beyond_the_limit_becomes_an_error() {
     );
     assert!(pair.traffic < 30_000, "{}", pair.traffic);
     pair.call(PARIS, "SETRANGE k 19999 x");
-    assert_eq!(pair.forward(task("GET k")), "<20000>");
+    assert_eq!(pair.submit_and_wait(task("GET k")), "<20000>");
 }
 
 #[test]
 fn an_element_is_either_in_the_reply_or_still_there() {
     let mut pair = limited();
     (0..6).for_each(|_| _ = pair.call(PARIS, &format!("RPUSH jobs {}", "x".repeat(4000))));
-    let reply = pair.forward(transaction(&["LPOP jobs 4", "LPOP jobs", "LLEN jobs"]));
+    let reply = pair.submit_and_wait(transaction(&["LPOP jobs 4", "LPOP jobs", "LLEN jobs"]));
     assert!(
         reply.starts_with("[[<4000> <4000> <4000> <4000>] ERR the command has not run"),
         "{reply}"
@@ -74,7 +74,7 @@ fn a_site_gets_further_results_once_it_has_confirmed_the_earlier_ones() {
         pair.sites[TOKYO].wait(read, pair.now).unwrap_err();
         pair.exchange();
     }
-    (0..10).for_each(|_| _ = pair.ask(task("GET k")));
+    (0..10).for_each(|_| _ = pair.submit(task("GET k")));
     pair.call(PARIS, &format!("XADD s * a {}", "x".repeat(4000)));
     for round in 1..=7 {
         pair.exchange();
@@ -89,7 +89,7 @@ fn requests_beyond_the_limit_are_refused_until_earlier_ones_have_ended() {
     let large = task(&format!("SETNX new {}", "x".repeat(6000)));
     for _ in 0..2 {
         assert!(pair.sites[TOKYO].has_room_for(&large));
-        pair.ask(large.clone());
+        pair.submit(large.clone());
     }
     assert!(!pair.sites[TOKYO].has_room_for(&large));
     let rejection = crate::home::executor::error(Task::NO_ROOM);

@@ -23,16 +23,16 @@ fn call_of_script(pair: &mut Pair) -> Task {
 #[test]
 fn requests_keep_their_order_if_the_home_moves_away_and_back() {
     let mut pair = Pair::new();
-    let first = pair.ask(task("RPUSH l first"));
+    let first = pair.submit(task("RPUSH l first"));
     let early = pair.send(TOKYO);
-    let second = pair.ask(task("RPUSH l second"));
+    let second = pair.submit(task("RPUSH l second"));
     let late = pair.send(TOKYO);
     pair.sites[PARIS].store.set_home(b"", "oslo", false);
     pair.receive(PARIS, &early);
     pair.sites[PARIS].store.set_home(b"", "paris", true);
     pair.step(PARIS, Input::Tick);
     pair.receive(PARIS, &late);
-    pair.pass(500);
+    pair.run_for(500);
     assert_eq!(
         [first, second].map(|number| pair.answer(TOKYO, number).unwrap()),
         ["1", "2"]
@@ -43,10 +43,10 @@ fn requests_keep_their_order_if_the_home_moves_away_and_back() {
 fn all_elements_of_a_pipeline_return_if_its_client_has_gone() {
     let mut pair = Pair::new();
     pair.call(PARIS, "RPUSH l a b c d");
-    let number = pair.ask(pipeline(&["LPOP l", "SET k v", "LPOP l 2", "LPOP none"]));
+    let number = pair.submit(pipeline(&["LPOP l", "SET k v", "LPOP l 2", "LPOP none"]));
     pair.deliver(TOKYO);
     pair.sites[TOKYO].abandon(number);
-    pair.pass(300);
+    pair.run_for(300);
     assert_eq!(pair.call(PARIS, "LRANGE l 0 -1"), "[a b c d]");
 }
 
@@ -55,7 +55,7 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
     let mut pair = Pair::new();
     let mut in_transit = Vec::new();
     let numbers = [(); 4].map(|()| {
-        let number = pair.ask(task("INCR n"));
+        let number = pair.submit(task("INCR n"));
         in_transit.push(pair.send(TOKYO));
         number
     });
@@ -70,7 +70,7 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
         pair.receive(PARIS, &messages);
         pair.deliver(PARIS);
     }
-    pair.pass(600);
+    pair.run_for(600);
     assert_eq!(
         numbers.map(|number| pair.answer(TOKYO, number).unwrap()),
         ["1", "2", "3", "4"]
@@ -81,29 +81,29 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
 fn a_script_crosses_a_link_once_and_outlasts_a_flush_at_the_home() {
     let mut pair = Pair::new();
     let call = call_of_script(&mut pair);
-    assert_eq!(pair.forward(call.clone()), "7");
+    assert_eq!(pair.submit_and_wait(call.clone()), "7");
     let before = pair.traffic;
     Script::forget_all(&mut pair.sites[PARIS].store);
-    assert_eq!(pair.forward(call.clone()), "7");
+    assert_eq!(pair.submit_and_wait(call.clone()), "7");
     assert!(pair.traffic - before < 1000);
     for site in &mut pair.sites {
         Script::forget_all(&mut site.store);
     }
-    assert!(pair.forward(call).starts_with("NOSCRIPT"));
+    assert!(pair.submit_and_wait(call).starts_with("NOSCRIPT"));
 }
 
 #[test]
 fn a_new_link_gets_a_script_again() {
     let mut pair = Pair::new();
     let call = call_of_script(&mut pair);
-    assert_eq!(pair.forward(call.clone()), "7");
+    assert_eq!(pair.submit_and_wait(call.clone()), "7");
     Script::forget_all(&mut pair.sites[PARIS].store);
     pair.step(PARIS, Input::Unlinked("tokyo".into()));
     pair.step(TOKYO, Input::Unlinked("paris".into()));
     let [paris, tokyo] = &mut pair.sites;
     paris.connect(tokyo);
-    pair.pass(300);
-    assert_eq!(pair.forward(call), "7");
+    pair.run_for(300);
+    assert_eq!(pair.submit_and_wait(call), "7");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_home_of_the_previous_release_gets_the_text_of_a_script() {
     let call = call_of_script(&mut pair);
     for _ in 0..2 {
         let before = pair.traffic;
-        assert_eq!(pair.forward(call.clone()), "7");
+        assert_eq!(pair.submit_and_wait(call.clone()), "7");
         assert!(pair.traffic - before > 30_000);
     }
 }
@@ -120,7 +120,7 @@ fn a_home_of_the_previous_release_gets_the_text_of_a_script() {
 #[test]
 fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
     let mut pair = Pair::new();
-    let number = pair.ask(pipeline(&["LPOP none", "SET k old"]));
+    let number = pair.submit(pipeline(&["LPOP none", "SET k old"]));
     let mut stalled = Vec::new();
     for _ in 0..30 {
         stalled.extend(pair.send(TOKYO));
@@ -133,10 +133,10 @@ fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
     pair.call(TOKYO, "SET k new");
     pair.now.wall += 1;
     pair.receive(PARIS, &stalled);
-    pair.pass(1000);
+    pair.run_for(1000);
     assert_eq!(
         [PARIS, TOKYO].map(|at| pair.call(at, "GET k")),
         ["new", "new"]
     );
-    assert_eq!(pair.forward(task("INCR n")), "1");
+    assert_eq!(pair.submit_and_wait(task("INCR n")), "1");
 }

@@ -9,7 +9,7 @@ use crate::home::watch::is_digest;
 /// Returns two sites with a large hash under `k`, and an update of it.
 fn with_hash(mut pair: Pair) -> (Pair, Task) {
     (0..200).for_each(|field| _ = pair.call(PARIS, &format!("HSET k {field} v")));
-    pair.pass(200);
+    pair.run_for(200);
     let task = update(&mut pair);
     (pair, task)
 }
@@ -47,7 +47,7 @@ fn only_small_keys_have_a_digest() {
             &line[..8]
         );
         let task = update(&mut pair);
-        assert_eq!(pair.forward(task), "[1]");
+        assert_eq!(pair.submit_and_wait(task), "[1]");
     }
 }
 
@@ -64,7 +64,7 @@ fn a_change_at_the_home_that_the_client_has_not_seen_ends_its_transaction() {
     ] {
         let (mut pair, task) = with_hash(Pair::new());
         pair.call(PARIS, line);
-        assert_eq!(pair.forward(task), reply, "{line}");
+        assert_eq!(pair.submit_and_wait(task), reply, "{line}");
     }
 }
 
@@ -75,9 +75,12 @@ fn of_two_transactions_with_the_same_version_one_runs() {
         commands: transaction(&["HINCRBY k n 1"]).commands,
         ..update(&mut pair)
     };
-    let first = pair.ask(task.clone());
+    let first = pair.submit(task.clone());
     assert_eq!(
-        [pair.forward(task), pair.answer(TOKYO, first).unwrap()],
+        [
+            pair.submit_and_wait(task),
+            pair.answer(TOKYO, first).unwrap()
+        ],
         ["null", "[1]"]
     );
 }
@@ -85,10 +88,10 @@ fn of_two_transactions_with_the_same_version_one_runs() {
 #[test]
 fn a_change_that_arrives_before_the_request_leaves_ends_the_transaction() {
     let (mut pair, task) = with_hash(Pair::new());
-    let number = pair.ask(task);
+    let number = pair.submit(task);
     drop(pair.send(TOKYO));
     pair.call(PARIS, "HSET k 0 w");
-    pair.pass(1500);
+    pair.run_for(1500);
     assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("null"));
 }
 
@@ -99,14 +102,14 @@ fn a_key_that_has_expired_at_the_home_has_changed() {
     pair.exchange();
     let task = update(&mut pair);
     pair.now.wall += 100;
-    assert_eq!(pair.forward(task), "null");
+    assert_eq!(pair.submit_and_wait(task), "null");
 }
 
 #[test]
 fn a_site_that_becomes_the_home_compares_its_own_keys() {
     for (line, reply) in [("SET other v", "[1]"), ("HSET k 0 w", "null")] {
         let (mut pair, task) = with_hash(Pair::new());
-        let number = pair.ask(task);
+        let number = pair.submit(task);
         pair.call(PARIS, line);
         pair.sites[PARIS].store.set_home(b"", "tokyo", true);
         pair.deliver(PARIS);
@@ -120,19 +123,19 @@ fn a_home_of_an_earlier_release_gets_a_digest() {
     let (mut pair, _) = with_hash(Pair::with_format(HOMES));
     assert!(is_digest(&pair.sites[TOKYO].watch_digest(b"k")));
     let task = update(&mut pair);
-    assert_eq!(pair.forward(task), "[1]");
+    assert_eq!(pair.submit_and_wait(task), "[1]");
 }
 
 #[test]
 fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
     for (line, reply) in [("INCR other", "[1]"), ("HSET k 0 w", "null")] {
         let (mut pair, task) = with_hash(Pair::new());
-        let number = pair.ask(task);
+        let number = pair.submit(task);
         let late = pair.send(TOKYO);
         pair.call(PARIS, line);
         for _ in 0..6 {
             pair.call(PARIS, "INCR other");
-            pair.pass(100);
+            pair.run_for(100);
         }
         pair.receive(PARIS, &late);
         pair.deliver(PARIS);
@@ -150,12 +153,12 @@ fn a_change_that_was_undone_ends_the_transaction() {
     ] {
         let mut pair = Pair::new();
         pair.call(PARIS, &format!("QUIPU.CONSISTENCY k {mode}"));
-        pair.pass(200);
+        pair.run_for(200);
         let task = update(&mut pair);
         for line in [other, "SET k v", "DEL k"] {
             pair.call(PARIS, line);
         }
-        assert_eq!(pair.forward(task), reply, "{mode}");
+        assert_eq!(pair.submit_and_wait(task), reply, "{mode}");
     }
 }
 
@@ -164,14 +167,14 @@ fn a_plain_write_that_a_transaction_has_missed_is_reported() {
     for (line, races) in [("SET k w", 1), ("DEL k", 1), ("INCR other", 0)] {
         let mut pair = Pair::with_format(FORMAT);
         pair.call(PARIS, "SET k v");
-        pair.pass(200);
+        pair.run_for(200);
         let task = update(&mut pair);
-        let number = pair.ask(task);
+        let number = pair.submit(task);
         let request = pair.send(TOKYO);
 
         pair.call(TOKYO, line);
         pair.receive(PARIS, &request);
-        pair.pass(200);
+        pair.run_for(200);
 
         assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("[1]"));
         assert_eq!(

@@ -42,7 +42,7 @@ impl Cluster {
                     assert!(!reason.is_for_both, "{}", reason.text);
                     self.unlink(at, index(name));
                 }
-                Effect::LinkState(_, text) => self.merges += usize::from(text.ends_with("merging")),
+                Effect::LinkState(_, text) => self.merges += usize::from(text == MERGING),
                 _ => {}
             }
         }
@@ -74,7 +74,7 @@ impl Cluster {
                 if !here.peers.is_linked(there.name()) {
                     here.connect(there);
                 }
-                self.step(at, Input::Room(NAMES[other].into(), 500));
+                self.step(at, Input::Writable(NAMES[other].into(), 500));
             }
         }
         increments
@@ -184,7 +184,7 @@ fn a_site_that_has_joined_goes_on_serving_when_the_snapshot_of_a_slower_peer_arr
     for _ in 0..10 {
         for (from, to) in [(0, 2), (2, 0)] {
             cluster.step(from, Input::Tick);
-            cluster.step(from, Input::Room(NAMES[to].into(), 1 << 20));
+            cluster.step(from, Input::Writable(NAMES[to].into(), 1 << 20));
         }
     }
     assert!(!cluster.sites[2].is_loading());

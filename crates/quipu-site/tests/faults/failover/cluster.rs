@@ -1,4 +1,5 @@
-//! The agenda of a run, and the sites on their machines. This is what `quipu serve` does around a [`Site`].
+//! The event queue (*agenda*) of a run, and the sites on their machines. It simulates what `quipu serve` does around
+//! a [`Site`].
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -620,7 +621,7 @@ impl Cluster {
     fn on_progress(&mut self, at: usize) {
         self.wake_links(at);
         if self.profile.uses_shared_log {
-            self.drive(at, Input::SharedLog(EngineReply::Room));
+            self.drive(at, Input::SharedLog(EngineReply::Writable));
         }
     }
 
@@ -647,7 +648,7 @@ impl Cluster {
 
     fn save_chunk(&mut self, at: usize) {
         if self.site(at).is_snapshotting() {
-            self.step(at, Input::SnapshotRoom);
+            self.step(at, Input::SnapshotWritable);
         }
     }
 }

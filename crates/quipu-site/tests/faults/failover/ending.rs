@@ -13,7 +13,8 @@ use crate::strong::{LIST, STRING, read_command, values};
 /// The longest time that a cluster without faults may need for one step of its recovery, in milliseconds.
 const RECOVERY_TIMEOUT: u64 = 15_000;
 
-/// The keys that all sites must end with the same content for. A lock can expire between two comparisons.
+/// The keys whose final values must be equal at all sites. Locks are left out, since one can expire between two
+/// comparisons.
 const KEYS: [&str; 10] = [
     "queue", "active", "set", "stream", "number", "numbers", "count", SCRIPTED, LIST, STRING,
 ];
@@ -63,7 +64,7 @@ pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// Ends all faults. The cluster must decide again and converge, with a content that explains all replies.
+/// Ends all faults. The cluster must decide again and converge, to data that explains all replies.
 pub(super) fn check(cluster: &mut Cluster) -> Result<(), String> {
     cluster.trace(|| "all faults end".to_owned());
     cluster.nemesis.end();
@@ -120,7 +121,7 @@ fn ensure(is_true: bool, violation: impl FnOnce() -> String) -> Result<(), Strin
     if is_true { Ok(()) } else { Err(violation()) }
 }
 
-/// Returns the sites that have content.
+/// Returns the sites that have data, which excludes witnesses.
 fn members(cluster: &Cluster) -> Vec<usize> {
     (0..cluster.machines.len())
         .filter(|at| cluster.machines[*at].role != Role::Witness)
@@ -230,7 +231,7 @@ fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
         })
 }
 
-/// Checks that nothing is left of requests and drafts, and that expired keys are purged.
+/// Checks that no requests and no draft keys remain, and that expired keys are purged.
 fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
     if let Some((at, since)) = cluster.clients.unanswered().next() {
         return Err(format!("a client of s{at} waits since {since}"));

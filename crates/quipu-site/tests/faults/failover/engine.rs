@@ -51,7 +51,7 @@ pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
     let EngineAction { at, session, .. } = action;
     let is_current = cluster.nats.log.session_of(at) == session;
     match action.content {
-        // What a process has appended may still arrive after its end.
+        // An append that is in flight may still arrive after its process has ended.
         Transit::Request(request @ EngineRequest::Append(..)) => {
             serve(cluster, at, session, request);
         }

@@ -14,10 +14,10 @@ use super::cluster::{Action, Cluster, ProcessTask};
 /// The silence after which a link ends, in milliseconds.
 const SILENCE: u64 = 5000;
 
-/// The longest time between two offers of room, in milliseconds.
+/// The longest time between two `Writable` inputs of a link, in milliseconds.
 const HEARTBEAT_INTERVAL: u64 = 100;
 
-/// The shortest time between two offers, in milliseconds. Requests do not wait for it.
+/// The shortest time between two `Writable` inputs of a link, in milliseconds. Requests do not wait for it.
 const MIN_INTERVAL: u64 = 2;
 
 /// The bytes that a link is offered at a time. A snapshot needs several offers.
@@ -45,7 +45,7 @@ struct Socket {
     connection: u64,
     /// The time of the latest packet from the other end.
     last_received: u64,
-    /// The times of the latest offer of room, and of the next one.
+    /// The times of the latest and of the next `Writable` input.
     last_offer: u64,
     next_offer: u64,
     /// The time at which the latest message of each class arrives.
@@ -262,7 +262,7 @@ impl Cluster {
         socket.last_offer = now;
         socket.next_offer = now + HEARTBEAT_INTERVAL;
         self.schedule_task(at, HEARTBEAT_INTERVAL, ProcessTask::OfferRoom(to));
-        self.step(at, Input::Room(name, ROOM));
+        self.step(at, Input::Writable(name, ROOM));
         if !self.site(at).peer(name).is_none_or(Peer::is_idle) {
             self.wake_link(at, to, MIN_INTERVAL);
         }
@@ -278,7 +278,7 @@ impl Cluster {
         }
     }
 
-    /// Moves the next offer of room forward, to `interval` after the latest one.
+    /// Brings the next `Writable` input forward, to `interval` after the latest one.
     fn wake_link(&mut self, at: usize, to: usize, interval: u64) {
         let Some(socket) = &mut self.network.routes[at][to].socket else {
             return;

@@ -77,8 +77,8 @@ impl Locks {
         Ok(())
     }
 
-    /// Checks that the clock of decisions, which has shown `time`, never gains on the world's. If it did, a
-    /// lock could end while its holder relies on it.
+    /// Checks that the clock by which locks expire, which has shown `time`, never runs faster than the simulated
+    /// time. If it did, a lock could expire while its holder relies on it.
     pub(super) fn check_clock(&mut self, time: i64, since: u64, now: u64) -> Result<(), String> {
         let lag_at = |moment: u64| moment.cast_signed() - time;
         let reading = ClockReading {

@@ -1,7 +1,7 @@
 //! The fault search for an elected home.
 //!
-//! Elections depend on timeouts, so this world has an agenda of timed actions: messages and syncs take time,
-//! and sites tick and offer room to their links as `quipu serve` does. A run depends only on its seed.
+//! Elections depend on timeouts, so this world is a discrete-event simulation: messages and syncs take time, and
+//! sites tick and write to their links as in `quipu serve`. A run depends only on its seed.
 //!
 //! - `profiles.rs`: the classes of runs. `cluster.rs`: the agenda, and the sites on their machines.
 //! - `links.rs`, `engine.rs`: connections and the shared log. `nemesis.rs`: faults. `clients.rs`: commands.

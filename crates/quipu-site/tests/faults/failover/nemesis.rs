@@ -64,7 +64,7 @@ pub(super) enum Fault {
 pub(super) struct Nemesis {
     is_active: bool,
     backups: BTreeMap<usize, Volume>,
-    /// The numbers of the directories that can no longer vote.
+    /// The ids of the directories that can no longer vote.
     lost: BTreeSet<u64>,
     /// The lists of voters that sites had when they went down.
     dormant: BTreeSet<Vec<Voter>>,
@@ -343,7 +343,8 @@ impl Cluster {
         }
     }
 
-    /// Returns true if each list of voters that can still count keeps a majority without one more directory.
+    /// Returns true if every voter configuration that may still be in use keeps a majority without the directory
+    /// `number`.
     fn can_lose(&mut self, number: u64) -> bool {
         let sites = || {
             self.machines

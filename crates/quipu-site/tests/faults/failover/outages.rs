@@ -27,7 +27,7 @@ const WORK: &[Work] = &[
     Work::ReadClock,
 ];
 
-/// A fault, and the function that injects it. That gets the leader and another site with content.
+/// A fault, and the function that injects it. The function gets the leader and another site with data.
 struct Scenario {
     name: &'static str,
     /// True if the leader must stay.

@@ -1,4 +1,5 @@
-//! Sequences of faults that a random search rarely finds. Each leads to the situation for which a rule exists.
+//! Traps: scripted sequences of faults that a random search rarely finds. Each sets up the situation that one rule
+//! exists for.
 //!
 //! A trap checks nothing itself. It gives up if a run takes another course. Random faults follow it.
 
@@ -51,7 +52,8 @@ pub(super) fn stale_candidate(cluster: &mut Cluster, leader: usize) -> Result<()
     Ok(())
 }
 
-/// An entry reaches a follower before a write in its past, which a power cut then takes from the others.
+/// An entry reaches a follower before a write in its causal past. The other sites then lose that write in a power
+/// cut.
 pub(super) fn lost_past(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [follower, writer] = others(cluster, &[leader])?;
     cluster.network.cut(writer, follower);

@@ -1,4 +1,4 @@
-//! Everything in the directory but the WAL: snapshots, the manifest, and the removal of old ones.
+//! Writing everything in the data directory except the WAL: snapshots and the manifest. Also deletes obsolete files.
 
 use std::io;
 
@@ -11,8 +11,9 @@ use super::{File, Files, append_rope};
 /// The name of a snapshot until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
 
-/// Keeps a directory complete and small, beside the [`WalWriter`](super::WalWriter) of its WAL.
-pub struct Keeper<F: Files> {
+/// Writes the snapshots and the manifest of a data directory, and deletes obsolete files. A
+/// [`WalWriter`](super::WalWriter) writes the WAL.
+pub struct DataDirWriter<F: Files> {
     files: F,
     manifest: Manifest,
     /// The unfinished snapshot and its size. `None` if it could not be written.
@@ -21,7 +22,7 @@ pub struct Keeper<F: Files> {
     error: Option<io::Error>,
 }
 
-impl<F: Files> Keeper<F> {
+impl<F: Files> DataDirWriter<F> {
     /// Continues with a directory whose newest snapshot covers the WAL before this position.
     pub fn new(files: F, snapshot: Option<u64>) -> Self {
         let lacks_snapshot = snapshot.is_none()
@@ -39,7 +40,7 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Records that the WAL builds on content that is lost, until a snapshot is complete.
+    /// Records that the snapshot on which the WAL builds is lost. The next complete snapshot clears this state.
     pub(super) fn lose_snapshot(&mut self) {
         self.manifest.lacks_snapshot = true;
     }
@@ -67,9 +68,11 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Completes the snapshot, which covers the WAL before `position`, and deletes older ones. The WAL must
-    /// be synced up to the position at which the last part was made: the snapshot can hold changes from
-    /// before it. Returns the snapshot's size, or `None` if it was given up.
+    /// Completes the snapshot, which covers the WAL before `position`, and deletes older snapshots. Returns its size,
+    /// or `None` if it was abandoned.
+    ///
+    /// The WAL must be synced up to where it ended when the last part was made, because the snapshot can contain
+    /// changes up to that point.
     pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
         let (file, size) = self.snapshot.take()?;
         let name = file_name("copy", position);
@@ -102,7 +105,7 @@ impl<F: Files> Keeper<F> {
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.
-    pub fn record(&mut self, segments: &[u64], synced: u64) -> io::Result<()> {
+    pub fn write_manifest(&mut self, segments: &[u64], synced: u64) -> io::Result<()> {
         let manifest = Manifest {
             segments: segments.to_vec(),
             synced,
@@ -116,7 +119,8 @@ impl<F: Files> Keeper<F> {
             manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED
         });
         if written.is_err() && has_list && !replaced.is_empty() {
-            // Deleting files must be possible if the disk is full, and an old list would miss them.
+            // Old files must be deleted even on a full disk, but the old manifest would then report them as missing.
+            // So set it aside.
             let renamed = self.files.rename(Manifest::NAME, Manifest::OUTDATED);
             renamed.or_else(|_| self.files.remove(Manifest::NAME))?;
             self.files.sync()?;
@@ -130,7 +134,7 @@ impl<F: Files> Keeper<F> {
         Ok(())
     }
 
-    /// Returns true if [`record`](Self::record) would change the manifest.
+    /// Returns true if [`Self::write_manifest`] would change the manifest.
     pub fn is_outdated(&self, segments: &[u64], synced: u64) -> bool {
         self.manifest.synced != synced || self.manifest.segments != segments
     }
