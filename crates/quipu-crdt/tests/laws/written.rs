@@ -82,7 +82,7 @@ fn characters(runs: &[Run]) -> BTreeMap<Id, Character> {
     characters
 }
 
-/// The characters whose origins have places too.
+/// Keeps the characters whose origins are all present, directly and transitively. Drops cycles too.
 fn placed(all: BTreeMap<Id, Character>) -> BTreeMap<Id, Character> {
     let mut placed = BTreeSet::new();
     loop {
@@ -109,6 +109,7 @@ struct Walk {
 }
 
 impl Walk {
+    /// True if the character is a left child of its right origin: both have the same left origin.
     fn hangs_left(&self, character: &Character) -> bool {
         character
             .right

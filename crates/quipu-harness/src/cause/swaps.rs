@@ -14,7 +14,8 @@ use super::timeline::{Exchange, Timeline, quoted};
 use super::{Cause, CauseKind, first_of};
 use crate::history::Operation;
 
-/// Maximum number of requests in progress at one node that are considered.
+/// How far a search for concurrent work looks back from a swap: over the latest changes that its node received, or
+/// over the latest RPCs of all nodes. Finished ones count too.
 const MAX_IN_FLIGHT: usize = 128;
 
 /// Maximum number of mistakes that are searched for a clear example.

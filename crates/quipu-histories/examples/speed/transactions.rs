@@ -3,8 +3,10 @@
 use fastrand::Rng;
 use quipu_histories::transaction::{Action, Transaction};
 
-/// A valid history of `count` transactions by `clients` clients. As in Maelstrom, clients use ten keys at a time, and a
-/// key retires after 16 writes. `show` makes the result of a read from the values written so far.
+/// A valid history of `count` transactions. Each has its own process, and about `clients / 2` overlap at any time.
+///
+/// As in Maelstrom, clients use ten keys at a time, and a key retires after 16 writes.
+/// `show` makes the result of a read from the values written so far.
 pub(crate) fn history<R>(
     count: u64,
     clients: u64,

@@ -10,7 +10,8 @@ use tokio::task::yield_now;
 use crate::config::size;
 use crate::metrics::process::available_memory;
 
-/// The default limit of one reply, in bytes. With `maxmemory`, it is twice that setting, within these bounds.
+/// The bounds of the default limit on a client's unsent replies, in bytes. That limit is twice `maxmemory`, or the
+/// upper bound if `maxmemory` is not set.
 const MIN_REPLY: u64 = 64 << 20;
 const MAX_REPLY: u64 = 2 << 30;
 
@@ -42,7 +43,7 @@ impl LimitError {
     }
 }
 
-/// The limits of one class of clients. 0 means none.
+/// The limits of one class of clients. A `hard` of 0 selects the default; a `soft` of 0 means no soft limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ClassLimit {
     hard: u64,

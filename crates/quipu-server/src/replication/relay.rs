@@ -1,7 +1,8 @@
-//! Messages for the cluster's other servers. As in Redis Cluster, all subscribers get them.
+//! Pub/Sub messages for the cluster's other servers. As in Redis Cluster, all subscribers get them.
 //!
-//! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply is a receipt.
-//! The receipt for a stamp comes once the other server has those writes, if it holds their range.
+//! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply acknowledges one call.
+//! A *stamp* is the version of a range, and covers the writes that precede the next messages. If the other server
+//! holds that range, it acknowledges the stamp only once it has those writes.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -40,7 +40,7 @@ impl Site {
         &self.store.homes
     }
 
-    /// Returns the site that is the home of a stored name, or [`ELECTED`]. The name is empty if an operator has
+    /// Returns the site that is the home of a stored name, or [`ELECTED`]. The result is empty if an operator has
     /// chosen that the key has no home.
     pub fn home_of(&self, name: &[u8]) -> Option<&str> {
         let (_, home) = self.store.homes.home_of(name)?;
@@ -298,7 +298,7 @@ impl Site {
     }
 
     /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an
-    /// element that is on its way, or an empty reply. Otherwise there is none.
+    /// element that is on its way, or an empty reply. Otherwise no answer follows.
     pub fn end_waiting(&mut self, number: u64) -> bool {
         let Homes {
             requests, blocked, ..

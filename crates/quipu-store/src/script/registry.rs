@@ -1,4 +1,4 @@
-//! The functions that a library registers while it runs.
+//! The functions that a Lua library registers while it is loaded, as by `FUNCTION LOAD`.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    /// Starts loading a library, whose functions go into `callbacks`. `redis` holds the string `redis`, the
+    /// Starts loading a library, whose functions go into `callbacks`. The array holds the string `redis`, the
     /// table for scripts, and the table for libraries that are loading.
     pub(super) fn open(
         globals: Table,

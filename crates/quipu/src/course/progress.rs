@@ -1,7 +1,7 @@
 //! The completed lessons and solved exercises: one per line, in a file in the user's state directory.
 //!
 //! A lesson's line is its name. An exercise's line is `solved` and its id.
-//! If the file cannot be read or written, the list is empty and no error is reported.
+//! An unreadable file counts as empty, and a failed write is ignored. Neither is reported.
 
 use std::collections::BTreeSet;
 use std::env::var_os;

@@ -143,7 +143,7 @@ impl Levels<'_, '_, '_> {
 
 impl Paths {
     /// Extends by `step` the path in `from` that then has the fewest switches between nodes. Stores the result in
-    /// `known`, unless that path has no more switches.
+    /// `known` if that is empty, or holds a path with more switches.
     fn extend(
         &mut self,
         from: &[Option<u32>; MAX_NODES],

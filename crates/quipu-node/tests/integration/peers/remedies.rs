@@ -18,7 +18,7 @@ fn with_settings(count: usize, seed: u64, network: Network, settings: GossipSett
     World::new(count, seed, network, move || Broadcast::new(settings))
 }
 
-/// Five nodes with links of 10 ms that only push.
+/// Five nodes without periodic anti-entropy. Each message takes 10 ms.
 fn without_rounds() -> World {
     let settings = GossipSettings {
         interval: NEVER,

@@ -123,6 +123,7 @@ impl Group {
 }
 
 impl GroupHead<'_> {
+    /// Builds the group called `group`, without its pending entries. `name` translates each dot of the snapshot.
     fn into_group(self, group: &[u8], birth: u64, name: &impl Fn(Dot) -> Dot) -> Group {
         let mut new = Group::new(group, birth, name(self.dot));
         new.turn = self.turn;
