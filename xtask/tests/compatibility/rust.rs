@@ -178,10 +178,41 @@ pub(crate) fn api(json: &Path) -> Result<Api> {
         }
     }
 
+    add_other_paths(&mut api, &krate, &names);
     for (id, name) in names {
         api.extend(derived_lines(&krate, id, &name));
     }
     Ok(api)
+}
+
+/// Repeats the lines that mention a struct under each of its public paths.
+///
+/// `public-api` lists implementations under only one of them, and its choice changes when the definition moves.
+fn add_other_paths(api: &mut Api, krate: &Crate, names: &[(Id, String)]) {
+    let mut paths_by_id = BTreeMap::<u32, BTreeSet<&str>>::new();
+    for (id, name) in names {
+        let inner = krate.index.get(id).map(|item| &item.inner);
+        if matches!(inner, Some(ItemEnum::Struct(_))) {
+            paths_by_id.entry(id.0).or_default().insert(name);
+        }
+    }
+
+    let mut added = Vec::new();
+    for paths in paths_by_id.values().filter(|paths| paths.len() > 1) {
+        for path in paths {
+            for line in api.iter() {
+                let Some((before, after)) = line.split_once(path) else {
+                    continue;
+                };
+                let is_longer_name =
+                    after.starts_with(|ch: char| ch.is_alphanumeric() || ch == '_');
+                if !is_longer_name {
+                    added.extend(paths.iter().map(|other| format!("{before}{other}{after}")));
+                }
+            }
+        }
+    }
+    api.extend(added);
 }
 
 /// Returns the lines that follow from the variants, fields or members of an item.
@@ -417,6 +448,23 @@ mod tests {
         let more = SOURCE.replace("fn tip", "fn thank(&self) {} fn tip")
             + "pub enum Note { Ten } pub struct Chair;";
         assert_eq!(breaking_changes(&listed(SOURCE), &listed(&more)), []);
+    }
+
+    #[test]
+    fn a_definition_may_move_if_its_paths_stay() {
+        let module = "pub mod till { #[derive(Clone)] pub struct Till; impl Till { pub fn open(&self) {} } }";
+        let released = listed(&format!("{module} pub use till::Till;"));
+        // A released list has each implementation under the path of the definition only.
+        let released = released
+            .into_iter()
+            .filter(|line| line.contains("::till::"))
+            .collect();
+
+        let moved = format!("mod inner {{ {module} }} pub use inner::till::{{self, Till}};");
+        assert_eq!(breaking_changes(&released, &listed(&moved)), []);
+
+        let hidden = format!("mod inner {{ {module} }} pub use inner::till::Till;");
+        assert_ne!(breaking_changes(&released, &listed(&hidden)), []);
     }
 
     #[test]
