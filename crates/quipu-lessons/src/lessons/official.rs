@@ -1,4 +1,4 @@
-//! What one passing test proves, and what thousands do.
+//! Compares the evidence of one passing test with that of thousands.
 
 use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::nodes::{Fence, NodeKind};

@@ -124,7 +124,7 @@ pub struct LegacyCredentials {
     pub secret: Option<String>,
 }
 
-/// What happens to the previous site when a data directory is reused under a new name.
+/// The treatment of the previous site when a data directory is reused under a new name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PreviousSite {
     /// The site stays a member, and a message says so.

@@ -1,4 +1,4 @@
-//! Where a command runs.
+//! Decides whether a command runs at every site or at a home.
 
 use std::fmt;
 
@@ -38,7 +38,7 @@ impl fmt::Display for WrongHome {
 
 impl std::error::Error for WrongHome {}
 
-/// Where commands run.
+/// The sites at which a command runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Placement {
     /// Every site.

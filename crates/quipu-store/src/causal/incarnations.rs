@@ -529,8 +529,8 @@ impl History {
 
     /// Copies the source's known and stable changes. Call [`Self::follow_times`] first.
     ///
-    /// What other incarnations had seen is not copied: a draft folds no sums, and each frame
-    /// carries that information.
+    /// The versions that other incarnations had seen are not copied: a draft folds no sums, and each frame
+    /// carries those versions.
     pub(crate) fn follow(&mut self, source: &Self, me: Incarnation) {
         for at in (0..source.ids.len()).filter(|at| *at != usize::from(me)) {
             self.known[at] = source.known[at];

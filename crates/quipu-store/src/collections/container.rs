@@ -9,7 +9,7 @@ use crate::causal::{Dot, History, Sides};
 
 /// A collection of entries in numbered cells, each with the dots that wrote it.
 ///
-/// Where a method takes a `seed`, it is for the hash tables that the method creates.
+/// The argument `seed` seeds the hash tables that a method creates.
 pub(crate) trait Container {
     /// Entries in a snapshot of the store. Their encoding never changes.
     type Snapshot<'a>: Serialize + Deserialize<'a>
