@@ -73,7 +73,7 @@ impl WaitFor {
         let Self::Element(number) = *self else {
             return None;
         };
-        if shard.requests.answer(number).is_some() || !shard.site.end_waiting(number) {
+        if shard.requests.answer(number).is_some() || !shard.site.time_out_blocked(number) {
             return None;
         }
 
@@ -137,7 +137,7 @@ fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
     let count = shard
         .site
         .peers()
-        .filter(|(_, peer)| peer.known() >= position.max(WalOffset(1)))
+        .filter(|(_, peer)| peer.confirmed_offset() >= position.max(WalOffset(1)))
         .count();
     i64::try_from(count).unwrap_or(i64::MAX)
 }

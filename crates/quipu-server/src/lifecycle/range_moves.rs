@@ -194,7 +194,7 @@ async fn release(
         shard
             .site
             .peers()
-            .any(|(_, peer)| peer.is_linked() && peer.known() >= end)
+            .any(|(_, peer)| peer.is_linked() && peer.confirmed_offset() >= end)
     };
     if shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
         close(shard, tasks).await?;

@@ -92,7 +92,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let behind = |site: &Site| {
         let peers = site
             .peers()
-            .filter(|(_, peer)| peer.is_linked() && peer.known() < end);
+            .filter(|(_, peer)| peer.is_linked() && peer.confirmed_offset() < end);
         let awaited =
             peers.filter(|(name, _)| Some(*name) == successor || site.is_reachable(name.as_str()));
         awaited
@@ -112,8 +112,8 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
 
     shard.with(Shard::commit)?;
     let lag = |shard: &Shard, global: &Global| {
-        let is_connected =
-            global.config.shared_log.is_some() && shard.site.known_to_shared_log().is_some();
+        let is_connected = global.config.shared_log.is_some()
+            && shard.site.shared_log_confirmed_offset().is_some();
         is_connected.then(|| shard.shared_log_lag())
     };
     shard

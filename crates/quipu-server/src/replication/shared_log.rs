@@ -214,7 +214,7 @@ async fn supervise(
     session.finish();
     shard.with(|shard, global| {
         // A killed process can still append as this session begins, so a duplicate name is logged later.
-        let has_worked = shard.site.known_to_shared_log().is_some();
+        let has_worked = shard.site.shared_log_confirmed_offset().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
         let is_duplicate = has_worked && error.kind == FailureKind::DuplicateSite;
         session.set_back_off(is_duplicate || error.kind == FailureKind::Refused);

@@ -26,7 +26,7 @@ impl Pending {
     /// Returns true if the configured users must replace the stored ones.
     fn replaces(&self, site: &Site) -> bool {
         let source = &self.source;
-        if site.only_reads() {
+        if site.is_read_replica() {
             return false;
         }
 
@@ -97,7 +97,7 @@ impl Server {
             // edited one.
             let is_restored = shard.site.is_behind() && !self.pending_users[&range].is_new;
             let is_ready = !shard.site.is_loading()
-                && (shard.site.only_reads()
+                && (shard.site.is_read_replica()
                     || !is_restored && shard.accepts_writes(&self.global.config));
             if is_ready && let Some(pending) = self.pending_users.remove(&range) {
                 self.apply_pending(range, &pending);
@@ -152,7 +152,7 @@ impl Server {
         let site = &self.shards.get(range).ok_or(UserError::RangeMoved)?.site;
         let source = &pending.source;
 
-        if site.only_reads() {
+        if site.is_read_replica() {
             return Ok(());
         }
 
@@ -294,7 +294,7 @@ impl Server {
     /// Records that the cluster's users are those of a source.
     fn record_latest(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range)
-            && !shard.site.only_reads()
+            && !shard.site.is_read_replica()
         {
             file::record_latest(&mut shard.site, source);
             self.record_applied(range, source);

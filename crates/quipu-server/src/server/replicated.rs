@@ -107,7 +107,7 @@ fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisio
 }
 
 fn has_content(shard: &Shard) -> bool {
-    !shard.site.is_loading() && !shard.site.only_reads()
+    !shard.site.is_loading() && !shard.site.is_read_replica()
 }
 
 #[cfg(test)]

@@ -88,7 +88,7 @@ fn choose(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
     let site = &shard.site;
     // A read replica has no links, so it would never notice that the home is lost.
-    if site.only_reads() || site.is_witness() || site.is_loading() {
+    if site.is_read_replica() || site.is_witness() || site.is_loading() {
         return None;
     }
 

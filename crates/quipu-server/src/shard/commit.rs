@@ -120,7 +120,7 @@ impl Shard {
             done = done.min(self.wal.synced());
         }
         if config.fsync == Fsync::SharedLog {
-            let known = self.site.known_to_shared_log();
+            let known = self.site.shared_log_confirmed_offset();
             is_stuck |= known.is_none();
             done = done.min(known.unwrap_or(WalOffset::ZERO));
         }
@@ -192,7 +192,7 @@ impl Shard {
         self.publish_events(global);
         // A request that has waited for the same frame publishes after these messages.
         self.release_messages(global);
-        while let Some(site) = self.site.take_answered_site() {
+        while let Some(site) = self.site.take_link_to_wake() {
             self.wake_link(site);
         }
 
@@ -255,7 +255,7 @@ impl Shard {
 
     fn send(&mut self, global: &mut Global, name: NodeName, message: Rope) {
         global.counters.sent_to_sites += message.len() as u64;
-        if self.site.only_reads() {
+        if self.site.is_read_replica() {
             if let Some(session) = self.nats() {
                 session.send_request(name.as_str(), message.into_vec());
             }
@@ -312,7 +312,7 @@ impl Shard {
             return;
         }
         if !self.site.is_loading() {
-            self.is_current |= self.site.known_to_shared_log().is_some();
+            self.is_current |= self.site.shared_log_confirmed_offset().is_some();
         }
 
         self.expire_messages(global);
@@ -326,7 +326,7 @@ impl Shard {
 
         self.sync_scripts(&global.config);
         self.log_disk_errors();
-        self.site.expect_link(self.links.has_connection());
+        self.site.set_link_expected(self.links.has_connection());
         self.set_time(global);
         self.log_clock_events();
         self.share_long_names(&global.config);
@@ -429,7 +429,7 @@ impl Shard {
     /// Frees the frames in memory that all linked sites have. Others receive them from the WAL's files.
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
-        let needed = linked.map(|(_, peer)| peer.known()).min();
+        let needed = linked.map(|(_, peer)| peer.confirmed_offset()).min();
         self.wal.free_frames(needed.unwrap_or(WalOffset::MAX));
     }
 }

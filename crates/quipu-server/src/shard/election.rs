@@ -160,7 +160,7 @@ impl ElectionWatch {
     /// Logs how a fixed home can become an elected one. Returns true once it has.
     fn advise(&mut self, site: &Site, has_flag: bool, logger: &Logger) -> bool {
         let advice = match (site.awaited_election().is_some(), has_flag) {
-            _ if site.is_loading() || site.only_reads() => None,
+            _ if site.is_loading() || site.is_read_replica() => None,
             (true, _) => Some(AWAITS_VOTERS),
             (false, true) => Some(IGNORED_FLAG),
             (false, false) => site.can_elect().then_some(FIXED),
@@ -254,7 +254,7 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         )
     };
     let force = "run `quipu home SITE --force`";
-    let hint = if site.misses_shared_log() {
+    let hint = if site.lacks_shared_log_session() {
         "votes travel through the shared log, which cannot be reached: restore NATS".to_owned()
     } else if spare < 0 && status.voters.iter().any(is_away) {
         format!("{causes}: restart the voters, or if a majority is lost for good, {force}")

@@ -253,7 +253,7 @@ impl Shard {
     /// Returns true if the limit is exceeded. A read replica never evicts. Client buffers have their own limit: if
     /// they counted here, one slow reader would cause evictions at all sites.
     fn is_over(&self, global: &Global) -> bool {
-        let max = if self.site.only_reads() {
+        let max = if self.site.is_read_replica() {
             0
         } else {
             global.config.max_memory

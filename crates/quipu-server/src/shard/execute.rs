@@ -159,7 +159,7 @@ impl Shard {
             .collect();
 
         // A read replica has no links, and its clients accept stale data.
-        if !lost.is_subset(&self.lost_homes) && !site.only_reads() {
+        if !lost.is_subset(&self.lost_homes) && !site.is_read_replica() {
             self.site.invalidate_all();
             self.invalidate(global, None);
         }
@@ -187,7 +187,7 @@ impl Shard {
     /// Serves the clients that wait for elements which the last command has added.
     #[inline]
     pub(crate) fn serve_blocked(&mut self, global: &mut Global) {
-        if self.site.can_serve_waiting() {
+        if self.site.can_serve_blocked() {
             self.serve_ready(global);
         }
     }
@@ -195,7 +195,7 @@ impl Shard {
     #[cold]
     fn serve_ready(&mut self, global: &mut Global) {
         self.drive(global, |site, wal, effects| {
-            site.serve_waiting(wal, now(), effects);
+            site.serve_blocked(wal, now(), effects);
         });
         self.request_commit();
     }
@@ -235,7 +235,9 @@ impl Shard {
     ) -> Result<(), Unavailable> {
         let rejection = self.site.rejection(grows);
         let refuses_writes = || {
-            self.wal.disk().has_error() || self.lacks_shared_log(config) || self.site.only_reads()
+            self.wal.disk().has_error()
+                || self.lacks_shared_log(config)
+                || self.site.is_read_replica()
         };
         if rejection.is_none() && !(writes && refuses_writes()) {
             return Ok(());
@@ -273,7 +275,7 @@ impl Shard {
     ) -> Result<(), Unavailable> {
         // A script fails at its first write.
         let only_reads =
-            command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
+            command.only_reads(&args[1..]) || self.site.is_read_replica() && command.is_script();
         self.check_available(
             config,
             command.writes && !only_reads,
@@ -283,7 +285,7 @@ impl Shard {
 
     /// Returns true if writes need the shared log, and it cannot be reached.
     fn lacks_shared_log(&self, config: &Config) -> bool {
-        config.fsync == Fsync::SharedLog && self.site.known_to_shared_log().is_none()
+        config.fsync == Fsync::SharedLog && self.site.shared_log_confirmed_offset().is_none()
     }
 
     /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
@@ -294,7 +296,7 @@ impl Shard {
             Some(Rejection::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,
             Some(Rejection::Loading) => Unavailable::Loading,
             Some(Rejection::Full) => Unavailable::OutOfMemory,
-            None if self.site.only_reads() => Unavailable::ReadOnly,
+            None if self.site.is_read_replica() => Unavailable::ReadOnly,
             None if self.lacks_shared_log(config) => Unavailable::SharedLogUnreachable,
             None => match self.wal.disk().error() {
                 Some(error) => Unavailable::WalUnwritable(error),

@@ -91,7 +91,7 @@ impl HomeHealth {
         directory: &Path,
         logger: &Logger,
     ) {
-        let is_member = !site.only_reads() && !site.is_loading();
+        let is_member = !site.is_read_replica() && !site.is_loading();
         let has_others = is_member && site.members().len() > 1;
         self.keep_mark(site, wal, directory, has_others);
 
@@ -195,7 +195,7 @@ impl HomeHealth {
             BehindMark::Until(end) if wal.synced() >= end && mark(false) => BehindMark::Removed,
             unchanged => unchanged,
         };
-        site.set_marked(self.mark == BehindMark::Set);
+        site.set_marked_behind(self.mark == BehindMark::Set);
     }
 }
 

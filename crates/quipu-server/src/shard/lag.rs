@@ -75,7 +75,7 @@ impl Lag {
         now: u64,
     ) {
         let is_early = now - *self.first_tick.get_or_insert(now) < LINK_TIMEOUT;
-        self.has_started |= site.is_loading() || site.only_reads();
+        self.has_started |= site.is_loading() || site.is_read_replica();
 
         for (name, peer) in site.peers() {
             if let Some(reported) = peer.latest_report()
@@ -110,7 +110,7 @@ impl Lag {
             .keys()
             .map(|name| NodeName::new(name))
             .find(may_be_ahead);
-        let awaits_log = reads_backlog || is_early && site.misses_shared_log();
+        let awaits_log = reads_backlog || is_early && site.lacks_shared_log_session();
         self.has_started = self.ahead.is_none() && !awaits_log;
     }
 }

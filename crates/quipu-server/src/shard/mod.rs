@@ -117,7 +117,7 @@ impl Shard {
         let (engine_requests, request_receiver) = unbounded_channel();
         let home_health = HomeHealth::new(&site);
         let unreported = UnreportedMark::open(&directory);
-        let lost_until = unreported.inherited().filter(|_| !site.only_reads());
+        let lost_until = unreported.inherited().filter(|_| !site.is_read_replica());
 
         let mut shard = Self {
             site,
@@ -185,7 +185,7 @@ impl Shard {
 
     /// Makes the link to the home of a request send it at once.
     pub(crate) fn send_request(&mut self, number: u64) {
-        if let Some(home) = self.site.asked_site(number) {
+        if let Some(home) = self.site.next_hop_of_request(number) {
             self.requests.link_waker(home).notify_one();
         }
         if self.site.needs_poll() {
@@ -200,7 +200,7 @@ impl Shard {
             Some(Outcome::Reply(reply)) => _ = self.put_back(global, task, &reply),
             Some(_) => {}
             None => {
-                self.site.abandon(number);
+                self.site.cancel_request(number);
                 if self.site.may_forward() {
                     // A link notifies the home.
                     self.notify_progress();
@@ -231,7 +231,7 @@ impl Shard {
         !self.site.may_forward()
             || self
                 .site
-                .is_here(&self.site.placement_of(b"", Mode::Decisions))
+                .can_run_here(&self.site.placement_of_key(b"", Mode::Decisions))
     }
 
     /// Returns the site that decides about all keys: the fixed home, or the leader that this site knows.
@@ -273,7 +273,7 @@ impl Shard {
         if self.site.is_witness() {
             return self.nats().is_some_and(|session| !session.is_over());
         }
-        self.site.known_to_shared_log().is_some() && !self.site.has_shared_log_gap()
+        self.site.shared_log_confirmed_offset().is_some() && !self.site.has_shared_log_gap()
     }
 
     /// Returns the number of bytes of the WAL that the shared log lacks.
@@ -281,9 +281,11 @@ impl Shard {
         if self.site.is_witness() {
             return 0;
         }
-        self.wal
-            .end()
-            .since(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
+        self.wal.end().since(
+            self.site
+                .shared_log_confirmed_offset()
+                .unwrap_or(self.wal.begin()),
+        )
     }
 
     /// Returns the host and port of a site that accepts writes, for the clients of a read replica.

@@ -44,7 +44,7 @@ impl Shard {
             // As in Redis Cluster, only receivers at this server count.
             global.broker.relay(&message.encode().into());
         } else {
-            if global.config.shared_log.is_some() && !self.site.only_reads() {
+            if global.config.shared_log.is_some() && !self.site.is_read_replica() {
                 self.read_replicas
                     .push(message.encode().into(), global.broker.channels());
             }
@@ -61,7 +61,7 @@ impl Shard {
 
     /// Reports the use of a strong channel that this server can only treat as an ordinary one.
     pub(crate) fn check_strength(&self, global: &mut Global, kind: TopicKind, name: &[u8]) {
-        if self.site.weakens_topic(kind, name) && global.broker.count_weakened() {
+        if self.site.ignores_strong_mode(kind, name) && global.broker.count_weakened() {
             let name = name[..name.len().min(MAX_NAME)].escape_ascii();
             self.logger.warn(format!(
                 "the channel `{name}` has the mode strong, but shards and read replicas treat all channels as \
@@ -72,7 +72,7 @@ impl Shard {
 
     /// Starts tracking the messages that members without a link miss.
     pub(super) fn expect_members(&mut self) {
-        if self.site.only_reads() {
+        if self.site.is_read_replica() {
             return;
         }
 

@@ -35,7 +35,7 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
 
-    let role = if server.shards.first().site.only_reads() {
+    let role = if server.shards.first().site.is_read_replica() {
         "replica"
     } else {
         "master"
@@ -195,7 +195,7 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     );
     info.add(
         "clients_waiting_at_home",
-        shards.sum(|shard| shard.site.waiting_clients() as u64),
+        shards.sum(|shard| shard.site.blocked_clients() as u64),
     );
 
     let buffers = || global.clients.iter().map(|client| &client.buffers);
@@ -484,7 +484,7 @@ fn replication(server: &Server, info: &mut Info) {
     let error = super::shared_log_error(server);
     let following = global.migration.following();
 
-    let is_replica = following.is_some() || site.only_reads();
+    let is_replica = following.is_some() || site.is_read_replica();
     info.add("role", if is_replica { "slave" } else { "master" });
     if let Some(Following {
         source, progress, ..
@@ -493,7 +493,7 @@ fn replication(server: &Server, info: &mut Info) {
         info.add("master_host", &source.host);
         info.add("master_port", source.port);
         let _ = progress.write(&mut info.0);
-    } else if site.only_reads() {
+    } else if site.is_read_replica() {
         let (host, port) = shards.first().upstream();
         info.add("master_host", host);
         info.add("master_port", port);
@@ -563,9 +563,9 @@ fn peers(shard: &Shard, info: &mut Info) {
         format!(
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
             link_status(peer.is_linked()),
-            wal.end().since(peer.known()),
+            wal.end().since(peer.confirmed_offset()),
             site.now().saturating_sub(peer.last_seen()),
-            peer.reads(),
+            peer.newest_format(),
             u8::from(links.get(name).is_some_and(Link::is_encrypted))
         )
     });

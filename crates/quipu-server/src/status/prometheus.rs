@@ -386,7 +386,7 @@ fn election(server: &Server, page: &mut Page) {
     .value(u8::from(awaits_voters(server)));
 
     let mut all = elections(server);
-    all.retain(|election| !election.shard.site.only_reads());
+    all.retain(|election| !election.shard.site.is_read_replica());
     let mut add = |name, help, value: &dyn Fn(&ShardElection<'_>) -> f64| {
         page.metric(name, help);
         for election in &all {
@@ -493,7 +493,7 @@ fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
     // Read replicas and witnesses have no replication links.
     for Shard { site, wal, .. } in shards
         .iter()
-        .filter(|shard| !shard.site.only_reads() && !shard.site.is_witness())
+        .filter(|shard| !shard.site.is_read_replica() && !shard.site.is_witness())
     {
         for name in site
             .members()
@@ -504,7 +504,9 @@ fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
             let (is_up, lag) = all.entry(name).or_insert((true, 0));
             *is_up &= peer.is_some_and(Peer::is_linked);
             // A member that was not linked since the start may lack the whole WAL.
-            let known = peer.map_or(WalOffset::ZERO, Peer::known).max(wal.begin());
+            let known = peer
+                .map_or(WalOffset::ZERO, Peer::confirmed_offset)
+                .max(wal.begin());
             *lag = wal.end().since(known).max(*lag);
         }
     }

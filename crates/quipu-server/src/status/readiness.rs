@@ -43,7 +43,7 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
             None => Ok(()),
         };
     }
-    if first.site.only_reads() {
+    if first.site.is_read_replica() {
         // Without the shared log, its data can be of any age.
         if let Some(error) = shared_log_error(server) {
             return Err(NotReady::SharedLogDown(error));

@@ -275,7 +275,7 @@ impl Clock {
         }
     }
 
-    pub(crate) const fn expect_link(&mut self, is_connected: bool) {
+    pub(crate) const fn set_link_expected(&mut self, is_connected: bool) {
         self.expects_link = is_connected;
     }
 

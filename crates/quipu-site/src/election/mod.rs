@@ -402,7 +402,7 @@ impl Election {
     }
 
     fn poll_group(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
-        if cx.replica.only_reads() {
+        if cx.replica.is_read_replica() {
             return;
         }
 

@@ -11,7 +11,8 @@ use crate::replication::{Peer, Peers, VoteLinks};
 /// Tells the store which sites could be the first voters. Hands the waiting prefixes to the elected home once there
 /// are enough.
 pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<'_>) {
-    if cx.replica.is_loading() || cx.replica.only_reads() || cx.replica.clock().is_unverified() {
+    if cx.replica.is_loading() || cx.replica.is_read_replica() || cx.replica.clock().is_unverified()
+    {
         return;
     }
     if cx.store.format() >= ELECTIONS {

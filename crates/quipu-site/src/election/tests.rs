@@ -136,7 +136,7 @@ impl Cluster {
 
     fn ask(&mut self, at: usize, task: Task) -> (usize, u64) {
         let now = self.hosts[at].now;
-        (at, self.hosts[at].site.ask(task, now).unwrap())
+        (at, self.hosts[at].site.submit_request(task, now).unwrap())
     }
 
     fn outcome(&self, request: (usize, u64)) -> Option<&Outcome> {
@@ -279,7 +279,7 @@ fn a_blocked_client_follows_the_leader() {
     let request = (
         2,
         cluster.hosts[2]
-            .wait(task("BLPOP jobs 0"), now)
+            .run_or_block(task("BLPOP jobs 0"), now)
             .unwrap_err(),
     );
     assert_eq!(
@@ -287,7 +287,7 @@ fn a_blocked_client_follows_the_leader() {
         Some(Reply::Status("OK".into()))
     );
     assert_eq!(
-        (cluster.leaders(), cluster.hosts[1].waiting_clients()),
+        (cluster.leaders(), cluster.hosts[1].blocked_clients()),
         (vec![1], 1)
     );
     cluster.hosts[1].call("RPUSH jobs a");
@@ -333,7 +333,7 @@ fn clients_wait_five_seconds_for_a_leader_and_are_then_refused_at_once() {
     assert!(
         cluster.hosts[2]
             .site
-            .ask(task("SETNX lock oslo"), now)
+            .submit_request(task("SETNX lock oslo"), now)
             .is_err()
     );
 }

@@ -31,7 +31,7 @@ pub struct SentRequest {
 /// The host's work for a batch whose client has gone.
 #[derive(Debug)]
 pub enum Cleanup {
-    /// [Abandon](Site::abandon) the request, which has no outcome yet.
+    /// [Cancel](Site::cancel_request) the request, which has no outcome yet.
     Cancel(SentRequest),
     /// [Put back](Site::put_back) the elements in the recorded replies to a task.
     PutBack(Arc<Task>, Vec<u8>),
@@ -267,7 +267,7 @@ impl Batches {
 
         let task = Arc::new(task);
         let number = if site.has_room_for(&task) {
-            site.ask(Arc::clone(&task), now)
+            site.submit_request(Arc::clone(&task), now)
                 .map_err(|error| ForwardError::Unreachable(error.home))
         } else {
             Err(ForwardError::NoRoom)

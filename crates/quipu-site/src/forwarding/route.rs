@@ -64,7 +64,7 @@ impl Destination {
     pub fn of(placement: Placement, site: &Site) -> Option<Self> {
         match placement {
             Placement::Everywhere => None,
-            _ if site.is_here(&placement) || !site.may_forward() => None,
+            _ if site.can_run_here(&placement) || !site.may_forward() => None,
             Placement::Home { key, .. } => Some(Self::Home(key)),
             Placement::Several => Some(Self::Nowhere(ForwardError::SeveralHomes)),
         }
@@ -77,7 +77,7 @@ impl Context<'_> {
     pub fn placement(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> Placement {
         if !command.is_store() {
             return if uses_script_cache(command) {
-                site.placement_of(b"", Mode::Strong)
+                site.placement_of_key(b"", Mode::Strong)
             } else if command.has(flag::PUBSUB) {
                 site.placement_of_pubsub(args)
             } else {
@@ -93,7 +93,7 @@ impl Context<'_> {
             database,
             command,
             &args[1..],
-            self.reads_here || site.only_reads(),
+            self.reads_here || site.is_read_replica(),
         )
     }
 
@@ -123,7 +123,7 @@ impl Context<'_> {
         if command.has(flag::WATCHES) {
             let placements = args[1..]
                 .iter()
-                .map(|key| site.placement_of(key, Mode::Strong));
+                .map(|key| site.placement_of_key(key, Mode::Strong));
             return match Destination::of(
                 placements.fold(Placement::Everywhere, Placement::and),
                 site,
@@ -135,7 +135,7 @@ impl Context<'_> {
 
         let placement = match self.placement(site, command, args) {
             Placement::Everywhere if command.has(flag::PUBSUB) => {
-                self.placement_of_count(site, args)
+                self.placement_of_numsub(site, args)
             }
             placement => placement,
         };
@@ -178,7 +178,7 @@ impl Context<'_> {
         let queue = self.queue.unwrap_or_default();
         let coordinated_keys = self.watched.iter().copied().chain(popped_keys(queue));
         let mut placement = coordinated_keys
-            .map(|name| site.placement_of(name, Mode::Decisions))
+            .map(|name| site.placement_of_key(name, Mode::Decisions))
             .fold(Placement::Everywhere, Placement::and);
 
         let mut cx = *self;
@@ -191,7 +191,7 @@ impl Context<'_> {
                 cx.database = database;
             }
             if changes_functions(command, self.has_several_ranges) {
-                placement = placement.and(site.placement_of(b"", Mode::Decisions));
+                placement = placement.and(site.placement_of_key(b"", Mode::Decisions));
             }
             placement = placement.and(cx.placement(site, command, &args));
         }
@@ -200,13 +200,13 @@ impl Context<'_> {
 
     /// Returns the placement of `PUBSUB NUMSUB` on an ordinary channel. A home without a link cannot count this site's
     /// subscribers, so the site then answers itself.
-    fn placement_of_count(&self, site: &Site, args: &[&[u8]]) -> Placement {
+    fn placement_of_numsub(&self, site: &Site, args: &[&[u8]]) -> Placement {
         let is_linked = |home: &str| match home {
             ELECTED => self.leader == LeaderStatus::Linked,
             fixed => site.is_reachable(fixed),
         };
 
-        match site.placement_of_count(args) {
+        match site.placement_of_numsub(args) {
             Placement::Home { site: home, .. } if !is_linked(&home) => Placement::Everywhere,
             placement => placement,
         }

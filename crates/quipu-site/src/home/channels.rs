@@ -61,21 +61,21 @@ impl<'a> Inquiry<'a> {
 /// Returns the placement of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
 pub(crate) fn placement(store: &Store, call: &[&[u8]]) -> Placement {
     if let Some(message) = Publication::of_call(call) {
-        return placement_of(store, message.channel);
+        return placement_of_channel(store, message.channel);
     }
     match Inquiry::parse(call) {
-        Some(Inquiry::Channels(_, pattern)) => placement_of(store, literal_prefix(pattern)),
+        Some(Inquiry::Channels(_, pattern)) => placement_of_channel(store, literal_prefix(pattern)),
         Some(Inquiry::Subscribers(_, channels)) => channels
             .iter()
-            .map(|channel| placement_of(store, channel))
+            .map(|channel| placement_of_channel(store, channel))
             .fold(Placement::Everywhere, Placement::and),
-        Some(Inquiry::Patterns) => placement_of(store, b""),
+        Some(Inquiry::Patterns) => placement_of_channel(store, b""),
         None => Placement::Everywhere,
     }
 }
 
 /// Returns the placement of a call that counts the subscribers of one channel, if some are at this site.
-pub(crate) fn placement_of_count(store: &Store, audience: &Audience, call: &[&[u8]]) -> Placement {
+pub(crate) fn placement_of_numsub(store: &Store, audience: &Audience, call: &[&[u8]]) -> Placement {
     match Inquiry::parse(call) {
         Some(Inquiry::Subscribers(kind, [channel]))
             if audience.is_subscribed_here(kind, channel) =>
@@ -98,7 +98,7 @@ pub(crate) fn has_strong_mode(store: &Store, kind: TopicKind, name: &[u8]) -> bo
 
 /// Returns the other sites that are homes of a topic's channels.
 pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHomes {
-    let home = |name: &[u8]| match placement_of(store, name) {
+    let home = |name: &[u8]| match placement_of_channel(store, name) {
         Placement::Home { site, .. } if site != store.id().node.as_str() => {
             Some(NodeName::new(&site))
         }
@@ -146,7 +146,7 @@ pub(crate) fn check_publication(store: &Store, call: &[&[u8]]) -> Result<(), Wro
 
 /// Writes the reply to a call of `PUBSUB`.
 pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &mut dyn Output) {
-    let is_strong = |name: &[u8]| placement_of(store, name) != Placement::Everywhere;
+    let is_strong = |name: &[u8]| placement_of_channel(store, name) != Placement::Everywhere;
     match Inquiry::parse(call) {
         None => out.error("ERR syntax error"),
         Some(Inquiry::Channels(kind, pattern)) => {
@@ -187,7 +187,7 @@ fn write_count(count: u64, out: &mut dyn Output) {
     out.integer(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
-fn placement_of(store: &Store, channel: &[u8]) -> Placement {
+fn placement_of_channel(store: &Store, channel: &[u8]) -> Placement {
     placement_from(store, channel, Mode::Strong)
 }
 
@@ -196,7 +196,7 @@ fn placement_from(store: &Store, channel: &[u8], from: Mode) -> Placement {
     if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
         return Placement::Everywhere;
     }
-    routing::placement_of(store, key_of(channel), from)
+    routing::placement_of_key(store, key_of(channel), from)
 }
 
 /// Returns the name that decides the mode of a channel: its own, or the key whose notifications it carries.

@@ -272,7 +272,7 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
     let successor = peers
         .reading(EXTENDED_MESSAGES)
-        .max_by_key(|site| peers.get(*site).map(Peer::known));
+        .max_by_key(|site| peers.get(*site).map(Peer::confirmed_offset));
     let mut stocks = own_stocks(store, cells).into_iter();
     stocks.all(|(name, units)| {
         successor.is_some_and(|site| give_stock(store, &name, units, site.as_str()))

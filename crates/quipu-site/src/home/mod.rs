@@ -150,7 +150,7 @@ impl Homes {
     }
 
     /// Returns the reply to a command that can block, or else the number of its request.
-    pub(crate) fn wait(
+    pub(crate) fn run_or_block_own(
         &mut self,
         task: Task,
         scope: TaskScope<'_>,
@@ -205,7 +205,7 @@ impl Homes {
         let format = if home.as_str() == ELECTED {
             FORMAT
         } else {
-            peers.get(home).map_or(0, Peer::reads)
+            peers.get(home).map_or(0, Peer::newest_format)
         };
         self.requests.send(home, format, cx);
     }
@@ -287,7 +287,9 @@ impl Homes {
         }
 
         let version = Arc::new(version);
-        let known = peers.get_linked(name).map_or(WalOffset::MAX, Peer::known);
+        let known = peers
+            .get_linked(name)
+            .map_or(WalOffset::MAX, Peer::confirmed_offset);
         let inbox = self.inboxes.entry(name).or_default();
         for (number, task) in requests {
             let to = ReplyTo {
@@ -531,7 +533,7 @@ impl Homes {
             let has_key = cx.source.is_some()
                 || peers
                     .get(to.incarnation.node)
-                    .is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
+                    .is_some_and(|peer| peer.newest_format() >= CANCELS_WITH_KEY);
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {
             !self.is_closed
@@ -640,7 +642,9 @@ impl Homes {
         let known = if cx.source.is_some() {
             WalOffset::MAX
         } else {
-            peers.get(name).map_or(WalOffset::ZERO, Peer::known)
+            peers
+                .get(name)
+                .map_or(WalOffset::ZERO, Peer::confirmed_offset)
         };
         self.inboxes
             .get_mut(&name)

@@ -130,7 +130,7 @@ impl Readiness {
         store.homes.take_forced();
         Self {
             is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading()
-                || replica.only_reads(),
+                || replica.is_read_replica(),
             checked: (replica.is_loading(), false),
             follows: store.restore_lag(),
             ..Self::default()
@@ -238,7 +238,7 @@ impl Readiness {
             peers,
             is_shared_log_open,
         } = sources;
-        if replica.is_loading() || replica.only_reads() || replica.clock().is_unverified() {
+        if replica.is_loading() || replica.is_read_replica() || replica.clock().is_unverified() {
             return;
         }
 
@@ -314,7 +314,7 @@ impl Readiness {
             .into_iter()
             .filter_map(|name| Some((name, peers.get_linked(name)?)));
         let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));
-        let (successor, _) = fit.max_by_key(|(_, peer)| peer.known())?;
+        let (successor, _) = fit.max_by_key(|(_, peer)| peer.confirmed_offset())?;
         for prefix in prefixes {
             store.pass_home(&prefix, successor.as_str(), time);
         }
@@ -335,10 +335,15 @@ impl Readiness {
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
         (store.homes.has_others() || !self.is_ready || self.follows || store.homes.is_forced())
-            && !replica.only_reads()
+            && !replica.is_read_replica()
     }
 
-    pub(crate) fn is_here(&self, placement: &Placement, store: &Store, replica: &Replica) -> bool {
+    pub(crate) fn can_run_here(
+        &self,
+        placement: &Placement,
+        store: &Store,
+        replica: &Replica,
+    ) -> bool {
         match placement {
             Placement::Everywhere => true,
             Placement::Home { site, .. } => {
@@ -360,7 +365,7 @@ impl Readiness {
         }
 
         match routing::placement(store, call, true) {
-            placement if self.is_here(&placement, store, replica) => Ok(()),
+            placement if self.can_run_here(&placement, store, replica) => Ok(()),
             Placement::Home { site, .. } => Err(WrongHome::Key(site)),
             _ => Err(WrongHome::Several),
         }

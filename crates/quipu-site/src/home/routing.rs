@@ -106,7 +106,7 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
     };
 
     match command.only_key(arguments) {
-        Some(key) => placement_of(store, key, from),
+        Some(key) => placement_of_key(store, key, from),
         None if matches!(command.name, "flushall" | "flushdb" | "swapdb") => {
             placement_of_all_keys(store)
         }
@@ -154,21 +154,21 @@ fn placement_of_all_keys(store: &Store) -> Placement {
     {
         return Placement::Several;
     }
-    placement_of(store, key, Mode::Strong)
+    placement_of_key(store, key, Mode::Strong)
 }
 
 fn placement_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Placement {
     let keys = call
         .command
         .keys_in(call.arguments)
-        .map(|at| placement_of(store, call.arguments[at], from));
+        .map(|at| placement_of_key(store, call.arguments[at], from));
     keys.reduce(Placement::and)
-        .unwrap_or_else(|| placement_of(store, b"", from))
+        .unwrap_or_else(|| placement_of_key(store, b"", from))
 }
 
 /// Returns a key's placement for a command that runs at the home if the key's mode is `from` or stronger.
 #[inline]
-pub(crate) fn placement_of(store: &Store, key: &[u8], from: Mode) -> Placement {
+pub(crate) fn placement_of_key(store: &Store, key: &[u8], from: Mode) -> Placement {
     if store.homes.mode_of(key) < from {
         return Placement::Everywhere;
     }
@@ -189,7 +189,7 @@ pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> O
     let is_bound = task
         .waits_from()
         .is_none_or(|from| store.homes.mode_of(&task.key) >= from);
-    if !is_bound || replica.only_reads() {
+    if !is_bound || replica.is_read_replica() {
         return None;
     }
     site_of(store, &task.key)
@@ -222,7 +222,7 @@ mod tests {
         paris.store.set_home(b"jp:", "tokyo", false);
         assert_eq!(
             placement_of_all_keys(&paris.store),
-            placement_of(&paris.store, b"", Mode::Strong)
+            placement_of_key(&paris.store, b"", Mode::Strong)
         );
 
         paris.step(Input::Unlinked("tokyo".into()));

@@ -77,14 +77,14 @@ impl Pair {
         let database = host.store.database(database).unwrap();
         let reply = call(&mut host.store, database, line);
         let mut out = Vec::new();
-        host.site.serve_waiting(&mut host.wal, self.now, &mut out);
+        host.site.serve_blocked(&mut host.wal, self.now, &mut out);
         self.carry_out(at, out);
         shown(&[reply])
     }
 
     /// Submits a task at tokyo, and returns the number of its request.
     fn submit(&mut self, task: Task) -> u64 {
-        self.sites[TOKYO].ask(task, self.now).unwrap()
+        self.sites[TOKYO].submit_request(task, self.now).unwrap()
     }
 
     /// Submits a task at tokyo, delivers the request and its result, and returns the reply.
@@ -96,8 +96,10 @@ impl Pair {
 
     /// Starts a command that must block, and returns the number of its request.
     fn start_blocking(&mut self, at: usize, line: &str) -> u64 {
-        // `wait` returns `Err` with the request number if the command blocks, which is the expected case here.
-        self.sites[at].wait(task(line), self.now).unwrap_err()
+        // `run_or_block` returns `Err` with the request number if the command blocks, which is the expected case here.
+        self.sites[at]
+            .run_or_block(task(line), self.now)
+            .unwrap_err()
     }
 
     fn answer(&mut self, at: usize, number: u64) -> Option<String> {
@@ -207,11 +209,11 @@ fn linked() -> [Host; 2] {
 fn a_cancelled_request_never_runs() {
     let [mut paris, mut tokyo] = linked();
     paris.store.set_home(b"", "tokyo", FORCED);
-    paris.ask(task("SETNX one 1"), NOW).unwrap();
+    paris.submit_request(task("SETNX one 1"), NOW).unwrap();
     tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
-    let number = paris.ask(task("SETNX two 2"), NOW).unwrap();
+    let number = paris.submit_request(task("SETNX two 2"), NOW).unwrap();
     let late = paris.send("tokyo", 1 << 20);
-    paris.abandon(number);
+    paris.cancel_request(number);
     tokyo.receive("paris", &paris.send("tokyo", 1 << 20));
     tokyo.receive("paris", &late);
     assert!(tokyo.store.has(b"one") && !tokyo.store.has(b"two"));
@@ -227,7 +229,7 @@ fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     paris.call("INCR n");
     for number in 1..3 {
-        assert_eq!(paris.ask(task("INCR n"), NOW), Ok(number));
+        assert_eq!(paris.submit_request(task("INCR n"), NOW), Ok(number));
         let (mut cx, homes, peers) = paris.parts();
         homes.send_requests("tokyo".into(), peers, &mut cx);
         let Some(Effect::Send(_, request)) = paris.out.pop() else {
@@ -237,7 +239,7 @@ fn a_request_runs_once_if_the_home_moves_to_the_sender_and_back() {
     }
 
     // The client of the second request leaves. The home moves to paris, which runs the first request itself.
-    paris.abandon(2);
+    paris.cancel_request(2);
     tokyo.store.set_home(b"", "paris", HANDED_OVER);
     paris.receive("tokyo", &tokyo.send("paris", 1 << 20));
     paris.step(Input::Tick);
@@ -261,7 +263,7 @@ fn a_request_does_not_run_here_after_one_that_has_moved_the_home() {
     paris.add_member("tokyo");
     paris.store.set_home(b"", "tokyo", FORCED);
     for line in ["QUIPU.HOME * tokyo FORCE", "SETNX two 2"] {
-        paris.ask(task(line), NOW).unwrap();
+        paris.submit_request(task(line), NOW).unwrap();
     }
     paris.store.set_home(b"", "paris", FORCED);
     let (mut cx, homes, peers) = paris.parts();

@@ -25,7 +25,7 @@ pub(crate) fn expire(
     now: Now,
 ) -> bool {
     // A removal is a write. With a wrong time in the WAL, a restart would take the wrong clock as verified.
-    if replica.only_reads() || replica.clock().is_unverified() {
+    if replica.is_read_replica() || replica.clock().is_unverified() {
         return false;
     }
 

@@ -29,7 +29,7 @@ impl Membership {
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;
-        let reads = |name| peers.get_linked(name).map_or(OLDEST, Peer::reads);
+        let reads = |name| peers.get_linked(name).map_or(OLDEST, Peer::newest_format);
         self.outdated = peers
             .with_joining(others)
             .filter(|name| reads(*name) < newest)

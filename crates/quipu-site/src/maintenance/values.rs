@@ -110,7 +110,7 @@ impl ValueRequests {
                 .linked_names()
                 .filter(|name| *name == author || is_late || !peers.is_linked(author));
             // Usually the author of the other change lacks the value as well, and asks first.
-            let unlinked = (cx.replica.only_reads() && is_late).then_some(author);
+            let unlinked = (cx.replica.is_read_replica() && is_late).then_some(author);
             for name in linked.chain(unlinked) {
                 cx.send(name, &Message::MissingValue(Bytes::new(&key)));
             }

@@ -32,7 +32,7 @@ impl Holdback {
         self.escrow = end;
     }
 
-    pub(super) const fn set_marked(&mut self, is_marked: bool) {
+    pub(super) const fn set_marked_behind(&mut self, is_marked: bool) {
         self.is_marked = is_marked;
     }
 

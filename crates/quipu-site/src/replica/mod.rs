@@ -47,7 +47,7 @@ pub(crate) struct Replica {
     holdback: Holdback,
     buffer: CausalBuffer,
     uses_shared_log: bool,
-    only_reads: bool,
+    is_read_replica: bool,
     rejection: Option<Rejection>,
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<VersionVector>,
@@ -70,7 +70,7 @@ impl Replica {
             holdback: Holdback::default(),
             buffer,
             uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
-            only_reads: settings.address == ON_SHARED_LOG,
+            is_read_replica: settings.address == ON_SHARED_LOG,
             rejection: None,
             target: None,
             next_request: MonotonicTime::ZERO,
@@ -132,8 +132,8 @@ impl Replica {
 
     /// Records whether the data directory is marked as behind. While it is, results may be sent before they are
     /// written.
-    pub(crate) const fn set_marked(&mut self, is_marked: bool) {
-        self.holdback.set_marked(is_marked);
+    pub(crate) const fn set_marked_behind(&mut self, is_marked: bool) {
+        self.holdback.set_marked_behind(is_marked);
     }
 
     /// Returns true if own frames were held back since the last call.
@@ -144,7 +144,7 @@ impl Replica {
     /// Writes this site's address and event filter into the reserved key, unless they are there or the site
     /// may not write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
-        let may_write = !(self.is_loading() || self.only_reads || self.clock.is_unverified());
+        let may_write = !(self.is_loading() || self.is_read_replica || self.clock.is_unverified());
         if !may_write {
             return;
         }
@@ -178,8 +178,8 @@ impl Replica {
     }
 
     #[inline]
-    pub(crate) const fn only_reads(&self) -> bool {
-        self.only_reads
+    pub(crate) const fn is_read_replica(&self) -> bool {
+        self.is_read_replica
     }
 
     pub(crate) const fn is_witness(&self) -> bool {

@@ -47,8 +47,8 @@ impl Replica {
         self.clock.receive(name, reading)
     }
 
-    pub(crate) const fn expect_link(&mut self, is_connected: bool) {
-        self.clock.expect_link(is_connected);
+    pub(crate) const fn set_link_expected(&mut self, is_connected: bool) {
+        self.clock.set_link_expected(is_connected);
     }
 
     pub(crate) fn unlink(&mut self, name: NodeName) {
@@ -103,12 +103,12 @@ impl Replica {
 
     /// Returns the number of members whose clocks count. A read replica has no links to them.
     const fn voters(&self, members: usize) -> usize {
-        if self.only_reads { 0 } else { members }
+        if self.is_read_replica { 0 } else { members }
     }
 
     /// Returns true for a future member that still waits for its cluster's content.
     fn is_new(&self) -> bool {
-        self.is_loading() && !self.only_reads
+        self.is_loading() && !self.is_read_replica
     }
 
     #[cfg(test)]

@@ -160,7 +160,7 @@ impl Peers {
             return;
         };
 
-        if peer.reads() >= EXTENDED_MESSAGES && peer.read_keys != *number {
+        if peer.newest_format() >= EXTENDED_MESSAGES && peer.read_keys != *number {
             peer.read_keys = *number;
             cx.out.push(Effect::Send(name, message.clone().into()));
         }
@@ -267,7 +267,7 @@ impl Peers {
     /// Returns the names of the linked sites that read a format.
     pub(crate) fn reading(&self, format: u8) -> impl Iterator<Item = NodeName> {
         self.linked()
-            .filter(move |(_, peer)| peer.reads() >= format)
+            .filter(move |(_, peer)| peer.newest_format() >= format)
             .map(|(name, _)| name)
     }
 
@@ -430,7 +430,7 @@ impl Peer {
     }
 
     /// Returns the first position of the WAL that the site may lack.
-    pub const fn known(&self) -> WalOffset {
+    pub const fn confirmed_offset(&self) -> WalOffset {
         self.known
     }
 
@@ -440,7 +440,7 @@ impl Peer {
     }
 
     /// Returns the newest format that the site can read.
-    pub const fn reads(&self) -> u8 {
+    pub const fn newest_format(&self) -> u8 {
         self.reads
     }
 
@@ -757,9 +757,12 @@ impl Peer {
 
     /// Returns the first position of the WAL that the site can need.
     fn needed(&mut self, store: &Store) -> WalOffset {
-        let (version, known) = self
-            .reached
-            .get_or_insert_with(|| (self.progress.version().clone(), self.progress.known()));
+        let (version, known) = self.reached.get_or_insert_with(|| {
+            (
+                self.progress.version().clone(),
+                self.progress.confirmed_offset(),
+            )
+        });
         if store.knows(version) {
             self.needed = *known;
             self.reached = None;
@@ -796,8 +799,8 @@ impl Peer {
     }
 
     fn update_known(&mut self, cx: &mut Cx<'_>) {
-        if self.known != self.progress.known() {
-            self.known = self.progress.known();
+        if self.known != self.progress.confirmed_offset() {
+            self.known = self.progress.confirmed_offset();
             cx.out.push(Effect::Confirmed);
         }
     }
@@ -856,7 +859,7 @@ mod tests {
             &paris.store.version().joined(&tokyo.store.version()),
             1,
         );
-        assert_eq!(paris.peer(other.node).unwrap().known(), end);
+        assert_eq!(paris.peer(other.node).unwrap().confirmed_offset(), end);
         assert_eq!(
             paris.site.peers.needed(&[], &paris.site.store),
             WalOffset::ZERO

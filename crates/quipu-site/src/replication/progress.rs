@@ -143,7 +143,7 @@ impl FrameProgress {
     }
 
     /// Returns the position before which the peer has every frame.
-    pub(crate) const fn known(&self) -> WalOffset {
+    pub(crate) const fn confirmed_offset(&self) -> WalOffset {
         self.known
     }
 
@@ -428,7 +428,7 @@ mod tests {
         while link.send(1) > 0 || link.peer.is_reading() {
             calls += 1;
         }
-        assert_eq!((link.peer.known(), calls), (link.wal.end(), 4));
+        assert_eq!((link.peer.confirmed_offset(), calls), (link.wal.end(), 4));
         assert!(link.wal.reads < 4 * STEPS, "{} reads", link.wal.reads);
     }
 

@@ -72,15 +72,15 @@ impl Syncs {
     /// Sends a peer the request and the answer that are due.
     pub(crate) fn send(&mut self, name: NodeName, peer: &Peer, cx: &mut Cx<'_>) {
         if !peer.is_linked()
-            || peer.reads() < SYNCS
+            || peer.newest_format() < SYNCS
             || self.elsewhere == WalOffset::ZERO && self.links.is_empty()
         {
             return;
         }
 
         let link = self.links.entry(name).or_default();
-        if link.asked == link.synced && link.synced < self.elsewhere.min(peer.known()) {
-            link.asked = peer.known();
+        if link.asked == link.synced && link.synced < self.elsewhere.min(peer.confirmed_offset()) {
+            link.asked = peer.confirmed_offset();
             cx.send(name, &Message::SyncRequest(link.asked));
         }
 

@@ -211,20 +211,20 @@ impl SharedLog {
         };
         let is_complete =
             !cx.replica.is_loading() && cx.replica.buffer().is_empty() && self.incoming.is_empty();
-        let begin = (is_due && is_complete && !cx.replica.only_reads()).then_some(self.read);
+        let begin = (is_due && is_complete && !cx.replica.is_read_replica()).then_some(self.read);
         self.saver
-            .tick(begin, self.covered(), self.progress.known(), cx);
+            .tick(begin, self.covered(), self.progress.confirmed_offset(), cx);
     }
 
     /// Returns the position of the site's WAL from which the shared log may need frames again.
     pub(crate) fn needed(&mut self, cx: &mut Cx<'_>) -> WalOffset {
-        if cx.replica.only_reads() {
+        if cx.replica.is_read_replica() {
             // The directory can be a member's that will write again, whose last frames the shared log lacks.
             let _ = self.progress.pass_known(cx.wal);
         }
         let (kept, next, since) = self.kept;
         if cx.now.monotonic >= since + SYNCED_AFTER {
-            self.kept = (next, self.progress.known(), cx.now.monotonic);
+            self.kept = (next, self.progress.confirmed_offset(), cx.now.monotonic);
         }
         kept
     }
@@ -233,7 +233,8 @@ impl SharedLog {
     /// once the site has the data.
     pub(crate) fn open_if_caught_up(&mut self, cx: &mut Cx<'_>) {
         // A read-only site has no message of its own to wait for.
-        let read = self.read.position.max(self.loss.until()) + u64::from(cx.replica.only_reads());
+        let read =
+            self.read.position.max(self.loss.until()) + u64::from(cx.replica.is_read_replica());
         if self.stage < Stage::Reading || read < self.fence {
             return;
         }
@@ -258,8 +259,9 @@ impl SharedLog {
             return;
         }
 
-        let is_founder =
-            self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
+        let is_founder = self.founder == Some(cx.name())
+            && self.newest.is_none()
+            && !cx.replica.is_read_replica();
         if members::cluster(cx.store) == 0 && is_founder {
             members::create_cluster(cx.store, self.owner, cx.replica.settings());
         }
@@ -274,8 +276,8 @@ impl SharedLog {
     }
 
     /// Returns the position of the site's WAL up to which the shared log has everything, if it is open.
-    pub(crate) fn known(&self) -> Option<WalOffset> {
-        self.is_open().then_some(self.progress.known())
+    pub(crate) fn confirmed_offset(&self) -> Option<WalOffset> {
+        self.is_open().then_some(self.progress.confirmed_offset())
     }
 
     /// Returns the changes that any joining site is certain to have before it writes. A new site reads the log up to
@@ -321,7 +323,7 @@ impl SharedLog {
         self.own = own;
         self.loss.begin(first, last);
         self.incoming.refresh(cx.now.monotonic);
-        if cx.replica.only_reads() {
+        if cx.replica.is_read_replica() {
             // A snapshot can cover the last message.
             return self.set_fence(last + 1, cx);
         }
@@ -393,7 +395,7 @@ impl SharedLog {
 
     /// Appends the frames that the shared log lacks.
     fn append_frames(&mut self, cx: &mut Cx<'_>) {
-        if !self.is_open() || self.appending.is_some() || cx.replica.only_reads() {
+        if !self.is_open() || self.appending.is_some() || cx.replica.is_read_replica() {
             return;
         }
 
@@ -563,7 +565,7 @@ impl SharedLog {
         }
 
         // The first part of the snapshot has shown what was there when the session began.
-        let is_new = self.read.position + u64::from(cx.replica.only_reads()) > self.fence;
+        let is_new = self.read.position + u64::from(cx.replica.is_read_replica()) > self.fence;
         if is_new && let Some((position, version)) = head.snapshot {
             let version = wire::decode(version).map_err(Reason::corrupt)?;
             self.record_snapshot(position, version, false, cx.now);

@@ -64,7 +64,7 @@ impl Site {
     /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
     /// [`Site::placement`] decides about the others.
     #[inline]
-    pub fn is_plainly_local(
+    pub fn is_certainly_local(
         &self,
         database: usize,
         command: &CommandSpec,
@@ -102,13 +102,13 @@ impl Site {
     }
 
     /// Returns a key's placement for a command that runs at the home if the key's mode is `from` or stronger.
-    pub fn placement_of(&self, key: &[u8], from: Mode) -> Placement {
-        routing::placement_of(&self.store, key, from)
+    pub fn placement_of_key(&self, key: &[u8], from: Mode) -> Placement {
+        routing::placement_of_key(&self.store, key, from)
     }
 
     /// Returns the placement of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
     pub fn placement_of_pubsub(&self, call: &[&[u8]]) -> Placement {
-        if self.only_reads() {
+        if self.is_read_replica() {
             Placement::Everywhere
         } else {
             channels::placement(&self.store, call)
@@ -116,18 +116,18 @@ impl Site {
     }
 
     /// Returns the placement of a call of `PUBSUB NUMSUB` on an ordinary channel, while its home is linked.
-    pub fn placement_of_count(&self, call: &[&[u8]]) -> Placement {
-        if self.only_reads() {
+    pub fn placement_of_numsub(&self, call: &[&[u8]]) -> Placement {
+        if self.is_read_replica() {
             Placement::Everywhere
         } else {
-            channels::placement_of_count(&self.store, &self.peers.audience, call)
+            channels::placement_of_numsub(&self.store, &self.peers.audience, call)
         }
     }
 
     /// Returns true if a topic has the mode `strong`, and this shard or read replica treats it as an ordinary one.
     #[inline]
-    pub fn weakens_topic(&self, kind: TopicKind, name: &[u8]) -> bool {
-        (self.store.is_range() || self.only_reads())
+    pub fn ignores_strong_mode(&self, kind: TopicKind, name: &[u8]) -> bool {
+        (self.store.is_range() || self.is_read_replica())
             && channels::has_strong_mode(&self.store, kind, name)
     }
 
@@ -142,7 +142,7 @@ impl Site {
     /// # Errors
     /// [`WrongHome`] if the channel is strong, and has another home.
     pub fn check_publication(&self, call: &[&[u8]]) -> Result<(), WrongHome> {
-        if self.only_reads() {
+        if self.is_read_replica() {
             return Ok(());
         }
         channels::check_publication(&self.store, call)
@@ -150,7 +150,7 @@ impl Site {
 
     /// Returns the other sites that must know a subscription before it is confirmed.
     pub fn homes_of_topic(&self, kind: TopicKind, name: &[u8]) -> TopicHomes {
-        if self.only_reads() {
+        if self.is_read_replica() {
             TopicHomes::default()
         } else {
             channels::homes_of(&self.store, kind, name)
@@ -158,7 +158,7 @@ impl Site {
     }
 
     /// Writes the reply to a call of `PUBSUB`, from what this site knows.
-    pub fn describe_subscribers(&self, call: &[&[u8]], out: &mut dyn Output) {
+    pub fn run_pubsub_command(&self, call: &[&[u8]], out: &mut dyn Output) {
         channels::answer(&self.store, &self.peers.audience, call, out);
     }
 
@@ -173,10 +173,10 @@ impl Site {
     }
 
     /// Returns true if commands with this placement can run here and now.
-    pub fn is_here(&self, placement: &Placement) -> bool {
+    pub fn can_run_here(&self, placement: &Placement) -> bool {
         self.homes
             .readiness
-            .is_here(placement, &self.store, &self.replica)
+            .can_run_here(placement, &self.store, &self.replica)
     }
 
     /// Checks that a command of a script may run at this site.
@@ -215,7 +215,11 @@ impl Site {
     ///
     /// # Errors
     /// [`HomeUnreachable`] if there is no link to the home. The commands do not run then.
-    pub fn ask(&mut self, task: impl Into<Arc<Task>>, now: Now) -> Result<u64, HomeUnreachable> {
+    pub fn submit_request(
+        &mut self,
+        task: impl Into<Arc<Task>>,
+        now: Now,
+    ) -> Result<u64, HomeUnreachable> {
         let task = task.into();
         let home = routing::home_of(&task, &self.store, &self.replica).unwrap_or_default();
         if !self.is_reachable(home) {
@@ -232,7 +236,7 @@ impl Site {
 
     /// Returns the site to which an open request goes. The runtime should step
     /// [`Input::Writable`](crate::Input::Writable) for its link at once.
-    pub fn asked_site(&self, number: u64) -> Option<NodeName> {
+    pub fn next_hop_of_request(&self, number: u64) -> Option<NodeName> {
         self.homes
             .requests
             .home_of(number)
@@ -249,15 +253,15 @@ impl Site {
 
     /// Takes a site for whose clients there are new results. The runtime should step
     /// [`Input::Writable`](crate::Input::Writable) for its link at once.
-    pub fn take_answered_site(&mut self) -> Option<NodeName> {
+    pub fn take_link_to_wake(&mut self) -> Option<NodeName> {
         self.homes
             .take_answered()
             .or_else(|| self.election.take_woken())
     }
 
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise
-    /// returns the number of the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
-    pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
+    /// returns the number of the request. [`Effect::Answer`] has its reply, and [`Site::cancel_request`] ends it.
+    pub fn run_or_block(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
         let Self {
             store,
             replica,
@@ -265,7 +269,7 @@ impl Site {
             homes,
             ..
         } = self;
-        homes.wait(
+        homes.run_or_block_own(
             task,
             TaskScope {
                 store,
@@ -278,14 +282,14 @@ impl Site {
         )
     }
 
-    /// Returns true if a key has changed on which clients are blocked. The host then calls [`Site::serve_waiting`].
+    /// Returns true if a key has changed on which clients are blocked. The host then calls [`Site::serve_blocked`].
     #[inline]
-    pub const fn can_serve_waiting(&self) -> bool {
+    pub const fn can_serve_blocked(&self) -> bool {
         self.store.watches.has_ready()
     }
 
     /// Serves the blocked clients for whom there are elements now.
-    pub fn serve_waiting(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+    pub fn serve_blocked(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let cx = &mut Cx {
             store: &mut self.store,
             source: None,
@@ -299,7 +303,7 @@ impl Site {
 
     /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an
     /// element that is on its way, or an empty reply. Otherwise no answer follows.
-    pub fn end_waiting(&mut self, number: u64) -> bool {
+    pub fn time_out_blocked(&mut self, number: u64) -> bool {
         let Homes {
             requests, blocked, ..
         } = &mut self.homes;
@@ -317,7 +321,7 @@ impl Site {
     }
 
     /// Records that the client of a request has gone.
-    pub fn abandon(&mut self, number: u64) {
+    pub fn cancel_request(&mut self, number: u64) {
         let Homes {
             requests, blocked, ..
         } = &mut self.homes;
@@ -338,7 +342,7 @@ impl Site {
     }
 
     /// Returns the number of clients of all sites that wait here for elements.
-    pub fn waiting_clients(&self) -> usize {
+    pub fn blocked_clients(&self) -> usize {
         self.homes.blocked.len()
             + self
                 .election
@@ -369,7 +373,7 @@ impl Site {
     /// Records that the data directory may lack changes that other sites have. Call it before the first tick.
     /// As a home, the site then decides nothing until it has caught up with every member.
     pub fn mark_behind(&mut self) {
-        if !self.only_reads() {
+        if !self.is_read_replica() {
             self.homes.readiness.mark_behind(&mut self.store);
         }
     }
@@ -381,12 +385,12 @@ impl Site {
 
     /// Records whether the directory is marked as behind, so that a restart would call [`Site::mark_behind`]. While
     /// it is, peers may be sent results that the WAL lacks.
-    pub const fn set_marked(&mut self, is_marked: bool) {
-        self.replica.set_marked(is_marked);
+    pub const fn set_marked_behind(&mut self, is_marked: bool) {
+        self.replica.set_marked_behind(is_marked);
     }
 
     /// Returns true if the site can pass its homes on despite an unwritable WAL: it may send all its frames.
-    pub fn can_move_unlogged(&self, wal: &impl Wal) -> bool {
+    pub fn can_hand_over_without_wal(&self, wal: &impl Wal) -> bool {
         self.replica.holdback().allows_unwritten(wal)
             && self.homes.readiness.decides(&self.store, &self.replica)
     }
@@ -395,7 +399,7 @@ impl Site {
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
         self.take_over(now);
-        let is_shared_log_open = self.known_to_shared_log().is_some();
+        let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let sources = Sources {
             replica: &self.replica,
             peers: &self.peers,

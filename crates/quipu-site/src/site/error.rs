@@ -34,7 +34,7 @@ impl fmt::Display for ForgetError {
 
 impl std::error::Error for ForgetError {}
 
-/// A request was not [sent](super::Site::ask), because its home cannot be reached.
+/// A request was not [sent](super::Site::submit_request), because its home cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HomeUnreachable {
     /// The name of the home.

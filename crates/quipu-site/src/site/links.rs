@@ -461,7 +461,7 @@ impl Site {
     /// Returns whether both this site and a known peer have a release with clock readings.
     fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
         self.peer(name)
-            .map(|peer| peer.reads().min(self.replica.settings().format) >= READINGS)
+            .map(|peer| peer.newest_format().min(self.replica.settings().format) >= READINGS)
     }
 }
 

@@ -267,7 +267,7 @@ impl Site {
     pub fn forget(&mut self, name: &str) -> Result<bool, ForgetError> {
         // The list of members has long names in their short form.
         let name = NodeName::new(name);
-        if self.only_reads() {
+        if self.is_read_replica() {
             return Err(ForgetError::ReadOnly);
         }
         if name == self.name() {
@@ -364,8 +364,8 @@ impl Site {
 
     /// Returns true if the site only reads the shared log. Its runtime must refuse all writes of clients.
     #[inline]
-    pub const fn only_reads(&self) -> bool {
-        self.replica.only_reads()
+    pub const fn is_read_replica(&self) -> bool {
+        self.replica.is_read_replica()
     }
 
     /// Returns true while a snapshot for the data directory has further parts.
@@ -379,15 +379,15 @@ impl Site {
     }
 
     /// Returns the WAL position up to which the shared log has everything, if the site uses a reachable one.
-    pub fn known_to_shared_log(&self) -> Option<WalOffset> {
-        self.shared_log.as_ref()?.known()
+    pub fn shared_log_confirmed_offset(&self) -> Option<WalOffset> {
+        self.shared_log.as_ref()?.confirmed_offset()
     }
 
     /// Returns true if the site writes to a shared log, and has no session with it.
-    pub fn misses_shared_log(&self) -> bool {
+    pub fn lacks_shared_log_session(&self) -> bool {
         self.shared_log
             .as_ref()
-            .is_some_and(|log| log.known().is_none())
+            .is_some_and(|log| log.confirmed_offset().is_none())
             && !self.is_witness()
     }
 
@@ -472,7 +472,7 @@ impl Site {
 
     /// Does the periodic work that depends on the other members.
     fn maintain(&mut self, others: &[NodeName], io: &mut Io<'_>) {
-        let is_shared_log_open = self.known_to_shared_log().is_some();
+        let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let Self {
             store,
             replica,
@@ -493,7 +493,7 @@ impl Site {
             .map_or(WalOffset::MAX, |log| log.needed(cx))
             .min(snapshots.newest());
         if let Some(shared_log) = shared_log
-            && cx.replica.only_reads()
+            && cx.replica.is_read_replica()
         {
             homes.readiness.set_read_only();
             maintenance::collect_read_only(others, missing_values, cx);
@@ -549,7 +549,7 @@ impl Site {
 
     /// Confirms the moves of homes to this site, as far as it is ready for them.
     fn take_over(&mut self, now: Now) {
-        let is_shared_log_open = self.known_to_shared_log().is_some();
+        let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let sources = Sources {
             replica: &self.replica,
             peers: &self.peers,
@@ -596,8 +596,8 @@ impl Site {
     }
 
     /// Tells the site whether its runtime has a connection. On a slow link, a handshake takes seconds.
-    pub const fn expect_link(&mut self, is_connected: bool) {
-        self.replica.expect_link(is_connected);
+    pub const fn set_link_expected(&mut self, is_connected: bool) {
+        self.replica.set_link_expected(is_connected);
     }
 
     /// Takes the states at which the site has begun or ceased to ignore its host's clock.

@@ -46,7 +46,7 @@ impl Site {
     /// their concurrent writes as races. Does nothing for a key without a home.
     pub fn announce_watched(&mut self, name: &[u8]) {
         if quipu_store::can_race(&self.store)
-            && self.placement_of(name, Mode::Decisions) != Placement::Everywhere
+            && self.placement_of_key(name, Mode::Decisions) != Placement::Everywhere
         {
             quipu_store::announce_watched(&mut self.store, name);
         }

@@ -209,7 +209,10 @@ impl Snapshots {
         }
 
         cx.commit();
-        if self.awaited.is_some() && self.ended >= Some(cx.wal.end()) && !cx.replica.only_reads() {
+        if self.awaited.is_some()
+            && self.ended >= Some(cx.wal.end())
+            && !cx.replica.is_read_replica()
+        {
             // Snapshots are identified by their WAL position. Write a change, so that this snapshot's position
             // differs from the previous snapshot's.
             members::set_address(cx.store, &cx.replica.settings().address);
@@ -232,7 +235,7 @@ impl Snapshots {
 /// Returns true if `store` can replace the current store without losing changes. A read replica can reread the shared
 /// log.
 fn can_replace(store: &Store, cx: &Cx<'_>) -> bool {
-    store.version().includes(&cx.store.version()) || cx.replica.only_reads()
+    store.version().includes(&cx.store.version()) || cx.replica.is_read_replica()
 }
 
 #[cfg(test)]

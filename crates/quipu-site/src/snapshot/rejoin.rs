@@ -307,7 +307,7 @@ impl Rejoin {
 fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
     let common = peers
         .get(name)
-        .map_or(0, Peer::reads)
+        .map_or(0, Peer::newest_format)
         .min(cx.replica.settings().format);
     common >= MERGES && !cx.replica.uses_shared_log()
 }

@@ -229,7 +229,7 @@ impl Connection {
     pub(crate) fn close(&mut self, site: &mut Site) -> Vec<u64> {
         for cleanup in self.forwarder.abandon() {
             match cleanup {
-                Cleanup::Cancel(request) => site.abandon(request.number),
+                Cleanup::Cancel(request) => site.cancel_request(request.number),
                 Cleanup::PutBack(task, replies) => _ = site.put_back(&task, &replies),
             }
         }

@@ -277,7 +277,7 @@ impl World {
             self.trace(|| format!("s{site}: the client of {number} leaves"));
             match connection {
                 Some(mut connection) => _ = connection.close(self.site(site)),
-                None => self.site(site).abandon(number),
+                None => self.site(site).cancel_request(number),
             }
         }
     }
@@ -351,7 +351,7 @@ impl World {
             ..Task::default()
         };
 
-        match self.site(at).wait(task, now) {
+        match self.site(at).run_or_block(task, now) {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
                 let incarnation = self.site(at).id();
@@ -384,11 +384,11 @@ impl World {
     /// Times out a client that waits for an element. If the home may have taken one for it, it waits for the answer.
     fn time_out(&mut self, at: usize, number: u64) {
         let incarnation = self.site(at).id();
-        let is_late = self.site(at).end_waiting(number);
+        let is_late = self.site(at).time_out_blocked(number);
         self.trace(|| format!("s{at}: the time of {number} is over"));
 
         if !is_late {
-            self.site(at).abandon(number);
+            self.site(at).cancel_request(number);
             if let Some(call) = self.home_clients.waiting.get_mut(&(incarnation, number)) {
                 call.has_left = true;
             }

@@ -136,8 +136,10 @@ impl World {
         }
 
         // At the home, a connection waits for the results of the requests that it sent before a move.
-        let placement = self.site(at).placement_of(LIST.as_bytes(), Mode::Strong);
-        let is_home = self.site(at).is_here(&placement);
+        let placement = self
+            .site(at)
+            .placement_of_key(LIST.as_bytes(), Mode::Strong);
+        let is_home = self.site(at).can_run_here(&placement);
         if is_home && self.must_wait(at, &read_command(LIST)) {
             return;
         }

@@ -311,7 +311,9 @@ impl World {
             return 0;
         };
         directory.last_before(
-            site.known_to_shared_log().unwrap_or(WalOffset::ZERO).0,
+            site.shared_log_confirmed_offset()
+                .unwrap_or(WalOffset::ZERO)
+                .0,
             site.id(),
         )
     }

@@ -170,7 +170,7 @@ impl World {
             min_left: self.escrow.left(key),
             added: 0,
         };
-        let result = self.site(at).wait(task, now);
+        let result = self.site(at).run_or_block(task, now);
         match result {
             Ok(reply) => self.end_purchase(at, buyer, &reply),
             Err(number) => {
@@ -190,7 +190,7 @@ impl World {
             .map(|(asked, _)| *asked);
         if let Some(asked) = first {
             self.escrow.waiting.remove(&asked);
-            self.site(at).abandon(asked.1);
+            self.site(at).cancel_request(asked.1);
             self.trace(|| format!("s{at}: the buyer of {} leaves", asked.1));
         }
     }

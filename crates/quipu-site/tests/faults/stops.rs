@@ -39,7 +39,7 @@ impl World {
             world
                 .site(at)
                 .peers()
-                .all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
+                .all(|(_, peer)| !peer.is_linked() || peer.confirmed_offset() >= end)
         });
     }
 

@@ -235,9 +235,9 @@ pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[
     let shard = server.shard(range)?;
     let wal_end = shard.wal.end().0;
 
-    if shard.site.only_reads() {
+    if shard.site.is_read_replica() {
         let (host, port) = shard.upstream();
-        let state = if shard.site.known_to_shared_log().is_some() {
+        let state = if shard.site.shared_log_confirmed_offset().is_some() {
             "connected"
         } else {
             "connect"

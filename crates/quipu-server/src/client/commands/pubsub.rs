@@ -128,6 +128,6 @@ pub(super) fn introspect(
         .shards
         .first()
         .site
-        .describe_subscribers(&call, session.out());
+        .run_pubsub_command(&call, session.out());
     Ok(Response::Written)
 }

@@ -44,7 +44,7 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
     let master = sentinel::master(server, session.client());
-    let mut members = if site.only_reads() || site.is_witness() {
+    let mut members = if site.is_read_replica() || site.is_witness() {
         Vec::new()
     } else {
         other_sites(server)
@@ -226,7 +226,7 @@ fn is_up(server: &Server, member: &Member) -> bool {
     if member.name == site.name().as_str() {
         return !site.is_loading();
     }
-    site.only_reads() || site.is_witness() || site.is_reachable(&member.name)
+    site.is_read_replica() || site.is_witness() || site.is_reachable(&member.name)
 }
 
 /// Returns 40 hexadecimal digits that all sites derive from a site's name.

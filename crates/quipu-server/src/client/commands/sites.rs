@@ -35,7 +35,7 @@ pub(super) fn members(
             let state = match shard.site.peer(name.as_str().into()) {
                 _ if name == shard.site.name().as_str() => "this site",
                 Some(peer) if peer.is_linked() => "linked",
-                _ if shard.site.only_reads() => "in the log",
+                _ if shard.site.is_read_replica() => "in the log",
                 _ => "away",
             };
             array![
@@ -88,7 +88,7 @@ pub(super) fn wait(
     args: &[&[u8]],
 ) -> Result {
     let (shard, global) = server.shard_mut(range)?;
-    if shard.site.only_reads() {
+    if shard.site.is_read_replica() {
         return Err("ERR WAIT cannot be used with replica instances.".into());
     }
     let wanted = integer(args[0])?;
@@ -117,7 +117,7 @@ pub(super) fn waitaof(
         .and_then(|count| usize::try_from(count).ok());
     let sites = sites.ok_or("ERR value is out of range, must be positive")?;
     let millis = timeout(args[2])?;
-    if shard.site.only_reads() {
+    if shard.site.is_read_replica() {
         return Err("ERR WAITAOF cannot be used with replica instances.".into());
     }
 
@@ -225,7 +225,8 @@ pub(crate) fn move_home_unlogged(
             .home_health
             .keep_mark(&mut shard.site, &shard.wal, &directory, true);
 
-        let is_unsafe = shard.wal.disk().has_error() && !shard.site.can_move_unlogged(&shard.wal);
+        let is_unsafe =
+            shard.wal.disk().has_error() && !shard.site.can_hand_over_without_wal(&shard.wal);
         let moved = if is_unsafe {
             Err(CANNOT_MOVE.into())
         } else {

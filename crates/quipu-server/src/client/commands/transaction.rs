@@ -86,7 +86,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             .filter(|command| command.is_store())
     };
     // A read replica has refused all commands that write, except scripts, which may only read.
-    let writes = store_commands().any(|command| command.writes) && !shard.site.only_reads();
+    let writes = store_commands().any(|command| command.writes) && !shard.site.is_read_replica();
     let grows = store_commands().any(|command| command.grows);
     if let Err(error) = shard.check_available(&server.global.config, writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());

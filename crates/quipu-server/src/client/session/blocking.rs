@@ -44,7 +44,7 @@ impl Session {
             }
         }
 
-        let result = shard.site.wait(task.clone(), now());
+        let result = shard.site.run_or_block(task.clone(), now());
         shard.publish_events(global);
         match result {
             Ok(reply) => {

@@ -110,7 +110,7 @@ impl Session {
         let may_forward = shard.site.may_forward()
             && !shard
                 .site
-                .is_plainly_local(self.database, command, &args[1..]);
+                .is_certainly_local(self.database, command, &args[1..]);
         if (may_forward || self.needs_plan()) && !self.plan(server, call)? {
             return Ok(());
         }

@@ -62,7 +62,7 @@ impl Session {
             } else {
                 shard.check_available(&global.config, true, command.grows)?;
                 progress.next_range = u16::MAX;
-                shard.site.placement_of(b"", Mode::Decisions)
+                shard.site.placement_of_key(b"", Mode::Decisions)
             };
             self.destination = Destination::of(placement, &shard.site);
 

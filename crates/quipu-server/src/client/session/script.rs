@@ -161,7 +161,7 @@ impl ScriptHost for ScriptClient<'_> {
             out.integer(self.shard.publish(self.global, message));
             self.show_to_monitors(args);
         } else if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) {
-            self.shard.site.describe_subscribers(args, out);
+            self.shard.site.run_pubsub_command(args, out);
         } else {
             out.error("ERR This Redis command is not allowed from script");
         }

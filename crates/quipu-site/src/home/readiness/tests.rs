@@ -46,7 +46,7 @@ impl Host {
 
     fn decides_after(&mut self, millis: u64) -> bool {
         self.at((self.now.wall + millis).0).step(Input::Tick);
-        self.is_here(&self.placement_of(b"k", quipu_store::Mode::Decisions))
+        self.can_run_here(&self.placement_of_key(b"k", quipu_store::Mode::Decisions))
     }
 
     /// Links a site, unless it is linked, and receives its heartbeat.

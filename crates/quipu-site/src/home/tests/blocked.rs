@@ -17,7 +17,7 @@ fn cost_beside(clients: usize) -> (u64, usize) {
         }
     }
     pair.run_for(200);
-    assert_eq!(pair.sites[PARIS].waiting_clients(), 7 * clients);
+    assert_eq!(pair.sites[PARIS].blocked_clients(), 7 * clients);
     (pair.traffic, _) = (0, WORK.replace(0));
     for at in [PARIS, TOKYO, PARIS, TOKYO] {
         for line in ["SET k v", "RPUSH jobs a", "XADD s * a b", "SET quiet text"] {
@@ -82,7 +82,7 @@ fn requests_that_no_home_has_seen_leave_nothing_behind() {
     let mut size_after = |rounds| {
         for _ in 0..rounds {
             let local = pair.start_blocking(TOKYO, "XREAD BLOCK 1 STREAMS s $");
-            assert!(!pair.sites[TOKYO].end_waiting(local));
+            assert!(!pair.sites[TOKYO].time_out_blocked(local));
             pair.submit_and_wait(task("LPOP none"));
         }
         pair.sites[PARIS].store.recent.set_max_bytes(0);
@@ -191,9 +191,9 @@ fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
     pair.call(PARIS, "RPUSH other b");
     pair.call(PARIS, "SADD set c");
     let pop = pair.submit(task("SPOP set"));
-    pair.sites[TOKYO].abandon(last);
+    pair.sites[TOKYO].cancel_request(last);
     pair.sites[TOKYO].recall_requests();
-    pair.sites[TOKYO].abandon(gone);
+    pair.sites[TOKYO].cancel_request(gone);
     assert_eq!(
         pair.sites[TOKYO].undrained_requests().collect::<Vec<_>>(),
         [true; 5]
@@ -202,7 +202,7 @@ fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
     assert_eq!(
         (
             pair.sites[TOKYO].undrained_requests().count(),
-            pair.sites[PARIS].waiting_clients()
+            pair.sites[PARIS].blocked_clients()
         ),
         (0, 0)
     );

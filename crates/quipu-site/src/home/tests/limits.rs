@@ -71,7 +71,7 @@ fn a_site_gets_further_results_once_it_has_confirmed_the_earlier_ones() {
             key: b"s".to_vec().into(),
             ..task(line)
         };
-        pair.sites[TOKYO].wait(read, pair.now).unwrap_err();
+        pair.sites[TOKYO].run_or_block(read, pair.now).unwrap_err();
         pair.exchange();
     }
     (0..10).for_each(|_| _ = pair.submit(task("GET k")));
@@ -94,7 +94,7 @@ fn requests_beyond_the_limit_are_refused_until_earlier_ones_have_ended() {
     assert!(!pair.sites[TOKYO].has_room_for(&large));
     let rejection = crate::home::executor::error(Task::NO_ROOM);
     assert_eq!(
-        pair.sites[TOKYO].wait(task("BLPOP jobs 0"), pair.now),
+        pair.sites[TOKYO].run_or_block(task("BLPOP jobs 0"), pair.now),
         Ok(rejection)
     );
     pair.exchange();

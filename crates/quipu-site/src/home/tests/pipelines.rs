@@ -45,7 +45,7 @@ fn all_elements_of_a_pipeline_return_if_its_client_has_gone() {
     pair.call(PARIS, "RPUSH l a b c d");
     let number = pair.submit(pipeline(&["LPOP l", "SET k v", "LPOP l 2", "LPOP none"]));
     pair.deliver(TOKYO);
-    pair.sites[TOKYO].abandon(number);
+    pair.sites[TOKYO].cancel_request(number);
     pair.run_for(300);
     assert_eq!(pair.call(PARIS, "LRANGE l 0 -1"), "[a b c d]");
 }

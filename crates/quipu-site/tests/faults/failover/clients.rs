@@ -278,7 +278,7 @@ impl Cluster {
     /// Times out a client that waits for an element. It awaits the answer if the home may have one.
     pub(super) fn time_out(&mut self, at: usize, number: u64) {
         self.trace(|| format!("s{at}: the time of {number} is over"));
-        if !self.site(at).end_waiting(number) {
+        if !self.site(at).time_out_blocked(number) {
             return self.abandon(at, number);
         }
 
@@ -441,7 +441,7 @@ impl Cluster {
         self.trace(|| format!("s{at}: the client of {number} leaves"));
         match request.connection {
             Some(mut connection) => _ = connection.close(self.site(at)),
-            None => self.site(at).abandon(number),
+            None => self.site(at).cancel_request(number),
         }
         self.flush_request(at, number);
     }
@@ -492,8 +492,10 @@ impl Cluster {
     }
 
     fn send_pipelined(&mut self, at: usize) {
-        let placement = self.site(at).placement_of(LIST.as_bytes(), Mode::Strong);
-        let is_here = self.site(at).is_here(&placement);
+        let placement = self
+            .site(at)
+            .placement_of_key(LIST.as_bytes(), Mode::Strong);
+        let is_here = self.site(at).can_run_here(&placement);
         // At a fixed home, a connection first waits for the requests that it sent before a move.
         let site = self.machines[at].site.as_ref().expect("the site runs");
         let pipeline = self.clients.pipelines.entry(at).or_default();
@@ -619,7 +621,7 @@ impl Cluster {
         }
 
         let now = self.clocks(at);
-        match self.site(at).wait(task, now) {
+        match self.site(at).run_or_block(task, now) {
             Ok(reply) => self.finish_here(at, &request, &[line], vec![replayed(&reply)]),
             Err(number) => self.await_home(at, number, request, &[line]),
         }
@@ -648,7 +650,7 @@ impl Cluster {
 
     /// Wakes the link over which a request travels.
     fn flush_request(&mut self, at: usize, number: u64) {
-        if let Some(home) = self.site(at).asked_site(number) {
+        if let Some(home) = self.site(at).next_hop_of_request(number) {
             self.flush_link(at, home);
         }
         self.commit(at);

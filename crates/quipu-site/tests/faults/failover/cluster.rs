@@ -307,7 +307,7 @@ impl Cluster {
             self.begin_sync(at);
         }
 
-        while let Some(name) = self.site(at).take_answered_site() {
+        while let Some(name) = self.site(at).take_link_to_wake() {
             self.flush_link(at, name);
         }
         if has_grown {

@@ -242,7 +242,7 @@ fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
         site.recall_requests();
         let left = [
             (site.undrained_requests().count(), "open requests"),
-            (site.waiting_clients(), "blocked clients"),
+            (site.blocked_clients(), "blocked clients"),
             (site.inspect().watches.count_watched(), "watched keys"),
             (
                 site.election().map_or(0, |status| status.draft.0),

@@ -216,7 +216,7 @@ impl Cluster {
             Some(end) => {
                 let is_known = site
                     .peers()
-                    .all(|(_, peer)| !peer.is_linked() || peer.known() >= end);
+                    .all(|(_, peer)| !peer.is_linked() || peer.confirmed_offset() >= end);
                 if is_late || is_known && self.leader() != Some(at) {
                     self.trace(|| format!("s{at} has stopped"));
                     self.machines[at].directory.sync();
