@@ -210,7 +210,7 @@ struct FuzzSite {
 impl FuzzSite {
     fn new() -> Self {
         let mut store = Store::new(id("paris"), 7);
-        store.write_format(FORMAT);
+        store.upgrade_format(FORMAT);
         Self {
             store,
             causal_buffer: CausalBuffer::default(),
@@ -436,7 +436,7 @@ fn example_frames() -> (Vec<Vec<u8>>, Store) {
             ReplicaId::new(NodeName::new(name), incarnation),
             incarnation,
         );
-        site.store.write_format(FORMAT);
+        site.store.upgrade_format(FORMAT);
         for frame in &frames {
             assert_eq!(
                 site.store.receive(frame),

@@ -4,7 +4,7 @@
 ///
 /// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds
 /// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
-/// change. A store writes them only once [`Store::write_format`](crate::Store::write_format) allows it.
+/// change. A store writes them only once [`Store::upgrade_format`](crate::Store::upgrade_format) allows it.
 pub const FORMAT: u8 = 7;
 
 /// The oldest format that this program reads and writes.

@@ -7,7 +7,7 @@ use crate::{Database, FORMAT, Frame, Receipt, Replies, Reply, Store, execute};
 /// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
     let mut store = Store::new(id(name, incarnation), 7);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store
 }
 

@@ -60,7 +60,7 @@ impl Book {
     fn empty() -> Self {
         let sites = ["paris", "tokyo"].map(|name| {
             let mut store = Store::new(id(name), 7);
-            store.write_format(FORMAT);
+            store.upgrade_format(FORMAT);
             store.set_time(1_000_000);
             store.recent.set_max_bytes(0);
             store

@@ -20,7 +20,7 @@ const KEYS: usize = 16_000;
 /// Returns a store that has already allocated the race detector's cache, whose size is fixed.
 fn empty_store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store.recent.set_max_bytes(0);
     for command in [b"SADD", b"SREM"] {
         execute(
@@ -41,7 +41,7 @@ fn size_of_key(commands: &[&str]) -> usize {
         if number % 100 == 0 {
             store.set_time(1_700_000_000_000 + number as u64);
             store.take_frames().for_each(drop);
-            store.expire(0, store.now(), &store.version(), 1000);
+            store.remove_expired(0, store.now(), &store.version(), 1000);
         }
         for command in commands {
             let command = command.replace("KEY", &format!("{number:08}"));
@@ -205,7 +205,7 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
         ("XADD key *", "field value"),
     ] {
         let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
-        store.write_format(FORMAT);
+        store.upgrade_format(FORMAT);
         for number in 0..MEMBERS {
             let line = format!("{command} {}", what.replace('e', &format!("{number}-")));
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();

@@ -55,7 +55,7 @@ impl Scratch {
             ReplicaId::new(NodeName::new("import"), 1),
             fastrand::u64(..),
         );
-        store.write_format(FORMAT);
+        store.upgrade_format(FORMAT);
         store.set_time(clock::wall());
         store.set_standalone();
         Self {

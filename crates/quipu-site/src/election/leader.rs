@@ -326,7 +326,7 @@ impl Leader {
             for prefix in members::prefixes_of(&self.draft, ELECTED) {
                 self.draft.set_home(&prefix, cx.name().as_str(), false);
                 self.draft
-                    .await_election(&prefix, Some(AwaitedElection::Suspended));
+                    .set_awaited_election(&prefix, Some(AwaitedElection::Suspended));
             }
         }
     }
@@ -352,7 +352,7 @@ impl Leader {
     /// Sets the draft's time. The time is frozen while a handover is unconfirmed, because the previous home's clock
     /// may be behind.
     fn advance_clock(&mut self, now: Now) {
-        let limit = match self.draft.handed_over() {
+        let limit = match self.draft.unconfirmed_handover() {
             Some(_) => self.draft.now() + self.draft.lag(),
             None => u64::MAX,
         };

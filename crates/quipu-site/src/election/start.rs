@@ -38,7 +38,7 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
             None => !prefix.is_empty(),
         };
         if is_over {
-            cx.store.await_election(&prefix, None);
+            cx.store.set_awaited_election(&prefix, None);
         }
     }
 }

@@ -541,7 +541,7 @@ mod tests {
     fn elements_return_to_their_places_in_any_order() {
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 0, 2]] {
             let mut paris = Host::new("paris");
-            paris.store.write_format(quipu_store::FORMAT);
+            paris.store.upgrade_format(quipu_store::FORMAT);
             paris.call("RPUSH k a b c d e f g");
             let before = paris.call("LRANGE k 0 -1");
             let tasks = ["BLPOP k 0", "LPOP k", "LMPOP 1 k LEFT COUNT 2", "RPOP k 3"].map(task);

@@ -99,7 +99,7 @@ impl Handover {
         peers: &Peers,
         now: Now,
     ) -> Option<Self> {
-        let (prefix, time) = store.handed_over()?;
+        let (prefix, time) = store.unconfirmed_handover()?;
         // The time since a hand-over from before this start says nothing about the clocks.
         let is_recent = peers
             .started()

@@ -35,7 +35,7 @@ pub(crate) fn expire(
         .map(|name| peers.get(*name).map_or(0, Peer::time))
         .min();
     let decided = RaftGroupReport::of(store).map_or(u64::MAX, |report| report.time);
-    let mut count = store.expire(
+    let mut count = store.remove_expired(
         0,
         hidden.unwrap_or(now.wall.0).min(decided),
         &peers.known_by_all(&others, store),
@@ -45,7 +45,7 @@ pub(crate) fn expire(
     // Absent members block the removal above, but keys that they never received can still be removed.
     if let Some((since, until)) = Absence::new(store, peers, shared_log).common(store, peers) {
         others.retain(|name| peers.is_linked(*name));
-        count = count.max(store.expire(
+        count = count.max(store.remove_expired(
             since,
             until.min(decided),
             &peers.known_by_all(&others, store),

@@ -36,7 +36,7 @@ impl Membership {
             .collect();
 
         if !cx.replica.is_loading() {
-            cx.store.write_format(
+            cx.store.upgrade_format(
                 self.outdated
                     .iter()
                     .copied()

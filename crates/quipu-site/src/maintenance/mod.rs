@@ -76,7 +76,7 @@ pub(crate) fn collect_read_only(
     requests: &mut ValueRequests,
     cx: &mut Cx<'_>,
 ) {
-    drop(cx.store.keys.take_read());
+    drop(cx.store.keys.take_recent_reads());
     drop(cx.store.keys.take_lazy_free());
     cx.store.update_stable(members);
     if cx.store.keys.has_ids() {
@@ -104,7 +104,7 @@ mod tests {
             paris.at(wall).receive_heartbeat(tokyo, version, time);
             paris.step(Input::Tick);
             (
-                paris.store.keys.expired(0, wall).len(),
+                paris.store.keys.expired_between(0, wall).len(),
                 paris.store.version(),
             )
         };
@@ -121,7 +121,7 @@ mod tests {
         let mut paris = Host::new("paris");
         let tokyo = paris.link_to("tokyo", 1);
         paris.add_member("tokyo");
-        paris.store.write_format(FORMAT);
+        paris.store.upgrade_format(FORMAT);
         paris.at(1000).call("SET k v PX 100");
         paris.step(Input::Tick);
         let version = paris.store.version();
@@ -143,7 +143,7 @@ mod tests {
             let tokyo = paris.link_to("tokyo", 1);
             paris.add_member("tokyo");
             paris.add_member("oslo");
-            paris.store.write_format(FORMAT);
+            paris.store.upgrade_format(FORMAT);
             paris.at(1000).step(Input::Tick);
             paris.at(20_000).call("SET k v EX 5");
             paris.step(Input::Tick);
@@ -166,7 +166,7 @@ mod tests {
     fn a_site_merges_its_edits_from_the_first_link_of_a_new_site_until_that_can_no_longer_be_joining()
      {
         let mut paris = Host::new("paris");
-        paris.store.write_format(FORMAT);
+        paris.store.upgrade_format(FORMAT);
         paris.at(1000).step(Input::Tick);
         assert!(!merges_edits(&paris.store));
 
@@ -196,7 +196,7 @@ mod tests {
             paris.call("FLUSHALL");
             keys_of(&paris.store.take_frames().next().unwrap().bytes).1
         };
-        paris.store.write_format(FORMAT);
+        paris.store.upgrade_format(FORMAT);
         assert!(!is_one_change(&mut paris));
         let tokyo = paris.link_to("tokyo", 1);
         assert!(!is_one_change(&mut paris));

@@ -46,7 +46,7 @@ impl ValueRequests {
         }
 
         let now = cx.now.monotonic;
-        let missing = cx.store.missing();
+        let missing = cx.store.missing_values();
         // Two sites that keep patching the same key could otherwise exchange its value all the time.
         let is_missing = |key: &Vec<u8>| {
             missing
@@ -130,7 +130,7 @@ mod tests {
     fn lacking(name: &str, address: &str) -> Host {
         let mut killed = store("paris", 9);
         // Later formats have edits in place of patches.
-        killed.write_format(6);
+        killed.upgrade_format(6);
         let written = write(&mut killed, &format!("SET k {}", "x".repeat(2000)));
         killed.set_time(1);
         // The site starts again without the patch, replaces the value, and gets the patch from another site.
@@ -160,7 +160,7 @@ mod tests {
         let mut paris = lacking("paris", "paris");
         let misses = |time| {
             paris.at(time).step(Input::Tick);
-            !paris.store.missing().is_empty()
+            !paris.store.missing_values().is_empty()
         };
         assert_eq!([0, LOST - 1, LOST].map(misses), [true, true, false]);
         assert_eq!(paris.call("GET k"), Reply::Bulk(b"new".to_vec()));

@@ -58,11 +58,11 @@ pub(crate) fn cluster(store: &Store) -> u64 {
 pub(crate) fn create_cluster(store: &mut Store, number: u64, settings: &Settings) {
     store.write_reserved(b"", number.to_string().as_bytes());
     if settings.format >= HOMES {
-        store.write_format(settings.format);
+        store.upgrade_format(settings.format);
         store.set_home(b"", store.id().node.as_str(), false);
     }
     if settings.elects {
-        store.await_election(b"", Some(AwaitedElection::First));
+        store.set_awaited_election(b"", Some(AwaitedElection::First));
     }
     set_modes(store, &settings.initial_modes);
     set_modes(store, &settings.modes);

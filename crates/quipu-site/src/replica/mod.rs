@@ -325,7 +325,7 @@ impl Cx<'_> {
         }
         // One of the buffered frames after a flush can be another one.
         while let Some(flush) = self.replica.buffer.stuck() {
-            let is_unseen = self.store.is_unseen(&flush.bytes);
+            let is_unseen = self.store.unseen_by_flush(&flush.bytes);
             let mut unseen = Vec::new();
             wal::scan(self.wal, WalOffset::ZERO, |frame| {
                 if is_unseen(frame) {

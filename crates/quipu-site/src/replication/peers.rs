@@ -143,7 +143,7 @@ impl Peers {
 
     /// Builds the next message about keys that were read here. Each link sends it when it is writable.
     pub(crate) fn collect_read_keys(&mut self, store: &mut Store) {
-        let keys = store.keys.take_read();
+        let keys = store.keys.take_recent_reads();
         if !keys.is_empty() {
             let keys = keys
                 .iter()

@@ -70,7 +70,7 @@ impl Site {
     /// member that it may name.
     #[inline]
     pub fn prefetch(&mut self, names: &[[&[u8]; 2]]) {
-        self.store.keys.find_cells(names);
+        self.store.keys.prefetch_keys(names);
     }
 
     /// Hints that the next command is the one with this index in the latest [`Site::prefetch`].

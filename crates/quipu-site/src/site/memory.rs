@@ -55,7 +55,7 @@ impl Site {
 
     /// Returns the settings of the LFU counters.
     pub const fn lfu_settings(&self) -> LfuSettings {
-        let [log_factor, decay_minutes] = self.store.keys.counting();
+        let [log_factor, decay_minutes] = self.store.keys.lfu_settings();
         LfuSettings {
             log_factor,
             decay_minutes,
@@ -66,7 +66,7 @@ impl Site {
     pub const fn set_lfu_settings(&mut self, settings: LfuSettings) {
         self.store
             .keys
-            .set_counting([settings.log_factor, settings.decay_minutes]);
+            .set_lfu_settings([settings.log_factor, settings.decay_minutes]);
     }
 
     /// Returns the rank of the next key to evict. Of the ranges of a server, the lowest should evict.

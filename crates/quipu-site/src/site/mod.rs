@@ -328,7 +328,7 @@ impl Site {
 
     /// Returns the keys of long strings whose value this site lacks, each with the site that has written it.
     pub fn keys_with_missing_values(&mut self) -> Vec<(Vec<u8>, NodeName)> {
-        self.store.missing()
+        self.store.missing_values()
     }
 
     /// Returns the store, for tests and checkers that examine a site's internals. A server never needs it.
@@ -447,7 +447,7 @@ impl Site {
     fn tick_witness(&mut self, io: &mut Io<'_>) {
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.store.set_time(cx.now.wall.0);
-        cx.store.write_format(cx.replica.settings().format);
+        cx.store.upgrade_format(cx.replica.settings().format);
         cx.commit();
         self.snapshots.save_if_due(&mut self.peers, cx);
         cx.out.push(Effect::DropWalBefore(self.snapshots.newest()));

@@ -84,7 +84,7 @@ impl Site {
 
     /// Invalidates the keys that have expired after `since`, in milliseconds since 1970.
     pub fn invalidate_expired(&mut self, since: u64) {
-        for name in self.store.keys.expired(since, self.store.now()) {
+        for name in self.store.keys.expired_between(since, self.store.now()) {
             self.store.tracking.on_change(&name);
         }
     }

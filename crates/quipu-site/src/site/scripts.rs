@@ -136,7 +136,7 @@ impl Site {
 
     /// Passes the host's memory limit, in bytes, to the scripts.
     pub const fn limit_script_memory(&mut self, max_memory: Option<usize>) {
-        self.store.scripts.limit(max_memory);
+        self.store.scripts.set_max_memory(max_memory);
     }
 
     /// Takes the messages of `redis.log` since the last call.

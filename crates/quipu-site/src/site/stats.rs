@@ -50,7 +50,7 @@ impl Site {
         KeyspaceStats {
             keys,
             tombstones: self.store.keys.stored_len().saturating_sub(keys),
-            tracked_keys: self.store.tracking.read_keys(),
+            tracked_keys: self.store.tracking.count_keys(),
             lookups: self.store.lookups(),
             starts: self.store.starts(),
         }
@@ -68,7 +68,7 @@ impl Site {
 
     /// Returns the statistics of scripts and functions.
     pub fn script_stats(&self) -> ScriptStats {
-        let (cached_scripts, cached_bytes) = self.store.scripts.cached();
+        let (cached_scripts, cached_bytes) = self.store.scripts.cache_size();
         let (libraries, functions) = self.store.libraries().counts();
         ScriptStats {
             cached_scripts,

@@ -62,7 +62,7 @@ fn flush(
     check_flush(mode)?;
 
     let is_all = database.is_none_or(|database| store.len() == store.len_of(database));
-    if !(is_all && store.flush()) {
+    if !(is_all && store.try_flush_all()) {
         for key in flushed_keys(store, database.map(Database::namespace)) {
             store.clear(&key);
         }
@@ -126,7 +126,7 @@ pub(crate) fn swapdb(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let other = database_number(args[1])?;
 
     if one != other {
-        store.swap(one, other)?;
+        store.swap_databases(one, other)?;
     }
     reply(out, OK)
 }

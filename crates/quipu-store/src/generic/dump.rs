@@ -96,13 +96,15 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         .ok_or(MALFORMED)?;
     check_format(store, &value)?;
 
-    store.empty(key);
+    store.reset_key(key);
     let expiry = if is_absolute {
         ttl
     } else {
         store.now().saturating_add(ttl)
     };
-    let expiry = store.replay.held(expiry.min(i64::MAX.cast_unsigned()));
+    let expiry = store
+        .replay
+        .stored_expiry(expiry.min(i64::MAX.cast_unsigned()));
     if ttl == 0 || expiry > store.now() {
         write_value(store, key, &value);
         if ttl > 0 {

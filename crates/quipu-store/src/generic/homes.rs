@@ -33,7 +33,7 @@ pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
         [prefix, site, fixed] if is(fixed, "fixed") && !is(site, "auto") => {
             change_home(store, prefix, site, false)?;
-            store.await_election(named_prefix(prefix), None);
+            store.set_awaited_election(named_prefix(prefix), None);
             return reply(out, OK);
         }
         [prefix, auto, leader] if is(auto, "auto") => {
@@ -170,7 +170,7 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if store.format() < REMOVALS {
         return Err(format!("{OLDER_SITES}, which cannot remove a home").into());
     }
-    if !forced && let Some(home) = store.homes.above(prefix) {
+    if !forced && let Some(home) = store.homes.parent_home(prefix) {
         check_new_home(store, &home.site)?;
     }
 
@@ -214,7 +214,7 @@ pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 
 /// `QUIPU.FENCE key`: a number that grows with each holder of a lock.
 pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    match store.fence(args[0]) {
+    match store.fencing_token(args[0]) {
         None if store.has(args[0]) => Err(ErrorReply::new(NO_LOCK)),
         token => reply(
             out,

@@ -153,17 +153,17 @@ pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn O
     if !store.has(args[0]) {
         return reply(out, Null);
     }
-    if store.keys.counts_uses() {
+    if store.keys.is_lfu() {
         return Err(ErrorReply::NO_TIMES);
     }
-    reply(out, store.keys.idle(args[0]) / 1000)
+    reply(out, store.keys.idle_millis(args[0]) / 1000)
 }
 
 pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     if !store.has(args[0]) {
         return reply(out, Null);
     }
-    if !store.keys.counts_uses() {
+    if !store.keys.is_lfu() {
         return Err(ErrorReply::NO_COUNTS);
     }
     reply(out, i64::from(store.keys.frequency(args[0])))
@@ -210,7 +210,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     };
 
     if let Some(part) = part {
-        store.empty(to);
+        store.reset_key(to);
         copy_part(store, to, &part);
     } else {
         let Some(value) = content
@@ -220,7 +220,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         else {
             return false;
         };
-        store.empty(to);
+        store.reset_key(to);
         write_string(store, to, &value, false);
     }
 

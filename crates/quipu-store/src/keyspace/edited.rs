@@ -80,7 +80,7 @@ impl Keyspace {
 
         let mut conflicts = Vec::new();
         for cell in cells {
-            self.change(cell, &mut |object| {
+            self.change_object(cell, &mut |object| {
                 object.scalar.fold_edits(is_stable, history);
             });
             let conflict = self.conflict_at(cell);
@@ -104,21 +104,21 @@ impl Keyspace {
                 dot.number() <= history.known(dot.incarnation())
                     || dot.incarnation() == last.incarnation() && dot <= last
             };
-            self.change(cell, &mut |object| {
+            self.change_object(cell, &mut |object| {
                 object.scalar.fold_edits(&is_known, history);
             });
         }
     }
 
     /// Changes the string under a key without a [`Change`](crate::types::Change), if it has edits.
-    pub(crate) fn with_edits(&mut self, key: &[u8], change: &dyn Fn(&mut Scalar)) {
+    pub(crate) fn change_edited_string(&mut self, key: &[u8], change: &dyn Fn(&mut Scalar)) {
         let has_edits = |cell: &u32| {
             self.at(*cell)
                 .and_then(|(_, it)| it.object()?.scalar.edits())
                 .is_some()
         };
         if let Some(cell) = self.find(key).filter(has_edits) {
-            self.change(cell, &mut |object| change(&mut object.scalar));
+            self.change_object(cell, &mut |object| change(&mut object.scalar));
         }
     }
 

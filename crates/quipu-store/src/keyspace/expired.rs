@@ -43,12 +43,12 @@ impl Object {
     }
 
     /// Returns the last expiry that has passed, or 0.
-    pub(crate) fn passed(&self, now: u64) -> u64 {
+    pub(crate) fn last_passed_expiry(&self, now: u64) -> u64 {
         self.expiries.last(now).max(self.hidden_until())
     }
 
     /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
-    pub(crate) fn kept(&self, passed: u64, history: &History) -> Vec<u64> {
+    pub(crate) fn expiries_to_keep(&self, passed: u64, history: &History) -> Vec<u64> {
         let written = self.expiries.written(history);
         self.expiries.kept(passed, |times| {
             self.has(&|dot| times.contains(&written.at(dot)))
@@ -96,7 +96,7 @@ impl Object {
 
     /// Prepares for the write `dot`. If it follows an expiry that has passed, the older values are set aside
     /// first.
-    pub(crate) fn begin(&mut self, dot: Dot, env: Env<'_>) {
+    pub(crate) fn prepare_write(&mut self, dot: Dot, env: Env<'_>) {
         if self.expiries.next(0) > self.expiries.latest(env.history) {
             return;
         }
@@ -123,7 +123,7 @@ impl Object {
 
     /// Recomputes which values are set aside, after the expiries have changed. Returns false if no
     /// value has moved.
-    pub(crate) fn arrange(&mut self, env: Env<'_>) -> bool {
+    pub(crate) fn recompute_split(&mut self, env: Env<'_>) -> bool {
         if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;
         }

@@ -8,9 +8,9 @@ use crate::types::FieldTimes;
 #[derive(Default)]
 pub(crate) struct FieldIndex {
     /// The keys with a field that will expire, as (first such time, cell).
-    ahead: BTreeSet<(u64, u32)>,
-    hiding: BTreeSet<u32>,
-    holding: BTreeSet<u32>,
+    upcoming: BTreeSet<(u64, u32)>,
+    with_hidden: BTreeSet<u32>,
+    with_held: BTreeSet<u32>,
     /// The number of keys in which some field has expiry metadata.
     count: usize,
 }
@@ -22,13 +22,13 @@ impl FieldIndex {
             self.count + usize::from(new.has_annotations) - usize::from(old.has_annotations);
 
         if let Some(time) = old.next {
-            self.ahead.remove(&(time, cell));
+            self.upcoming.remove(&(time, cell));
         }
-        self.ahead.extend(new.next.map(|time| (time, cell)));
+        self.upcoming.extend(new.next.map(|time| (time, cell)));
 
         for (cells, is_member) in [
-            (&mut self.hiding, new.has_hidden),
-            (&mut self.holding, new.has_held),
+            (&mut self.with_hidden, new.has_hidden),
+            (&mut self.with_held, new.has_held),
         ] {
             if is_member {
                 cells.insert(cell);
@@ -41,13 +41,15 @@ impl FieldIndex {
     /// Returns a key with a field that has expired by a time and is not hidden yet.
     #[inline]
     pub(super) fn due(&self, now: u64) -> Option<u32> {
-        let &(time, cell) = self.ahead.first()?;
+        let &(time, cell) = self.upcoming.first()?;
         (time <= now).then_some(cell)
     }
 
     /// Returns all keys with a field that has expired by a time and is not hidden yet.
     pub(super) fn all_due(&self, now: u64) -> impl Iterator<Item = u32> {
-        self.ahead.range(..=(now, u32::MAX)).map(|(_, cell)| *cell)
+        self.upcoming
+            .range(..=(now, u32::MAX))
+            .map(|(_, cell)| *cell)
     }
 
     /// Returns true if no field has expiry metadata.
@@ -58,16 +60,16 @@ impl FieldIndex {
 
     /// Returns true if some visible field has an expiry.
     pub(crate) fn has_any(&self) -> bool {
-        !self.ahead.is_empty()
+        !self.upcoming.is_empty()
     }
 
     /// Returns the keys with expired fields that are not removed yet.
-    pub(crate) const fn hiding(&self) -> &BTreeSet<u32> {
-        &self.hiding
+    pub(crate) const fn with_hidden(&self) -> &BTreeSet<u32> {
+        &self.with_hidden
     }
 
     /// Returns the keys with expiries of fields that are held for a followed Redis.
-    pub(crate) const fn holding(&self) -> &BTreeSet<u32> {
-        &self.holding
+    pub(crate) const fn with_held(&self) -> &BTreeSet<u32> {
+        &self.with_held
     }
 }

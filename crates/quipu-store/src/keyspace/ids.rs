@@ -59,7 +59,7 @@ impl Keyspace {
             };
             if are_due(self) == Some(true) {
                 let now = self.now;
-                self.change(cell, &mut |object| object.forget_ids(now, is_over));
+                self.change_object(cell, &mut |object| object.forget_ids(now, is_over));
             }
             if are_due(self).is_none() {
                 self.with_ids.cells.remove(&cell);

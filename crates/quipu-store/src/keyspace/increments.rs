@@ -99,9 +99,9 @@ impl Keyspace {
             seed: self.seed,
         };
 
-        self.change(cell, &mut |object| {
+        self.change_object(cell, &mut |object| {
             let dot = Dot::new(me, Dot::PENDING);
-            object.begin(dot, env);
+            object.prepare_write(dot, env);
             if let Some(increments) = object.own_increments(&Target::key(key), me) {
                 before = increments.total.clone();
                 total = before.plus(by).fitted(format);
@@ -120,12 +120,12 @@ impl Keyspace {
         // This site's own sum can need more than 64 bits, even if the value and the increment do not.
         match (before.as_integer(), total.as_integer()) {
             (Some(before), Some(_)) if !was_pending => self.pending.push((cell, before)),
-            _ if !was_pending => self.fractions.push((cell, before)),
+            _ if !was_pending => self.pending_decimals.push((cell, before)),
             // The counter can be anywhere in the pending list. Moving all entries at once is cheaper than
             // repeated searches.
             (Some(_), None) => {
                 let pending = self.pending.drain(..);
-                self.fractions
+                self.pending_decimals
                     .extend(pending.map(|(cell, before)| (cell, before.into())));
             }
             _ => {}
@@ -133,8 +133,8 @@ impl Keyspace {
     }
 
     /// Takes the counters whose pending increments exceed 64 bits, each with the sum before them.
-    pub(crate) fn take_fractions(&mut self) -> Vec<(u32, Number)> {
-        std::mem::take(&mut self.fractions)
+    pub(crate) fn take_pending_decimals(&mut self) -> Vec<(u32, Number)> {
+        std::mem::take(&mut self.pending_decimals)
     }
 
     /// Numbers all other pending increments, beginning after `known`, and puts them into `writer`.
@@ -181,21 +181,21 @@ impl Keyspace {
             let (cell, before) = self.pending.swap_remove(at);
             return SmallVec::from([(cell, before.into())]);
         }
-        if let Some(at) = find_recent(&self.fractions, cell) {
-            return SmallVec::from([self.fractions.swap_remove(at)]);
+        if let Some(at) = find_recent(&self.pending_decimals, cell) {
+            return SmallVec::from([self.pending_decimals.swap_remove(at)]);
         }
 
         let whole = self
             .pending
             .drain(..)
             .map(|(cell, before)| (cell, before.into()));
-        self.fractions.drain(..).chain(whole).collect()
+        self.pending_decimals.drain(..).chain(whole).collect()
     }
 
     /// Returns true if some increments are not in a frame yet.
     #[inline]
     pub(crate) const fn has_pending(&self) -> bool {
-        !self.pending.is_empty() || !self.fractions.is_empty()
+        !self.pending.is_empty() || !self.pending_decimals.is_empty()
     }
 
     /// Returns true if the latest increments of a counter are not in a frame yet.

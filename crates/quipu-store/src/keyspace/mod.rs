@@ -89,14 +89,14 @@ pub struct Keyspace {
     cells: [Cells; DATABASES],
     now: u64,
     /// The latest expiry that has passed, with its cell. It lags while many keys are still to be counted.
-    counted: (u64, u32),
+    counted_until: (u64, u32),
     /// The number of keys whose expiry has passed.
     expired: u64,
     /// The expiry and cell of each key that has an expiry.
     expiries: BTreeSet<(u64, u32)>,
     /// The [cleanup time](Object::cleanup_time) and cell of each key that has marks, or has new values as
     /// well as expired ones.
-    mixed: BTreeSet<(u64, u32)>,
+    cleanups: BTreeSet<(u64, u32)>,
     /// The latest finite expiry that a concurrent "never expires" has overridden on any key.
     latest_overridden: u64,
     fields: FieldIndex,
@@ -110,9 +110,9 @@ pub struct Keyspace {
     /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
     pending: Vec<(u32, i64)>,
     /// Like `pending`, for the counters whose sum is not a 64-bit integer.
-    fractions: Vec<(u32, Number)>,
+    pending_decimals: Vec<(u32, Number)>,
     /// The prefetched cells of the keys of the next commands.
-    ahead: Vec<u32>,
+    prefetched_cells: Vec<u32>,
     /// The likely cell of the current command's key, which is tried before the index.
     expected: u32,
     seed: u64,
@@ -133,10 +133,10 @@ impl Keyspace {
             counts: Default::default(),
             cells: Default::default(),
             now: 0,
-            counted: (0, u32::MAX),
+            counted_until: (0, u32::MAX),
             expired: 0,
             expiries: BTreeSet::new(),
-            mixed: BTreeSet::new(),
+            cleanups: BTreeSet::new(),
             latest_overridden: 0,
             fields: FieldIndex::default(),
             expired_fields: Vec::new(),
@@ -144,8 +144,8 @@ impl Keyspace {
             edited: EditedStrings::default(),
             disputed: BTreeSet::new(),
             pending: Vec::new(),
-            fractions: Vec::new(),
-            ahead: Vec::new(),
+            pending_decimals: Vec::new(),
+            prefetched_cells: Vec::new(),
             expected: u32::MAX,
             seed,
             lazy_free: LazyFree::default(),
@@ -176,18 +176,18 @@ impl Keyspace {
             // Keys that expired after `now` become visible again.
             self.count_hidden(usize::MAX);
             let mut counts = self.counts;
-            for name in self.due(now, self.now) {
+            for name in self.names_expiring_between(now, self.now) {
                 counts[usize::from(namespace_of(name))].hidden -= 1;
             }
             self.counts = counts;
-            self.counted = (now, u32::MAX);
+            self.counted_until = (now, u32::MAX);
         }
 
         self.now = now;
         self.count_hidden(MAX_COUNTED);
 
         if is_set_back {
-            for cell in self.fields.hiding().clone() {
+            for cell in self.fields.with_hidden().clone() {
                 self.hide_fields(cell);
             }
         }
@@ -201,7 +201,7 @@ impl Keyspace {
     fn hide_fields(&mut self, cell: u32) {
         let Self { now, seed, .. } = *self;
         let mut count = 0;
-        self.change(cell, &mut |object| count = object.hide_fields(now, seed));
+        self.change_object(cell, &mut |object| count = object.hide_fields(now, seed));
 
         if count > 0
             && let Some((name, content)) = self.at(cell)
@@ -224,7 +224,7 @@ impl Keyspace {
 
     /// Counts at most `max` further keys whose expiry has passed.
     pub(crate) fn count_hidden(&mut self, max: usize) {
-        let mut last = self.counted;
+        let mut last = self.counted_until;
         let end = (self.now, u32::MAX);
         let mut due = self
             .expiries
@@ -240,7 +240,7 @@ impl Keyspace {
             last = next;
         }
 
-        self.counted = if due.next().is_some() { last } else { end };
+        self.counted_until = if due.next().is_some() { last } else { end };
         self.counts = counts;
         self.expired += expired;
     }
@@ -296,11 +296,13 @@ impl Keyspace {
     }
 
     /// Prefetches the keys of the next commands or changes, each with the field or member that it may name.
-    pub fn find_cells(&mut self, names: &[[&[u8]; 2]]) {
-        self.table
-            .find_all(names.iter().map(|[key, _]| *key), &mut self.ahead);
+    pub fn prefetch_keys(&mut self, names: &[[&[u8]; 2]]) {
+        self.table.find_all(
+            names.iter().map(|[key, _]| *key),
+            &mut self.prefetched_cells,
+        );
         if names.len() > 1 {
-            self.prefetch(&self.ahead, names);
+            self.prefetch(&self.prefetched_cells, names);
         }
     }
 
@@ -355,10 +357,14 @@ impl Keyspace {
     }
 
     /// Sets the likely cell of the next command's key, from entry `index` of the latest
-    /// [`Keyspace::find_cells`] call.
+    /// [`Keyspace::prefetch_keys`] call.
     #[inline]
     pub fn expect_cell(&mut self, index: usize) {
-        self.expected = self.ahead.get(index).copied().unwrap_or(u32::MAX);
+        self.expected = self
+            .prefetched_cells
+            .get(index)
+            .copied()
+            .unwrap_or(u32::MAX);
     }
 
     #[inline]
@@ -444,7 +450,7 @@ impl Keyspace {
         let mut is_moved = false;
         let mut is_expiring = false;
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
-        self.change(cell, &mut |object| {
+        self.change_object(cell, &mut |object| {
             // Large parts of which the author had seen everything are freed later, and not entry by entry.
             let is_large = change.removes_key() && object.parts.iter().any(|part| part.is_large());
             if is_large && author.has_seen_all(history) {
@@ -459,7 +465,7 @@ impl Keyspace {
                 let passed = if history.times.latest() == 0 {
                     0
                 } else {
-                    object.passed(now)
+                    object.last_passed_expiry(now)
                 };
                 has_leftovers = object.has_leftovers(me, passed);
                 emptied = change.named_field().filter(|field| {
@@ -508,12 +514,12 @@ impl Keyspace {
     }
 
     /// Takes the cells of the keys with an expiry that this site has written to. Some can occur twice.
-    pub(crate) fn take_written(&mut self) -> Vec<u32> {
+    pub(crate) fn take_written_with_expiry(&mut self) -> Vec<u32> {
         std::mem::take(&mut self.written)
     }
 
     /// Returns the keys that may have leftovers of a concurrent removal, which only this site can remove.
-    pub(crate) const fn leftovers(&mut self) -> &mut Vec<Vec<u8>> {
+    pub(crate) const fn leftovers_mut(&mut self) -> &mut Vec<Vec<u8>> {
         &mut self.leftovers
     }
 
@@ -609,7 +615,7 @@ impl Keyspace {
     }
 
     /// Changes the object at a cell, updates the counts and indexes, and frees spare memory.
-    fn change(&mut self, cell: u32, change: &mut dyn FnMut(&mut Object)) {
+    fn change_object(&mut self, cell: u32, change: &mut dyn FnMut(&mut Object)) {
         let Some((name, short)) = self.table.entry_mut(cell) else {
             return;
         };
@@ -640,9 +646,9 @@ impl Keyspace {
 
         let new_cleanup_time = object.cleanup_time();
         if cleanup_time != new_cleanup_time {
-            self.mixed.remove(&(cleanup_time, cell));
+            self.cleanups.remove(&(cleanup_time, cell));
             if new_cleanup_time > 0 {
-                self.mixed.insert((new_cleanup_time, cell));
+                self.cleanups.insert((new_cleanup_time, cell));
             }
         }
         self.with_ids.record(cell, object);
@@ -667,7 +673,7 @@ impl Keyspace {
         }
 
         let counts_for = |(is_alive, expiry): (bool, u64)| {
-            let is_hidden = is_alive && (expiry, cell) <= self.counted;
+            let is_hidden = is_alive && (expiry, cell) <= self.counted_until;
             [is_alive, is_hidden, expiry != NEVER].map(usize::from)
         };
         let [was_alive, was_hidden, was_expiring] = counts_for(before);
@@ -700,11 +706,11 @@ impl Keyspace {
 
     /// Removes all keys except the reserved one. Returns them, unless there was nothing else. Even a few keys
     /// can have many members, so freeing them can take seconds.
-    pub(crate) fn replace(&mut self) -> Option<Self> {
+    pub(crate) fn take_all(&mut self) -> Option<Self> {
         let uses = self.uses.renewed(self.now);
         let mut new = Self {
             now: self.now,
-            counted: self.counted,
+            counted_until: self.counted_until,
             uses,
             ..Self::new(self.seed, self.me)
         };
@@ -725,7 +731,7 @@ impl Keyspace {
     pub(crate) fn restore(&mut self, key: &[u8], change: impl FnOnce(&mut Object)) {
         let cell = self.find_or_insert(key);
         let mut change = Some(change);
-        self.change(cell, &mut |object| {
+        self.change_object(cell, &mut |object| {
             if let Some(change) = change.take() {
                 change(object);
             }
@@ -743,7 +749,7 @@ impl Keyspace {
         if let Some(cell) = self.find(key)
             && self.at(cell).is_some_and(|(_, content)| has_parts(content))
         {
-            self.change(cell, &mut |object| {
+            self.change_object(cell, &mut |object| {
                 object.parts.iter_mut().for_each(|part| part.share());
             });
         }
@@ -761,7 +767,7 @@ impl Keyspace {
         }
 
         let mut lazy_free = self.take_lazy_free();
-        self.change(cell, &mut |object| {
+        self.change_object(cell, &mut |object| {
             std::mem::take(object).parts.remove_large(&mut lazy_free);
         });
         self.lazy_free = lazy_free;
@@ -769,13 +775,13 @@ impl Keyspace {
 
     /// Returns a superset of the keys whose visibility at `time` differs from their visibility now.
     pub(crate) fn depending_on_time(&self, time: u64) -> Vec<Vec<u8>> {
-        let mut names = self.expired(time.min(self.now), time.max(self.now));
+        let mut names = self.expired_between(time.min(self.now), time.max(self.now));
 
         // A hash whose fields have all expired is visible again at an earlier time.
         if time < self.now {
             let hiding = self
                 .fields
-                .hiding()
+                .with_hidden()
                 .iter()
                 .filter_map(|cell| self.at(*cell));
             let hidden = hiding.filter(|(_, hash)| !hash.is_alive());
@@ -788,7 +794,7 @@ impl Keyspace {
     }
 
     /// Returns the keys with a value whose expiry is after `since` and not after `until`.
-    fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
+    fn names_expiring_between(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
         let due = self
             .expiries
             .range((since.saturating_add(1), 0)..=(until, u32::MAX));
@@ -800,7 +806,7 @@ impl Keyspace {
 
     /// Returns the keys with an expiry up to `until`, in the order of (expiry, cell), starting after
     /// `after`. List 0 has those that the expiry hides, and list 1 those with newer values.
-    pub(crate) fn hiding(
+    pub(crate) fn objects_by_time(
         &self,
         list: usize,
         after: (u64, u32),
@@ -809,7 +815,7 @@ impl Keyspace {
         let list = if list == 0 {
             &self.expiries
         } else {
-            &self.mixed
+            &self.cleanups
         };
         let entries = list.range((Bound::Excluded(after), Bound::Unbounded));
         self.prefetching(entries.take_while(move |(expiry, _)| *expiry <= until))
@@ -847,13 +853,17 @@ impl Keyspace {
     #[inline]
     pub(crate) fn has_expiries(&self) -> bool {
         !self.expiries.is_empty()
-            || !self.mixed.is_empty()
+            || !self.cleanups.is_empty()
             || self.now < self.latest_overridden + INTERVAL
     }
 
     /// Returns the first expiry of all keys, or [`NEVER`].
     pub(crate) fn first_expiry(&self) -> u64 {
-        let first = self.expiries.first().into_iter().chain(self.mixed.first());
+        let first = self
+            .expiries
+            .first()
+            .into_iter()
+            .chain(self.cleanups.first());
         first.map(|(expiry, _)| *expiry).min().unwrap_or(NEVER)
     }
 
@@ -868,7 +878,7 @@ impl Keyspace {
     }
 
     /// Returns the number of keys whose expiry has passed, since the last reset.
-    pub(crate) const fn count_expired(&self) -> u64 {
+    pub(crate) const fn expired_count(&self) -> u64 {
         self.expired
     }
 
@@ -887,9 +897,11 @@ impl Keyspace {
     }
 
     /// Returns the keys that expired after `since` and up to `until`, unless they were removed.
-    pub fn expired(&self, since: u64, until: u64) -> Vec<Vec<u8>> {
+    pub fn expired_between(&self, since: u64, until: u64) -> Vec<Vec<u8>> {
         if since < until {
-            self.due(since, until).map(<[u8]>::to_vec).collect()
+            self.names_expiring_between(since, until)
+                .map(<[u8]>::to_vec)
+                .collect()
         } else {
             Vec::new()
         }
@@ -907,8 +919,8 @@ impl Keyspace {
 
     /// Takes over the settings of a keyspace that this one replaces, and frees its content later.
     pub(crate) fn take_over_from(&mut self, old: &mut Self) {
-        self.set_counting(old.counting());
-        if let Some(keys) = old.replace() {
+        self.set_lfu_settings(old.lfu_settings());
+        if let Some(keys) = old.take_all() {
             old.free_later(keys);
         }
         self.lazy_free = old.take_lazy_free();

@@ -252,7 +252,7 @@ impl Object {
         self.scalar.expect_change(author.dot, env.history);
         self.scalar.check_old_bits(change, author, env.history);
         if change.writes() {
-            self.begin(author.dot, env);
+            self.prepare_write(author.dot, env);
         }
 
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
@@ -271,7 +271,7 @@ impl Object {
 
         self.tidy();
         if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
-            is_moved |= self.arrange(env);
+            is_moved |= self.recompute_split(env);
         }
         is_moved
     }
@@ -680,7 +680,7 @@ impl Object {
 
         if self.join_expired(env.seed) {
             // Chunks are made at different times, so recompute which values are set aside.
-            self.arrange(env);
+            self.recompute_split(env);
         }
         self.tidy();
     }
@@ -700,7 +700,7 @@ impl Object {
             self.expiries.add(expiry);
         }
 
-        self.arrange(env);
+        self.recompute_split(env);
         self.tidy();
     }
 

@@ -174,12 +174,12 @@ impl Keyspace {
         self.uses.measure != Measure::Nothing
     }
 
-    pub(crate) fn counts_uses(&self) -> bool {
+    pub(crate) fn is_lfu(&self) -> bool {
         self.uses.measure == Measure::Count
     }
 
     /// Chooses what is recorded. A change of the measure resets all stamps.
-    pub(crate) fn measure_uses(&mut self, measure: Measure) {
+    pub(crate) fn set_measure(&mut self, measure: Measure) {
         if measure != self.uses.measure {
             self.uses = Uses {
                 measure,
@@ -198,10 +198,10 @@ impl Keyspace {
     /// recording of times.
     pub(crate) fn restore_uses(&mut self, key: &[u8], idle: Option<u64>, count: Option<u8>) {
         let Some(cell) = self.find(key) else { return };
-        match (self.counts_uses(), idle, count) {
+        match (self.is_lfu(), idle, count) {
             (true, _, Some(count)) => self.uses.set(cell, self.uses.count_stamp(count, self.now)),
             (false, Some(idle), _) => {
-                self.measure_uses(Measure::Time);
+                self.set_measure(Measure::Time);
                 let idle = u32::try_from(idle.saturating_mul(1000 / UNIT_MS)).unwrap_or(u32::MAX);
                 let stamp = self.uses.time_at(self.now).saturating_sub(idle).max(1);
                 self.uses.set(cell, stamp);
@@ -223,19 +223,19 @@ impl Keyspace {
     }
 
     /// Takes the keys read here recently, each with its count, so that other sites do not evict them first.
-    pub fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
+    pub fn take_recent_reads(&mut self) -> Vec<(Vec<u8>, u8)> {
         let keys = std::mem::take(&mut self.uses.recently_read);
         let counts: Vec<u8> = keys.iter().map(|key| self.frequency(key)).collect();
         keys.into_iter().zip(counts).collect()
     }
 
-    /// Records that keys were read at another site, which has [taken](Self::take_read) them with these counts.
+    /// Records that keys were read at another site, which has [taken](Self::take_recent_reads) them with these counts.
     pub fn record_remote_reads(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
         for (key, count) in keys {
             let Some(cell) = self.find(key.as_ref()) else {
                 continue;
             };
-            if self.counts_uses() {
+            if self.is_lfu() {
                 let count = self.uses.count(cell, self.now).max(*count);
                 self.uses.set(cell, self.uses.count_stamp(count, self.now));
             } else {
@@ -245,7 +245,7 @@ impl Keyspace {
     }
 
     /// Returns the eviction rank of a cell. The lowest is evicted first.
-    pub(crate) fn rank(&self, cell: u32) -> u32 {
+    pub(crate) fn eviction_rank(&self, cell: u32) -> u32 {
         match self.uses.measure {
             Measure::Count => self.uses.count(cell, self.now).into(),
             _ => self.uses.time(cell),
@@ -253,7 +253,7 @@ impl Keyspace {
     }
 
     /// Returns the milliseconds since a key was last used, or since recording began if it has not been used.
-    pub(crate) fn idle(&self, key: &[u8]) -> u64 {
+    pub(crate) fn idle_millis(&self, key: &[u8]) -> u64 {
         let stamp = self
             .find(key)
             .map_or(START_STAMP, |cell| self.uses.time(cell));
@@ -279,12 +279,12 @@ impl Keyspace {
     }
 
     /// Returns `lfu-log-factor` and `lfu-decay-time`.
-    pub const fn counting(&self) -> [u32; 2] {
+    pub const fn lfu_settings(&self) -> [u32; 2] {
         [self.uses.factor, self.uses.decay]
     }
 
     /// Sets `lfu-log-factor` and `lfu-decay-time`.
-    pub const fn set_counting(&mut self, [factor, decay]: [u32; 2]) {
+    pub const fn set_lfu_settings(&mut self, [factor, decay]: [u32; 2]) {
         self.uses.factor = factor;
         self.uses.decay = decay;
     }

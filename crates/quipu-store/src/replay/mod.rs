@@ -96,12 +96,13 @@ const TRANSLATORS: &[(&[&str], Translator)] = &[
     (&["move"], move_key),
     // Redis 7 replicates `HINCRBYFLOAT` in this form.
     (&["hset"], |call| {
-        (call.rest.len() == 2).then(|| with_increments(Translation::of(call.args), call, call.rest))
+        (call.rest.len() == 2)
+            .then(|| with_field_increment(Translation::of(call.args), call, call.rest))
     }),
     (&["hsetnx"], |call| call.renamed_if(2, "HSET")),
     (&["hsetex"], hsetex),
     (&["hgetdel"], |call| {
-        Some(call.renamed("HDEL", listed(call.rest, "fields", 1)?.0))
+        Some(call.renamed("HDEL", find_list(call.rest, "fields", 1)?.0))
     }),
     (&["hexpire", "hexpireat", "hpexpire", "hpexpireat"], hexpire),
     // These change only a representation.
@@ -125,13 +126,13 @@ const SPLITTERS: &[(&[&str], Splitter)] = &[
         (call.len() > 2).then(|| call[1..].iter().map(|key| vec![call[0], key]).collect())
     }),
     (&["mset", "msetnx"], |call| {
-        (call.len() > 2).then(|| sets(&call[1..], &[]))
+        (call.len() > 2).then(|| set_commands(&call[1..], &[]))
     }),
     (&["msetex"], |call| {
         let (pairs, options) = call
             .get(2..)?
             .split_at_checked(number(call[1])?.checked_mul(2)?)?;
-        Some(sets(pairs, options))
+        Some(set_commands(pairs, options))
     }),
     (&["smove"], |call| {
         let [_, from, to, member] = *call else {
@@ -173,7 +174,7 @@ impl<'a> SourceCall<'_, 'a> {
     }
 
     /// Returns the sum of the clients' increments, if the source's new value is a number.
-    fn increments(&self, field: Option<&[u8]>, value: &[u8]) -> Option<&Number> {
+    fn client_increments(&self, field: Option<&[u8]>, value: &[u8]) -> Option<&Number> {
         let sum = self
             .store
             .replay
@@ -184,7 +185,7 @@ impl<'a> SourceCall<'_, 'a> {
     }
 }
 
-/// The arguments around a [list](listed).
+/// The arguments around a [list](find_list).
 type OtherArgs<'a> = Vec<&'a [u8]>;
 
 /// The commands that stand for one command of the source.
@@ -203,7 +204,7 @@ pub struct Translation<'a> {
 pub struct ReplayCall<'a> {
     args: Vec<Cow<'a, [u8]>>,
     /// True if it repeats the increments of Quipu's clients.
-    is_clients: bool,
+    is_client_increment: bool,
     /// The ID that a new stream entry has at the source.
     entry_id: Option<Id>,
 }
@@ -230,7 +231,7 @@ impl ReplayCall<'_> {
             ));
         };
 
-        store.replay.set_running(!self.is_clients);
+        store.replay.set_running(!self.is_client_increment);
         run(store, database, command, args, &mut replies);
         store.replay.set_running(false);
 
@@ -250,7 +251,7 @@ impl ReplayCall<'_> {
 
 impl<'a> Translation<'a> {
     fn of(args: &[&'a [u8]]) -> Self {
-        Self::default().and(args, [])
+        Self::default().with_call(args, [])
     }
 
     const fn diverging(reason: &'static str) -> Self {
@@ -266,7 +267,7 @@ impl<'a> Translation<'a> {
     }
 
     /// Adds a command that ends with computed arguments.
-    fn and(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
+    fn with_call(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
         let more = more.into_iter().map(|arg| Cow::Owned(arg.into_bytes()));
         let args = args
             .iter()
@@ -275,18 +276,18 @@ impl<'a> Translation<'a> {
             .collect();
         self.calls.push(ReplayCall {
             args,
-            is_clients: false,
+            is_client_increment: false,
             entry_id: None,
         });
         self
     }
 
     /// Adds a command that repeats the increments of clients.
-    fn and_increment(self, args: &[&'a [u8]], by: Option<&Number>) -> Self {
+    fn with_client_increment(self, args: &[&'a [u8]], by: Option<&Number>) -> Self {
         let Some(by) = by else { return self };
-        let mut all = self.and(args, [by.to_string()]);
+        let mut all = self.with_call(args, [by.to_string()]);
         if let Some(call) = all.calls.last_mut() {
-            call.is_clients = true;
+            call.is_client_increment = true;
         }
         all
     }
@@ -309,7 +310,7 @@ fn find<F: Copy>(table: &[(&[&str], F)], call: &[&[u8]]) -> Option<F> {
 }
 
 /// Returns a `SET` for each key and value.
-fn sets<'a>(pairs: &[&'a [u8]], options: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
+fn set_commands<'a>(pairs: &[&'a [u8]], options: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
     pairs
         .chunks(2)
         .map(|pair| [&[&b"SET"[..]], pair, options].concat())
@@ -424,10 +425,10 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 
     let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
     let sets_ttl = !keeps_ttl && args.len() > 3;
-    let increments = call.increments(None, value);
+    let increments = call.client_increments(None, value);
     let mut write = Translation::of(&args);
     if keeps_ttl {
-        write = write.and_increment(&[b"INCRBYFLOAT", call.key], increments);
+        write = write.with_client_increment(&[b"INCRBYFLOAT", call.key], increments);
     }
     let divergence = (sets_ttl && increments.is_some()).then_some(OVERWRITTEN);
     Some(
@@ -441,7 +442,7 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 
 /// Translates `HSETEX` without its conditions. Since Redis 8, `HINCRBYFLOAT` is replicated with `KEEPTTL`.
 fn hsetex<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
-    let (pairs, mut options) = listed(call.rest, "fields", 2)?;
+    let (pairs, mut options) = find_list(call.rest, "fields", 2)?;
     options.retain(|option| {
         !["fnx", "fxx", "nx", "xx"]
             .iter()
@@ -450,34 +451,34 @@ fn hsetex<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 
     let write = call.renamed(
         "HSETEX",
-        &[&options, counted(call.rest, pairs.len())?].concat(),
+        &[&options, fields_clause(call.rest, pairs.len())?].concat(),
     );
-    Some(with_increments(write, call, pairs))
+    Some(with_field_increment(write, call, pairs))
 }
 
 /// Translates `HEXPIRE` and its relatives without their conditions. The source lists only the changed fields.
 fn hexpire<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
-    let (fields, _) = listed(call.rest, "fields", 1)?;
+    let (fields, _) = find_list(call.rest, "fields", 1)?;
     Some(Translation::of(
-        &[call.args.get(..3)?, counted(call.rest, fields.len())?].concat(),
+        &[call.args.get(..3)?, fields_clause(call.rest, fields.len())?].concat(),
     ))
 }
 
 /// Returns `FIELDS`, its count, and the `length` arguments that follow.
-fn counted<'a, 'b>(args: &'b [&'a [u8]], length: usize) -> Option<&'b [&'a [u8]]> {
+fn fields_clause<'a, 'b>(args: &'b [&'a [u8]], length: usize) -> Option<&'b [&'a [u8]]> {
     args[args.iter().position(|arg| is(arg, "fields"))?..].get(..2 + length)
 }
 
 /// Adds the increments of clients to a write of fields. A single field can be the result of an increment.
-fn with_increments<'a>(
+fn with_field_increment<'a>(
     write: Translation<'a>,
     call: &SourceCall<'_, 'a>,
     pairs: &[&'a [u8]],
 ) -> Translation<'a> {
     let [field, value] = pairs else { return write };
-    write.and_increment(
+    write.with_client_increment(
         &[b"HINCRBYFLOAT", call.key, field],
-        call.increments(Some(field), value),
+        call.client_increments(Some(field), value),
     )
 }
 
@@ -506,13 +507,13 @@ fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<T
         return Some(Translation::of(&[b"ZINCRBY", key, by, member]));
     }
 
-    let mut write = Translation::default().and(&[b"ZADD", key], [format!("{sum:e}")]);
+    let mut write = Translation::default().with_call(&[b"ZADD", key], [format!("{sum:e}")]);
     write.calls[0].args.push(Cow::Borrowed(member));
     Some(write)
 }
 
 /// Finds a list such as `FIELDS 2 a b` in options. Items have `width` arguments. Returns it and the options.
-fn listed<'a, 'b>(
+fn find_list<'a, 'b>(
     args: &'b [&'a [u8]],
     name: &str,
     width: usize,

@@ -79,7 +79,7 @@ impl Replay {
         let after = self.cursor.unwrap_or((HELD - 1, u32::MAX));
         let mut due = Vec::new();
         let mut examined = 0;
-        for (position, name, object) in keys.hiding(0, after, NEVER).take(max) {
+        for (position, name, object) in keys.objects_by_time(0, after, NEVER).take(max) {
             let mut held = object
                 .expiries
                 .iter()
@@ -122,7 +122,7 @@ impl Replay {
     }
 
     /// Returns a command's expiry as it is stored.
-    pub(crate) fn held(&self, expiry: u64) -> u64 {
+    pub(crate) fn stored_expiry(&self, expiry: u64) -> u64 {
         if self.is_running {
             expiry.min(HELD - 2) | HELD
         } else {
@@ -177,13 +177,13 @@ impl Replay {
                 }
             }
             _ if is_recorded && (change.removes_key() || matches!(change, Change::Free { .. })) => {
-                self.edit(key, None, |record| {
+                self.edit_record(key, None, |record| {
                     record.increments.clear();
                     record.is_reordered &= !is_source;
                 });
             }
             _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::SortedSet)) => {
-                self.edit(key, None, |record| record.is_reordered = true);
+                self.edit_record(key, None, |record| record.is_reordered = true);
             }
             _ => {}
         }
@@ -192,12 +192,12 @@ impl Replay {
             return;
         }
         if is_source && is_recorded {
-            self.edit(key, None, |record| record.expiry = None);
+            self.edit_record(key, None, |record| record.expiry = None);
         } else if !is_source && is_held(keys, key) {
             let expiry = keys
                 .content(key)
                 .map(|content| real_expiry(content.expiry()));
-            self.edit(key, None, |record| record.expiry = expiry);
+            self.edit_record(key, None, |record| record.expiry = expiry);
         }
     }
 
@@ -217,14 +217,19 @@ impl Replay {
         } else {
             None
         };
-        self.edit(key, added, |record| {
+        self.edit_record(key, added, |record| {
             let sum = record.increments.entry(field).or_insert(Number::ZERO);
             *sum = sum.plus(by);
         });
     }
 
     /// Changes the record on a key. `more` is the length of the names that this adds.
-    fn edit(&mut self, key: &[u8], more: Option<usize>, edit: impl FnOnce(&mut ClientChanges)) {
+    fn edit_record(
+        &mut self,
+        key: &[u8],
+        more: Option<usize>,
+        edit: impl FnOnce(&mut ClientChanges),
+    ) {
         let new = if self.records.contains_key(key) {
             0
         } else {

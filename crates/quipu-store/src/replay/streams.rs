@@ -1,6 +1,6 @@
 //! Commands for streams. Since Redis 8.2, a removal says what happens to group references.
 
-use super::{PRODUCER_IDS, SourceCall, Translation, listed, number};
+use super::{PRODUCER_IDS, SourceCall, Translation, find_list, number};
 use crate::protocol::is;
 use crate::types::Stream;
 use crate::types::stream::commands::deletion::References;
@@ -119,13 +119,13 @@ fn trim<'a>(
         .stream()
         .filter(|stream| stream.groups().next().is_some())
     else {
-        return Some(before.and(&plain, []));
+        return Some(before.with_call(&plain, []));
     };
 
     Some(match options.references {
-        References::Keep => before.and(&plain, []),
+        References::Keep => before.with_call(&plain, []),
         References::Delete => {
-            acknowledge(before, key, stream, &options.trimmed(stream, new)?).and(&plain, [])
+            acknowledge(before, key, stream, &options.trimmed(stream, new)?).with_call(&plain, [])
         }
         References::Acked => with_ids(before, &[b"XDEL", key], &options.trimmed(stream, new)?),
     })
@@ -138,7 +138,7 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     };
     let key = call.key;
     let stream = call.stream()?;
-    let (ids, options) = listed(args, "ids", 1)?;
+    let (ids, options) = find_list(args, "ids", 1)?;
     let group = stream.group(name)?;
 
     let forces = options.iter().any(|arg| is(arg, "force"));
@@ -180,7 +180,7 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
                 b"JUSTID",
                 b"RETRYCOUNT",
             ];
-            all = all.and(&claim, [count.to_string()]);
+            all = all.with_call(&claim, [count.to_string()]);
         }
     }
     Some(all)
@@ -211,6 +211,6 @@ fn with_ids<'a>(all: Translation<'a>, args: &[&'a [u8]], ids: &[Id]) -> Translat
     if ids.is_empty() {
         all
     } else {
-        all.and(args, ids.iter().map(Id::to_string))
+        all.with_call(args, ids.iter().map(Id::to_string))
     }
 }

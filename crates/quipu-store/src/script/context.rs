@@ -205,7 +205,7 @@ impl<'a> Context<'a> {
             }
             Some(command) if command.writes => {
                 self.state.has_written = true;
-                let before = self.memory();
+                let before = self.used_memory();
                 let copied = copied_bytes(self.caller.store());
                 self.caller.call(command, args, out);
 
@@ -213,7 +213,7 @@ impl<'a> Context<'a> {
                 let exempt =
                     usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
                 self.state.growth =
-                    (self.state.growth + self.memory()).saturating_sub(before + exempt);
+                    (self.state.growth + self.used_memory()).saturating_sub(before + exempt);
             }
             Some(command) => self.caller.call(command, args, out),
         }
@@ -221,7 +221,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the memory of the process, or that of the pending changes if the host cannot measure it.
-    fn memory(&mut self) -> usize {
+    fn used_memory(&mut self) -> usize {
         if let Some(allocated) = self.gauges.and_then(|gauges| gauges.allocated) {
             return usize::try_from(allocated()).unwrap_or(0);
         }
@@ -273,7 +273,7 @@ impl<'a> Context<'a> {
     }
 
     fn set_resp(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        let version = setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")?;
+        let version = integer_setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")?;
         self.state.is_resp3 = version == 3;
         Ok(())
     }
@@ -281,7 +281,7 @@ impl<'a> Context<'a> {
     fn set_repl(&mut self, call: &Call<'_>) -> Result<(), Error> {
         let invalid =
             "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
-        let flags = setting(call, "set_repl", 0..=REPL_ALL.into(), invalid)?;
+        let flags = integer_setting(call, "set_repl", 0..=REPL_ALL.into(), invalid)?;
         self.state.hides_writes = flags != i64::from(REPL_ALL);
         Ok(())
     }
@@ -336,7 +336,7 @@ impl<'a> Context<'a> {
 }
 
 /// Returns the only argument of the function with this name. Fails with `invalid` if it is out of range.
-fn setting(
+fn integer_setting(
     call: &Call<'_>,
     name: &str,
     range: RangeInclusive<i64>,

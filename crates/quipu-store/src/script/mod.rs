@@ -264,7 +264,7 @@ impl Script {
     ) -> Result<bool, quipu_lua::Error> {
         let store = caller.store();
         store.homes.set_deciding(true);
-        store.scripts.allow_oom(self.state.flags.allows_oom());
+        store.scripts.set_allows_oom(self.state.flags.allows_oom());
 
         let progress = self
             .engine
@@ -273,7 +273,7 @@ impl Script {
 
         let store = caller.store();
         store.homes.set_deciding(false);
-        store.scripts.allow_oom(false);
+        store.scripts.set_allows_oom(false);
         progress.map(|progress| progress == Progress::Done)
     }
 
@@ -291,10 +291,10 @@ impl Script {
         let begin = now();
         let progress = self.advance(caller, steps + SLICE_STEPS, begin);
         if matches!(progress, Ok(true)) {
-            let are_all_known = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
+            let has_all_types = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
             let types = Types {
                 is_resp3: self.state.is_resp3,
-                are_all_known,
+                has_all_types,
             };
             reply(self.engine.machine.results().first(), types, out);
         }

@@ -61,7 +61,7 @@ impl Registry {
         }
 
         let (function, callback) = match (call.len(), call.get(0)) {
-            (1, Value::Table(options)) => named(call, options)?,
+            (1, Value::Table(options)) => parse_named_args(call, options)?,
             (1, _) => {
                 return Err(fail(
                     "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).",
@@ -110,7 +110,7 @@ impl Registry {
 }
 
 /// Reads the named arguments of `redis.register_function`.
-fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), Error> {
+fn parse_named_args(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), Error> {
     let fail = |text: &str| coded_error(call, &format!("ERR {text}"));
     let mut found = LibraryFunction::default();
     let mut name = None;

@@ -240,7 +240,7 @@ pub(super) struct Types {
     /// True if the script has asked for the types of RESP3.
     pub(super) is_resp3: bool,
     /// False if the receiver knows no booleans, big numbers and verbatim strings.
-    pub(super) are_all_known: bool,
+    pub(super) has_all_types: bool,
 }
 
 /// The reply that a table stands for.
@@ -346,7 +346,7 @@ impl Types {
         match value {
             Value::Text(text) => out.bulk(text.bytes()),
             Value::Number(number) => out.integer(to_integer(number.get())),
-            Value::False | Value::True if self.is_resp3 && self.are_all_known => {
+            Value::False | Value::True if self.is_resp3 && self.has_all_types => {
                 out.boolean(value.is_true());
             }
             Value::False if self.is_resp3 => out.integer(0),
@@ -362,9 +362,9 @@ impl Types {
             TableReply::Error(text) => out.error(&String::from_utf8_lossy(text.bytes())),
             TableReply::Status(text) => out.status(&line(&text)),
             TableReply::Double(number) => out.double(number),
-            TableReply::BigNumber(digits) if self.are_all_known => out.big_number(&line(&digits)),
+            TableReply::BigNumber(digits) if self.has_all_types => out.big_number(&line(&digits)),
             TableReply::BigNumber(digits) => out.bulk(line(&digits).as_bytes()),
-            TableReply::Verbatim { format, text } if self.are_all_known => {
+            TableReply::Verbatim { format, text } if self.has_all_types => {
                 let format = [0, 1, 2].map(|at| format.bytes().get(at).copied().unwrap_or(b' '));
                 out.verbatim(format, text.bytes());
             }

@@ -18,7 +18,7 @@ pub struct Answers {
     answered: BTreeMap<ReplicaId, Answered>,
     /// New results of this incarnation's requests.
     #[serde(skip)]
-    new: Vec<(u64, Vec<u8>)>,
+    new_results: Vec<(u64, Vec<u8>)>,
 }
 
 impl Answers {
@@ -31,14 +31,14 @@ impl Answers {
 
     /// Takes the new results of this incarnation's requests, each with its number.
     pub fn take_results(&mut self) -> Vec<(u64, Vec<u8>)> {
-        std::mem::take(&mut self.new)
+        std::mem::take(&mut self.new_results)
     }
 
     /// Returns a copy for another incarnation, which has no new results.
     pub(crate) fn without_new(&self) -> Self {
         Self {
             answered: self.answered.clone(),
-            new: Vec::new(),
+            new_results: Vec::new(),
         }
     }
 
@@ -66,7 +66,7 @@ impl Answers {
         answered.superseded = None;
         answered.add(*number, *before);
         if *incarnation == me {
-            self.new.push((*number, reply.to_vec()));
+            self.new_results.push((*number, reply.to_vec()));
         }
         true
     }

@@ -54,15 +54,16 @@ pub fn fold_edits(
     let has_many = store.keys.has_many_edits();
 
     let is_seen_by_group = |dot| group.is_none_or(|group| history.has_seen(group, dot));
-    let is_at_present = |dot| present.has(dot, history) && is_seen_by_group(dot);
-    let is_at_all = |dot| {
+    let is_known_by_linked = |dot| present.has(dot, history) && is_seen_by_group(dot);
+    let is_known_by_all = |dot| {
         history.stable().has(dot)
             || !others_may_return && all.has(dot, history) && is_seen_by_group(dot)
     };
     let precedes_joins = |dot: Dot| {
         preceding.is_none_or(|version| dot.number() <= version.of(history.id(dot.incarnation())))
     };
-    let is_stable = |dot| is_at_all(dot) && precedes_joins(dot) || has_many && is_at_present(dot);
+    let is_stable =
+        |dot| is_known_by_all(dot) && precedes_joins(dot) || has_many && is_known_by_linked(dot);
     let conflicts = store.keys.fold_edits(&is_stable, history);
 
     let mut to_rewrite = Vec::new();
@@ -79,7 +80,7 @@ pub fn fold_edits(
             record_inexact(&mut store.races, RaceKind::Edit, &key, site, now);
         }
         // Two sites that wait for this write the same edits, so it does not matter which write wins.
-        if changes.iter().all(|dot| is_at_present(*dot)) {
+        if changes.iter().all(|dot| is_known_by_linked(*dot)) {
             to_rewrite.push((key, site));
         }
     }
@@ -89,7 +90,9 @@ pub fn fold_edits(
 /// Marks an edited string as conflicting, because a read replica may show another value. It is then
 /// rewritten.
 pub fn mark_string_conflicting(store: &mut Store, key: &[u8]) {
-    store.keys.with_edits(key, &Scalar::mark_conflicting);
+    store
+        .keys
+        .change_edited_string(key, &Scalar::mark_conflicting);
 }
 
 /// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins.
@@ -100,8 +103,8 @@ pub fn rewrite_string(store: &mut Store, key: &[u8]) {
     {
         Ok(Some(value)) => {
             store.refresh(key);
-            let increments = store.increments_under(key);
-            store.make(&Change::Write {
+            let increments = store.prepare_removal(key);
+            store.change_silently(&Change::Write {
                 at: Target::key(key),
                 time: 0,
                 value: Bytes::new(&value),
@@ -110,6 +113,8 @@ pub fn rewrite_string(store: &mut Store, key: &[u8]) {
             });
         }
         Ok(None) => store.clear(key),
-        Err(_) => store.keys.with_edits(key, &Scalar::drop_conflicts),
+        Err(_) => store
+            .keys
+            .change_edited_string(key, &Scalar::drop_conflicts),
     }
 }

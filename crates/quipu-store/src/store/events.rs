@@ -86,7 +86,7 @@ pub fn raise_expired(store: &mut Store) {
     let now = store.now();
     let since = store.events.advance_expired(now);
     if store.events.includes(EXPIRED) {
-        for name in store.keys.expired(since, now) {
+        for name in store.keys.expired_between(since, now) {
             store.raise(EXPIRED, "expired", &name);
         }
     }

@@ -164,7 +164,7 @@ impl EvictionPool {
                 .next_to_expire(0)
                 .take(MAX_TRIES)
                 .find(|cell| self.may_evict(keys, *cell)),
-            Policy::All(_) | Policy::Expiring(_) => self.best(keys, rng),
+            Policy::All(_) | Policy::Expiring(_) => self.best_candidate(keys, rng),
         };
 
         let cell = found.or_else(|| self.sweep(keys))?;
@@ -182,11 +182,11 @@ impl EvictionPool {
         };
         let (name, content) = keys.at(cell)?;
         if matches!(order, Idle | Rare) && self.pool.len() < POOL_SIZE {
-            self.pool.push((keys.rank(cell), cell));
+            self.pool.push((keys.eviction_rank(cell), cell));
         }
 
         Some(match order {
-            Idle => keys.now().saturating_sub(keys.idle(name)),
+            Idle => keys.now().saturating_sub(keys.idle_millis(name)),
             Rare => keys.frequency(name).into(),
             Expiry => content.expiry(),
             // A store with more keys is chosen more often.
@@ -226,7 +226,7 @@ impl EvictionPool {
     }
 
     /// Samples a few more keys, and returns the best candidate in the pool.
-    fn best(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
+    fn best_candidate(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
         let mut last = None;
         for _ in 0..self.samples {
             let Some(cell) = self.sample(keys, rng) else {
@@ -234,7 +234,7 @@ impl EvictionPool {
             };
             last = Some(cell);
 
-            let rank = keys.rank(cell);
+            let rank = keys.eviction_rank(cell);
             let pool = &mut self.pool;
             if pool.iter().any(|(_, other)| *other == cell) {
                 continue;
@@ -248,7 +248,7 @@ impl EvictionPool {
 
         while let Some((rank, cell)) = self.pool.pop() {
             // The key may have been used since it was sampled, or its cell may now hold another key.
-            if keys.rank(cell) <= rank && self.may_evict(keys, cell) {
+            if keys.eviction_rank(cell) <= rank && self.may_evict(keys, cell) {
                 return Some(cell);
             }
         }
@@ -423,7 +423,7 @@ mod tests {
             say_all(&mut store, &format!("QUIPU.FROM topic 7; {removal}"));
             store.set_time(1_010_000);
             store.take_frames().for_each(drop);
-            store.expire(0, store.now(), &store.version(), 10);
+            store.remove_expired(0, store.now(), &store.version(), 10);
             evict_all(&mut store, Policy::All(Idle));
             assert_eq!(store.keys.stored_len(), 0, "{removal}");
         }

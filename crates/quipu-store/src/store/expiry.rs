@@ -45,7 +45,7 @@ impl ExpirySweep {
         let mut due = Vec::new();
         for (list, last) in positions.iter_mut().enumerate() {
             let mut misses = 0;
-            for (position, name, object) in keys.hiding(list, *last, until) {
+            for (position, name, object) in keys.objects_by_time(list, *last, until) {
                 if due.len() == max || misses == MAX_MISSES.saturating_mul(max) {
                     break;
                 }
@@ -153,7 +153,7 @@ pub(super) fn kept_expiries(
     until: u64,
 ) -> Option<Vec<u64>> {
     let written = object.expiries.written(history);
-    let passed = object.passed(until);
+    let passed = object.last_passed_expiry(until);
     let is_new = |dot| history.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;
     let is_removed = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);

@@ -76,7 +76,7 @@ impl Fences {
     }
 
     /// Records a series of an earlier incarnation here. It was above those that this site could not know.
-    pub(super) fn inherit(&mut self) {
+    pub(super) fn on_series_of_earlier_start(&mut self) {
         self.uncertainty = if self.is_restored {
             Uncertainty::LostSeries
         } else {

@@ -34,15 +34,17 @@ pub(crate) fn set(
     lifetime: Lifetime,
 ) -> bool {
     if store.format < TIMED_FIELDS
-        || with_expiry(store, key, field).is_some_and(|it| is_untimed(&it))
+        || field_with_expiry(store, key, field).is_some_and(|it| is_untimed(&it))
     {
         return set_untimed(store, key, field, value, lifetime);
     }
 
     refresh(store, key, field);
-    let passed = passed(store, key, field);
+    let passed = last_passed_expiry(store, key, field);
     let keeps_expiries = match lifetime {
-        Lifetime::Kept => store.retains_expiries() || with_expiry(store, key, field).is_some(),
+        Lifetime::Kept => {
+            store.retains_expiries() || field_with_expiry(store, key, field).is_some()
+        }
         Lifetime::Until(_) => passed > 0,
     };
     if keeps_expiries {
@@ -85,7 +87,7 @@ fn set_untimed(
 
 /// Removes a field. An expiry that has passed still hides older values.
 pub(crate) fn remove(store: &mut Store, key: &[u8], field: &[u8]) {
-    let keeps = timed(store, key, field).and_then(|scalar| {
+    let keeps = timed_field(store, key, field).and_then(|scalar| {
         let timed = TimedField::of(&scalar);
         let passed = timed.passed(store.now);
         (passed > 0).then(|| timed.kept(passed))
@@ -109,7 +111,7 @@ fn expire(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Opti
     let until = if until == NEVER {
         NEVER
     } else {
-        store.replay.held(until)
+        store.replay.stored_expiry(until)
     };
     let stays = until > store.now;
     if stays {
@@ -157,7 +159,7 @@ fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, i
 
 /// Prepares a field for a new value. If the field has expired, it starts empty.
 pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(scalar) = with_expiry(store, key, field) else {
+    let Some(scalar) = field_with_expiry(store, key, field) else {
         return;
     };
     if !is_timed(&scalar) {
@@ -195,7 +197,7 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
         }
     } else if retains {
         let open = store.open_changes();
-        if !with_expiry(store, key, field)
+        if !field_with_expiry(store, key, field)
             .is_some_and(|it| expiry_dots(&it).any(|dot| open.contains(&dot)))
         {
             set_untimed_expiry(store, key, field, until, true);
@@ -205,7 +207,7 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
 
 /// Repeats the expiry of a field after a write, so that a concurrent removal leaves it together with the value.
 pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(scalar) = with_expiry(store, key, field) else {
+    let Some(scalar) = field_with_expiry(store, key, field) else {
         return;
     };
     if store.format < TIMED_FIELDS || !store.retains_expiries() {
@@ -223,7 +225,7 @@ pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
 
 /// Removes this site's expiry from a field that others have emptied. It would apply to the next value.
 pub(super) fn drop_leftovers(store: &mut Store, key: &[u8], field: &[u8]) {
-    let has_leftovers = timed(store, key, field).is_some_and(|scalar| {
+    let has_leftovers = timed_field(store, key, field).is_some_and(|scalar| {
         let timed = TimedField::of(&scalar);
         let passed = timed.passed(store.now);
         let is_own =
@@ -236,7 +238,7 @@ pub(super) fn drop_leftovers(store: &mut Store, key: &[u8], field: &[u8]) {
 }
 
 /// Removes what has expired in at most `max` fields, and returns their number. The arguments are those of
-/// [`Store::expire`].
+/// [`Store::remove_expired`].
 pub(super) fn free(
     store: &mut Store,
     since: u64,
@@ -261,20 +263,20 @@ pub(super) fn free(
         // Only one site needs to remove the field. The other sites take over after a delay.
         let is_turn = time.saturating_add(TAKEOVER_DELAY) <= until
             || time <= until && expiry_dots(field).any(|dot| dot.incarnation() == me);
-        let is_over = || {
+        let is_collectable = || {
             if is_timed(field) {
-                is_over(&TimedField::of(field), until, now, &is_known)
+                is_collectable(&TimedField::of(field), until, now, &is_known)
             } else {
                 expiry_dots(field).all(is_known)
             }
         };
-        is_turn && !field.has(&|dot| history.time(dot) < since) && is_over()
+        is_turn && !field.has(&|dot| history.time(dot) < since) && is_collectable()
     };
 
     let sweep = &mut store.field_sweeps.expired[usize::from(since > 0)];
     let due = sweep.find(
         &store.keys,
-        store.keys.fields().hiding(),
+        store.keys.fields().with_hidden(),
         &(0..=until),
         max,
         &is_due,
@@ -286,7 +288,12 @@ pub(super) fn free(
 }
 
 /// Returns true if a field has expiries that all members know and that none needs after the time `until`.
-fn is_over(field: &TimedField<'_>, until: u64, now: u64, is_known: &dyn Fn(Dot) -> bool) -> bool {
+fn is_collectable(
+    field: &TimedField<'_>,
+    until: u64,
+    now: u64,
+    is_known: &dyn Fn(Dot) -> bool,
+) -> bool {
     let expiries = &field.expiries;
     if expiries
         .marks_after(until.saturating_add(1))
@@ -353,23 +360,23 @@ fn change(store: &mut Store, key: &[u8], field: &[u8], change: FieldChange<'_>) 
 }
 
 /// Returns the last expiry of a field that has passed, or 0.
-fn passed(store: &Store, key: &[u8], field: &[u8]) -> u64 {
-    timed(store, key, field).map_or(0, |scalar| TimedField::of(&scalar).passed(store.now))
+fn last_passed_expiry(store: &Store, key: &[u8], field: &[u8]) -> u64 {
+    timed_field(store, key, field).map_or(0, |scalar| TimedField::of(&scalar).passed(store.now))
 }
 
 /// Returns the time from which a field is hidden, even if that has passed.
 fn stored_expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
-    Some(timing(&*with_expiry(store, key, field)?)?.until)
+    Some(timing(&*field_with_expiry(store, key, field)?)?.until)
 }
 
 /// Returns a field if its expiries follow the same rules as the expiries of keys (since format 7).
-fn timed<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
-    with_expiry(store, key, field).filter(|scalar| is_timed(scalar))
+fn timed_field<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
+    field_with_expiry(store, key, field).filter(|scalar| is_timed(scalar))
 }
 
 /// Returns a field that has expiry metadata, unless its key has expired.
 #[inline]
-fn with_expiry<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
+fn field_with_expiry<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
     if store.keys.fields().is_empty() {
         return None;
     }

@@ -226,7 +226,7 @@ impl HomeMap {
     }
 
     /// Returns the home that takes the keys with a prefix if the home of this prefix is removed.
-    pub(crate) fn above(&self, prefix: &[u8]) -> Option<&Home> {
+    pub(crate) fn parent_home(&self, prefix: &[u8]) -> Option<&Home> {
         self.of_key(prefix.split_last()?.1).map(|(_, home)| home)
     }
 
@@ -332,7 +332,7 @@ impl HomeMap {
             } => {
                 self.fences.add(*incarnation, *from, *token);
                 if incarnation.node == me.node && *incarnation != me {
-                    self.fences.inherit();
+                    self.fences.on_series_of_earlier_start();
                 } else if !self
                     .by_prefix
                     .values()
@@ -430,7 +430,7 @@ impl HomeMap {
             .map(|(prefix, home)| (&prefix[..], home))
     }
 
-    fn handed_over(&self, me: NodeName) -> Option<(Vec<u8>, u64)> {
+    fn unconfirmed_handover(&self, me: NodeName) -> Option<(Vec<u8>, u64)> {
         let is_new = |home: &Home| {
             home.site == me.as_str() && home.from != home.site && !home.from.is_empty()
         };
@@ -475,7 +475,7 @@ impl Store {
             .get(prefix)
             .map_or(0, |choice| choice.epoch)
             + 1;
-        self.decide(&Change::Mode {
+        self.change_metadata(&Change::Mode {
             prefix: Bytes::new(prefix),
             choice: ModeChoice { epoch, mode },
         });
@@ -513,7 +513,7 @@ impl Store {
     }
 
     /// Makes a prefix wait for an elected home, or ends that with `None`. A suspension needs format 7.
-    pub fn await_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
+    pub fn set_awaited_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
         let field = [elections::FIELD, prefix].concat();
         match reason {
             Some(AwaitedElection::Suspended) if self.format < SUSPENSIONS => {}
@@ -536,7 +536,7 @@ impl Store {
             time,
             lag: self.lag,
         };
-        self.decide(&Change::Home {
+        self.change_metadata(&Change::Home {
             prefix: Bytes::new(prefix),
             home,
         });
@@ -551,8 +551,8 @@ impl Store {
     }
 
     /// Returns the prefix of a home that another site has moved here, if unconfirmed, and that site's clock.
-    pub fn handed_over(&self) -> Option<(Vec<u8>, u64)> {
-        self.homes.handed_over(self.id().node)
+    pub fn unconfirmed_handover(&self) -> Option<(Vec<u8>, u64)> {
+        self.homes.unconfirmed_handover(self.id().node)
     }
 
     /// Restores the lag that this home's clock had before its restart. Returns true if there is
@@ -596,7 +596,7 @@ impl Store {
 
     /// Adds the result of a request. The incarnation that asked has all results before the number `before`.
     pub fn answer(&mut self, incarnation: ReplicaId, number: u64, before: u64, reply: &[u8]) {
-        self.decide(&Change::Result {
+        self.change_metadata(&Change::Result {
             incarnation,
             number,
             before,
@@ -605,24 +605,24 @@ impl Store {
     }
 
     /// Appends and applies a change of homes, modes, series or results. These bypass the keyspace.
-    pub(super) fn decide(&mut self, change: &Change<'_>) {
+    pub(super) fn change_metadata(&mut self, change: &Change<'_>) {
         self.append(change);
-        self.apply_decision(change, self.format);
+        self.apply_metadata(change, self.format);
     }
 
     /// Applies a change of homes, a series or a result, written in `format`. Returns false for others.
-    pub(super) fn apply_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
+    pub(super) fn apply_metadata(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
-        let is_decision =
+        let is_metadata =
             self.homes.apply(change, format, me) || self.answers.record(change, me, self.now);
-        if is_decision {
+        if is_metadata {
             self.feed.on_metadata_change();
         }
-        is_decision
+        is_metadata
     }
 
     /// Returns the rank of a key's next write: above 0 if its home decides. It then has a fencing token.
-    pub(crate) fn rank(&mut self, key: &[u8]) -> u64 {
+    pub(crate) fn prepare_rank(&mut self, key: &[u8]) -> u64 {
         if !self.homes.is_deciding() {
             return 0;
         }
@@ -638,7 +638,7 @@ impl Store {
             && let Some(token) = self.homes.fences.next_series(&self.history, me, self.now)
         {
             let from = self.last_number() + 1;
-            self.decide(&Change::Series {
+            self.change_metadata(&Change::Series {
                 incarnation: me,
                 from,
                 token,
@@ -648,7 +648,7 @@ impl Store {
     }
 
     /// Returns the token of a key's string, if a home has decided it. Later decisions have higher tokens.
-    pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
+    pub(crate) fn fencing_token(&self, key: &[u8]) -> Option<u64> {
         let (epoch, dot) = self.claim_of(key)?;
         let token = self
             .homes

@@ -45,7 +45,9 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
     let expiring_until = |until: u64| {
         let mut names = Vec::new();
         for store in stores {
-            for ((expiry, _), name, object) in store.keys.hiding(0, (home.now, u32::MAX), until) {
+            for ((expiry, _), name, object) in
+                store.keys.objects_by_time(0, (home.now, u32::MAX), until)
+            {
                 if needs_extension(store, expiry, name, object) {
                     names.push(name);
                 }

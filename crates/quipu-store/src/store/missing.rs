@@ -75,7 +75,7 @@ mod tests {
         let mut frames = Vec::new();
 
         for (format, max) in [(OLDEST, 3 << 20), (PATCHING, 200)] {
-            paris.write_format(format);
+            paris.upgrade_format(format);
             call(&mut paris, &[b"SET", b"k", &vec![b'x'; 1 << 20]]);
             apply(&mut tokyo, &frames_of(&mut paris));
             head = paris.snapshot_head();
@@ -104,13 +104,16 @@ mod tests {
         oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0)
             .unwrap();
         apply(&mut oslo, &frames);
-        assert_eq!((paris.dump(), Vec::new()), (oslo.dump(), oslo.missing()));
+        assert_eq!(
+            (paris.dump(), Vec::new()),
+            (oslo.dump(), oslo.missing_values())
+        );
     }
 
     #[test]
     fn a_site_that_receives_all_content_keeps_the_value_that_only_it_has() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.write_format(PATCHING);
+        paris.upgrade_format(PATCHING);
         call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
         apply(&mut tokyo, &frames_of(&mut paris));
         paris.set_time(1);
@@ -120,12 +123,12 @@ mod tests {
 
         let mut filled = restored(&tokyo, "paris", 2);
         apply(&mut filled, &frames_of(&mut paris));
-        assert_eq!(filled.missing(), [(b"k".to_vec(), "paris".into())]);
+        assert_eq!(filled.missing_values(), [(b"k".to_vec(), "paris".into())]);
 
         filled.take_over_from(&mut paris);
         assert_eq!(
             (
-                filled.missing(),
+                filled.missing_values(),
                 filled.string(b"k").unwrap().unwrap().len()
             ),
             (Vec::new(), 2005)
@@ -139,7 +142,7 @@ mod tests {
     #[test]
     fn a_flush_removes_a_value_that_this_site_lacks() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.write_format(PATCHING);
+        paris.upgrade_format(PATCHING);
         for args in [
             [b"SET".as_slice(), b"k", &[b'x'; 2000]],
             [b"APPEND", b"k", b"paris"],
@@ -149,6 +152,9 @@ mod tests {
             call(&mut tokyo, &[b"FLUSHALL"]);
             tokyo.take_frames().for_each(drop);
         }
-        assert_eq!((tokyo.missing(), tokyo.dump().len()), (Vec::new(), 0));
+        assert_eq!(
+            (tokyo.missing_values(), tokyo.dump().len()),
+            (Vec::new(), 0)
+        );
     }
 }

@@ -268,7 +268,7 @@ impl Store {
         self.directories = std::mem::take(&mut old.directories);
 
         self.keys.set_time(old.now);
-        self.write_format(old.format);
+        self.upgrade_format(old.format);
         self.record_time();
 
         self.watches = std::mem::take(&mut old.watches);
@@ -277,8 +277,8 @@ impl Store {
         self.tracking.on_all_changed();
         self.events.take_over_from(&mut old.events);
 
-        for (key, _) in self.missing() {
-            self.supply(&key, patched(&old.keys, &old.history, &key));
+        for (key, _) in self.missing_values() {
+            self.supply_values(&key, patched(&old.keys, &old.history, &key));
         }
         self.recent.take_over_from(&old.recent);
         let (policy, samples) = old.eviction.policy();
@@ -290,11 +290,11 @@ impl Store {
 
     /// Copies the settings of `source` to its draft, which is this store.
     pub(crate) fn copy_settings(&mut self, source: &Self) {
-        self.write_format(source.format);
+        self.upgrade_format(source.format);
         self.is_range = source.is_range;
         self.stream_node = source.stream_node;
         self.id_retention = source.id_retention;
-        self.keys.measure_uses(source.eviction.measure());
+        self.keys.set_measure(source.eviction.measure());
         if self.peers != source.peers {
             self.peers.clone_from(&source.peers);
         }
@@ -347,7 +347,7 @@ impl Store {
 
     /// Switches to a format that every site can read. The format never decreases, because the stored data
     /// may need the newer format.
-    pub fn write_format(&mut self, format: u8) {
+    pub fn upgrade_format(&mut self, format: u8) {
         if format > self.format {
             self.seal();
             self.format = format;
@@ -355,7 +355,7 @@ impl Store {
         }
     }
 
-    /// Raises the format to that of an inherited frame. Unlike [`Self::write_format`], this seals nothing.
+    /// Raises the format to that of an inherited frame. Unlike [`Self::upgrade_format`], this seals nothing.
     pub(crate) fn inherit_format(&mut self, format: u8) {
         self.format = self.format.max(format);
     }
@@ -797,7 +797,7 @@ impl Store {
     /// Returns the counts of lookups.
     pub const fn lookups(&self) -> Lookups {
         Lookups {
-            expired: self.keys.count_expired(),
+            expired: self.keys.expired_count(),
             ..self.lookups
         }
     }

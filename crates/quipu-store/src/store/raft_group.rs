@@ -58,7 +58,7 @@ pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
 
     let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
     let id = ReplicaId::new(NodeName::new(ELECTED), number);
-    store.decide(&Change::RaftGroup(RaftGroup {
+    store.change_metadata(&Change::RaftGroup(RaftGroup {
         id,
         revision: 0,
         term: Term::default(),
@@ -93,7 +93,7 @@ pub fn continue_raft_group(draft: &mut Store, term: Term, voters: Option<Vec<Vot
         return;
     };
     let voters = voters.unwrap_or(group.voters);
-    draft.decide(&Change::RaftGroup(RaftGroup {
+    draft.change_metadata(&Change::RaftGroup(RaftGroup {
         revision: group.revision + 1,
         term,
         voters,
@@ -168,7 +168,7 @@ impl RaftGroupReport {
     /// Returns true if garbage collection waits for the next entry, as it waits for the heartbeat of a member.
     pub fn is_awaited(store: &Store) -> bool {
         let has_expired =
-            store.keys.first_expiry() <= store.now || !store.keys.fields().hiding().is_empty();
+            store.keys.first_expiry() <= store.now || !store.keys.fields().with_hidden().is_empty();
         Self::version(store).is_some_and(|seen| has_expired || !seen.includes(&store.version()))
     }
 }

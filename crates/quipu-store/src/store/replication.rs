@@ -41,12 +41,12 @@ pub enum Receipt {
 impl Store {
     /// Makes a change of this site, and notifies the clients that watch or track its key.
     pub(crate) fn change(&mut self, change: &Change<'_>) {
-        self.make(change);
+        self.change_silently(change);
         self.notify(change.key());
     }
 
     /// Makes a change of this site without notifying clients.
-    pub(crate) fn make(&mut self, change: &Change<'_>) {
+    pub(crate) fn change_silently(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
         self.replay.track_change(change, &self.keys);
 
@@ -90,7 +90,7 @@ impl Store {
         let Some(object) = self.keys.object(key) else {
             return;
         };
-        if !object.has_leftovers(self.me, self.passed(key)) {
+        if !object.has_leftovers(self.me, self.last_passed_expiry(key)) {
             return;
         }
 
@@ -106,7 +106,7 @@ impl Store {
     /// Repeats the expiry of each key that the open frame writes to. A removal that has not seen the frame then
     /// leaves the expiry together with the values.
     fn retain_expiries(&mut self) {
-        let written = self.keys.take_written();
+        let written = self.keys.take_written_with_expiry();
         if written.is_empty() || !self.retains_expiries() {
             return;
         }
@@ -126,7 +126,7 @@ impl Store {
             }
 
             name.clone_into(&mut key);
-            // Unlike `make`, this leaves the increments of a counter pending, for their compact encoding.
+            // Unlike `change_silently`, this leaves the increments of a counter pending, for their compact encoding.
             let change = Change::Retain {
                 key: Bytes::new(&key),
                 since,
@@ -166,14 +166,14 @@ impl Store {
 
     /// Ends the open frame, if anything was changed.
     pub(crate) fn seal(&mut self) {
-        for key in std::mem::take(self.keys.leftovers()) {
+        for key in std::mem::take(self.keys.leftovers_mut()) {
             self.drop_leftovers(&key);
         }
         for [key, field] in self.keys.take_emptied_fields() {
             fields::drop_leftovers(self, &key, &field);
         }
         self.retain_expiries();
-        for (cell, before) in self.keys.take_fractions() {
+        for (cell, before) in self.keys.take_pending_decimals() {
             self.number_increments(cell, &before);
         }
 
@@ -414,7 +414,7 @@ impl Store {
         }
 
         // The author knows that all sites can read this format.
-        self.write_format(header.version);
+        self.upgrade_format(header.version);
         self.history
             .record_frame(incarnation, header.first, &header.seen);
         if header.version >= TIMED {
@@ -459,15 +459,21 @@ impl Store {
         self.receive(frame)
     }
 
-    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a
+    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_reapplied`, this follows a
     /// flush: the frame's own flush and the reserved key are left out.
-    fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
+    fn apply(
+        &mut self,
+        frame: Parsed<'_>,
+        incarnation: Incarnation,
+        seen: &[u64],
+        is_reapplied: bool,
+    ) {
         let Parsed {
             header,
             changes,
             mut increments,
         } = frame;
-        let flush = if is_again {
+        let flush = if is_reapplied {
             changes.iter().rposition(Change::is_flush)
         } else {
             None
@@ -475,7 +481,7 @@ impl Store {
         let skipped = flush.map_or(0, |at| at + 1);
         let mut numbers = header.first + skipped as u64..;
         let mut names = Vec::with_capacity(PREFETCHED);
-        let requests = if is_again {
+        let requests = if is_reapplied {
             Vec::new()
         } else {
             self.tracking.requests_of(&changes, self.id())
@@ -486,24 +492,24 @@ impl Store {
         for batch in changes[skipped..].chunks(PREFETCHED) {
             names.clear();
             names.extend(batch.iter().map(|change| [change.key(), change.member()]));
-            self.keys.find_cells(&names);
+            self.keys.prefetch_keys(&names);
             for (index, (change, number)) in batch.iter().zip(&mut numbers).enumerate() {
                 self.keys.expect_cell(index);
                 let author = Author {
                     dot: Dot::new(incarnation, number),
                     seen,
                 };
-                self.tracking.set_result(requests.next());
-                self.apply_change(change, &author, header.version, is_again);
+                self.tracking.set_request(requests.next());
+                self.apply_change(change, &author, header.version, is_reapplied);
             }
         }
 
-        self.tracking.set_result(requests.next());
+        self.tracking.set_request(requests.next());
         let mut number = header.first + (header.count - header.increments);
         let mut batch = Lookahead::default();
         while batch.fill(&mut increments) {
             let names: Vec<_> = batch.iter().map(|increment| [increment.key, &[]]).collect();
-            self.keys.find_cells(&names);
+            self.keys.prefetch_keys(&names);
             for (index, increment) in batch.iter().enumerate() {
                 self.before_change(increment.key);
                 self.replay
@@ -519,35 +525,39 @@ impl Store {
                 number += 1;
             }
         }
-        self.tracking.set_result(None);
+        self.tracking.set_request(None);
     }
 
-    /// Applies one change of a frame in a format. `is_again` is as in [`Self::apply`].
+    /// Applies one change of a frame in a format. `is_reapplied` is as in [`Self::apply`].
     pub(crate) fn apply_change(
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
         format: u8,
-        is_again: bool,
+        is_reapplied: bool,
     ) {
         let key = change.key();
         let is_reserved = key == RESERVED;
         // Decisions and events are addressed to the reserved key, but are not part of its content.
         if is_reserved
-            && (is_again
+            && (is_reapplied
                 || matches!(change, Change::Watched { .. })
-                || self.apply_decision(change, format)
+                || self.apply_metadata(change, format)
                 || self.receive_event(change, author.dot.incarnation()))
         {
             return;
         }
         if change.is_flush() {
-            return self.flush_seen(author.dot.incarnation(), author.dot.number(), author.seen);
+            return self.apply_remote_flush(
+                author.dot.incarnation(),
+                author.dot.number(),
+                author.seen,
+            );
         }
 
         self.before_change(key);
         self.replay.track_change(change, &self.keys);
-        let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
+        let removes = !is_reapplied && matches!(change, Change::Clear { .. } | Change::Free { .. });
         let before = removes.then(|| self.keys.len());
         self.keys.apply(change, author, &self.history);
         if let Some(before) = before {
@@ -579,7 +589,7 @@ impl Store {
 /// Flushes.
 impl Store {
     /// Removes everything with one change. Returns false if this is not possible.
-    pub(crate) fn flush(&mut self) -> bool {
+    pub(crate) fn try_flush_all(&mut self) -> bool {
         // Other sites may no longer remember what a draft lacked by the time that its frame commits.
         if !self.recent.may_flush() || self.draft.is_on() || self.format < Change::Flush.format() {
             return false;
@@ -604,9 +614,9 @@ impl Store {
 
     /// Returns the past expiries with their start times. They still hide older values, which can arrive.
     fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
-        let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
+        let keys = (0..2).flat_map(|list| self.keys.objects_by_time(list, (0, 0), self.now));
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
-            let passed = object.passed(self.now);
+            let passed = object.last_passed_expiry(self.now);
             let expiry = object
                 .expiries
                 .iter()
@@ -617,7 +627,7 @@ impl Store {
     }
 
     /// Returns true for a frame whose changes the author of a flush had not seen.
-    pub fn is_unseen(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
+    pub fn unseen_by_flush(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
         let seen = header(flush)
             .ok()
             .and_then(|(header, _)| seen_at(&self.history, &header));
@@ -649,7 +659,7 @@ impl Store {
 
     /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies
     /// everything again that the author had not `seen`.
-    fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
+    fn apply_remote_flush(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
         seen.resize(self.history.all_known().len(), 0);
         seen[usize::from(incarnation)] = number;
@@ -663,14 +673,14 @@ impl Store {
             .collect();
 
         self.remove_all();
-        self.apply_again();
+        self.reapply_recent_frames();
         for (values, key) in values {
-            self.supply(&key, values);
+            self.supply_values(&key, values);
         }
     }
 
     /// Reapplies the recent frames to the empty keyspace after a flush.
-    fn apply_again(&mut self) {
+    fn reapply_recent_frames(&mut self) {
         let recent = std::mem::take(&mut self.recent);
         let known = self.history.all_known().to_vec();
         let mut rows = vec![Vec::new(); known.len()];
@@ -695,7 +705,7 @@ impl Store {
             if incarnation == self.me {
                 // The flush may have left something that only this site can remove.
                 self.keys
-                    .leftovers()
+                    .leftovers_mut()
                     .extend(parsed.changes.iter().map(|change| change.key().to_vec()));
             }
             self.apply(parsed, incarnation, row, true);
@@ -714,7 +724,7 @@ impl Store {
             .on_changes_where(|key| self.keys.content(key).is_some_and(Content::is_alive));
         self.tracking.on_all_changed();
 
-        match (self.keys.replace(), &mut self.save) {
+        match (self.keys.take_all(), &mut self.save) {
             (Some(old), Some(save)) if save.needs_keys() => save.keep(old),
             (Some(old), _) => self.keys.free_later(old),
             (None, _) => {}
@@ -735,7 +745,7 @@ impl Store {
 impl Store {
     /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it.
     /// A site that has the value can [write it out](Self::write_out).
-    pub fn missing(&mut self) -> Vec<(Vec<u8>, NodeName)> {
+    pub fn missing_values(&mut self) -> Vec<(Vec<u8>, NodeName)> {
         self.missing.list(&self.keys, &self.history)
     }
 
@@ -748,7 +758,7 @@ impl Store {
     pub fn write_out(&mut self, key: &[u8]) {
         for (of, value) in patched(&self.keys, &self.history, key) {
             // Nothing changes for the clients of this site.
-            self.make(&Change::Value {
+            self.change_silently(&Change::Value {
                 key: Bytes::new(key),
                 of,
                 value: Bytes::new(&value),
@@ -771,7 +781,7 @@ impl Store {
 
         for dot in missing {
             let of = self.history.wire_id(dot);
-            self.make(&Change::Value {
+            self.change_silently(&Change::Value {
                 key: Bytes::new(key),
                 of,
                 value: Bytes::new(&visible),
@@ -780,7 +790,7 @@ impl Store {
     }
 
     /// Sets missing values of a key, which an earlier store of this site had.
-    pub(crate) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
+    pub(crate) fn supply_values(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let history = &self.history;
         let values = values

@@ -307,7 +307,7 @@ impl Store {
             .map(|(_, id)| id.node);
         let partner = writers.find(|site| *site != me).unwrap_or(me);
 
-        self.write_format(other.format);
+        self.upgrade_format(other.format);
         self.homes.merge(other.homes, self.history.id(self.me));
         self.answers.merge(other.answers);
 

@@ -56,12 +56,12 @@ impl<'a> SumReader<'a> {
                     .iter()
                     .filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
                 others
-                    .map(|sum| (None, self.named(sum.incarnation(), sum.total().into())))
+                    .map(|sum| (None, self.wire_sum(sum.incarnation(), sum.total().into())))
                     .collect()
             }
-            Content::Hash(fields) => self.seen(counters(fields)),
+            Content::Hash(fields) => self.seen_sums(counters(fields)),
             Content::Object(object) if object.is_written_string() => Vec::new(),
-            Content::Object(object) => self.seen(scalars(object)),
+            Content::Object(object) => self.seen_sums(scalars(object)),
         }
     }
 
@@ -71,12 +71,12 @@ impl<'a> SumReader<'a> {
             .object()
             .and_then(|object| object.expired.as_ref()?.content.counter_at(at));
         let scalars = content.counter_at(at).into_iter().chain(expired);
-        self.seen(scalars.map(|scalar| (None, scalar)))
+        self.seen_sums(scalars.map(|scalar| (None, scalar)))
     }
 
     /// Returns the sums in the string and fields of an object whose last increment passes `test`.
     pub(super) fn in_object(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
-        self.matching(scalars(object), test)
+        self.matching_sums(scalars(object), test)
     }
 
     /// Returns the sums in all scores under a key, if `test` is true for their last increment.
@@ -86,7 +86,7 @@ impl<'a> SumReader<'a> {
         test: impl Fn(Dot) -> bool,
     ) -> OwnedIncrements {
         let members = sorted_sets(content).flat_map(SortedSet::incremented);
-        self.matching(members.map(|(member, scalar)| (Some(member), scalar)), test)
+        self.matching_sums(members.map(|(member, scalar)| (Some(member), scalar)), test)
     }
 
     /// Returns the sums in the scores of some members.
@@ -98,7 +98,7 @@ impl<'a> SumReader<'a> {
         let members = members.flat_map(|member| {
             sorted_sets(content).filter_map(move |set| set.incremented_at(member))
         });
-        self.matching(
+        self.matching_sums(
             members.map(|(member, scalar)| (Some(member), scalar)),
             |_| true,
         )
@@ -145,7 +145,7 @@ impl<'a> SumReader<'a> {
                 .filter(|increments| increments.last == *last)
         });
         let seen = increments
-            .map(|sum| self.named(sum.last.incarnation(), sum.total.clone()))
+            .map(|sum| self.wire_sum(sum.last.incarnation(), sum.total.clone()))
             .collect();
         Some(FoldedSum {
             last: self.history.wire_id(last),
@@ -154,7 +154,7 @@ impl<'a> SumReader<'a> {
         })
     }
 
-    fn matching<'b>(
+    fn matching_sums<'b>(
         &self,
         scalars: impl Iterator<Item = NamedScalar<'b>>,
         test: impl Fn(Dot) -> bool,
@@ -168,17 +168,17 @@ impl<'a> SumReader<'a> {
         increments
     }
 
-    fn seen<'b>(&self, scalars: impl Iterator<Item = NamedScalar<'b>>) -> OwnedSums {
+    fn seen_sums<'b>(&self, scalars: impl Iterator<Item = NamedScalar<'b>>) -> OwnedSums {
         let mut seen = Vec::new();
         for (field, scalar) in scalars {
             for SeenSum { incarnation, total } in scalar.seen_sums(self.me) {
-                seen.push((field.map(<[u8]>::to_vec), self.named(incarnation, total)));
+                seen.push((field.map(<[u8]>::to_vec), self.wire_sum(incarnation, total)));
             }
         }
         seen
     }
 
-    fn named(&self, incarnation: Incarnation, total: Number) -> SeenSum<ReplicaId> {
+    fn wire_sum(&self, incarnation: Incarnation, total: Number) -> SeenSum<ReplicaId> {
         SeenSum {
             incarnation: self.history.id(incarnation),
             total,

@@ -108,7 +108,7 @@ impl Cluster {
         let site = |index: usize| {
             let mut store = Store::new(id(&format!("s{index}"), seed), seed);
             // Half of the clusters write the newest format, and use expiries that pass.
-            store.write_format(if seed.is_multiple_of(2) {
+            store.upgrade_format(if seed.is_multiple_of(2) {
                 OLDEST
             } else {
                 FORMAT
@@ -228,7 +228,7 @@ impl Cluster {
                 } else {
                     now.saturating_sub(5000 * number)
                 };
-                store.expire(since, now, &store.version(), 10);
+                store.remove_expired(since, now, &store.version(), 10);
                 return format!("s{site}: removes what has expired since {since} at {now}");
             }
             5 | 6 => format!("SADD e{key} m{part} m{}", part + 1),

@@ -104,7 +104,7 @@ impl ReadTracker {
 
     /// Sets the request of the next changes to an entry of [`Self::requests_of`].
     #[inline]
-    pub(super) fn set_result(&mut self, result: Option<&Option<u64>>) {
+    pub(super) fn set_request(&mut self, result: Option<&Option<u64>>) {
         self.result = result.copied().flatten();
     }
 
@@ -163,7 +163,7 @@ impl ReadTracker {
     }
 
     /// Returns the number of keys that clients have read.
-    pub fn read_keys(&self) -> usize {
+    pub fn count_keys(&self) -> usize {
         self.by_key.len()
     }
 
@@ -308,7 +308,7 @@ mod tests {
             [b"b", b"b", b"n"].map(|key| tokyo.tracking.remove_reader(key, 1)),
             [true, false, true]
         );
-        assert_eq!((tokyo.tracking.read_keys(), tokyo.tracking.bytes), (0, 0));
+        assert_eq!((tokyo.tracking.count_keys(), tokyo.tracking.bytes), (0, 0));
     }
 
     #[test]
@@ -319,7 +319,7 @@ mod tests {
             store.tracking.add_reader(key.as_bytes(), 1, 2, u64::MAX);
         }
         assert_eq!(
-            (stale(&mut store), store.tracking.read_keys()),
+            (stale(&mut store), store.tracking.count_keys()),
             ("b[1] a[1]".to_owned(), 2)
         );
         say(&mut store, "SET x 1");

@@ -239,7 +239,7 @@ mod tests {
         pass(&mut paris, &mut tokyo);
 
         for (known_by_all, count) in [(before, 1), (tokyo.version(), 0)] {
-            paris.expire(0, paris.now(), &known_by_all, 1);
+            paris.remove_expired(0, paris.now(), &known_by_all, 1);
             assert_eq!(paris.updates.latest.len(), count);
         }
         assert_eq!(paris.updates.bytes, 0);

@@ -67,13 +67,13 @@ impl Store {
         };
 
         let expiry = object.expiry();
-        let passed = self.passed_in(object);
+        let passed = self.last_passed_expiry_of(object);
         if passed == 0 && (expiry <= self.now || expiry != NEVER && !content.is_alive()) {
             return self.clear(key);
         }
 
         let is_visible = || self.has(key);
-        let kept = || object.kept(passed, &self.history);
+        let kept = || object.expiries_to_keep(passed, &self.history);
         if self.format >= TIMED
             && let Some(mark) = object
                 .expiries
@@ -94,27 +94,29 @@ impl Store {
     }
 
     /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes them at once.
-    pub(crate) fn passed(&self, key: &[u8]) -> u64 {
+    pub(crate) fn last_passed_expiry(&self, key: &[u8]) -> u64 {
         if self.keys.has_expiries() {
-            self.keys.object(key).map_or(0, |it| self.passed_in(it))
+            self.keys
+                .object(key)
+                .map_or(0, |it| self.last_passed_expiry_of(it))
         } else {
             0
         }
     }
 
-    fn passed_in(&self, object: &Object) -> u64 {
+    fn last_passed_expiry_of(&self, object: &Object) -> u64 {
         if self.format < TIMED {
             0
         } else {
-            object.passed(self.now)
+            object.last_passed_expiry(self.now)
         }
     }
 
     /// Removes the content of a key, as far as this site has seen it. Raises no event.
     pub(crate) fn clear(&mut self, key: &[u8]) {
-        let passed = self.passed(key);
+        let passed = self.last_passed_expiry(key);
         if passed == 0 {
-            let increments = self.increments_under(key);
+            let increments = self.prepare_removal(key);
             return self.change(&Change::Clear {
                 at: Target::key(key),
                 seen: borrowed(&increments),
@@ -126,7 +128,7 @@ impl Store {
         let Some(object) = self.keys.object(key) else {
             return;
         };
-        let keeps = object.kept(passed, &self.history);
+        let keeps = object.expiries_to_keep(passed, &self.history);
         let increments = self.sums().in_object(object, |_| true);
         let increments = freed(&increments);
         let key = Bytes::new(key);
@@ -141,7 +143,7 @@ impl Store {
     }
 
     /// Removes whatever is under a key, so that new content can follow.
-    pub(crate) fn empty(&mut self, key: &[u8]) {
+    pub(crate) fn reset_key(&mut self, key: &[u8]) {
         if self.keys.table().find(key).is_some() {
             self.clear(key);
             self.refresh(key);
@@ -175,7 +177,7 @@ impl Store {
 
     /// Returns true if a command that sets this expiry removes its key at once.
     pub(crate) fn has_passed(&self, expiry: u64) -> bool {
-        self.replay.held(expiry) <= self.now
+        self.replay.stored_expiry(expiry) <= self.now
     }
 
     /// Sets an expiry. If it has passed, the key is removed at once, and the result is false.
@@ -184,7 +186,7 @@ impl Store {
             self.clear(key);
             return false;
         }
-        self.set_expiry(key, self.replay.held(expiry));
+        self.set_expiry(key, self.replay.stored_expiry(expiry));
         true
     }
 
@@ -193,7 +195,7 @@ impl Store {
         let expiry = if expiry == NEVER {
             NEVER
         } else {
-            self.replay.held(expiry)
+            self.replay.stored_expiry(expiry)
         };
         if expiry <= self.now() {
             self.clear(key);
@@ -217,9 +219,9 @@ impl Store {
             keeps,
         } = match self.keys.object(key) {
             Some(object) => {
-                let passed = self.passed_in(object);
+                let passed = self.last_passed_expiry_of(object);
                 let rank = self.expiry_rank(object, passed, is_of_write);
-                let kept = object.kept(passed, &self.history);
+                let kept = object.expiries_to_keep(passed, &self.history);
                 object
                     .expiries
                     .new_expiry(self.now, passed, until, rank, kept)
@@ -274,7 +276,7 @@ impl Store {
     ///
     /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can
     /// prolong what they know, so older values and expiries stay as well.
-    pub fn expire(
+    pub fn remove_expired(
         &mut self,
         since: u64,
         until: u64,
@@ -302,13 +304,13 @@ impl Store {
 
         for keys in due.chunks(PREFETCHED) {
             let names: Vec<_> = keys.iter().map(|key| [&key[..], &[]]).collect();
-            self.keys.find_cells(&names);
+            self.keys.prefetch_keys(&names);
             for (index, key) in keys.iter().enumerate() {
                 self.keys.expect_cell(index);
                 if self.format < TIMED {
                     self.clear(key);
                 } else {
-                    self.free(key, since, until);
+                    self.free_expired(key, since, until);
                 }
             }
         }
@@ -328,7 +330,7 @@ impl Store {
     }
 
     /// Removes a key's hidden values written since a time, and the expiries that hide nothing else.
-    fn free(&mut self, key: &[u8], since: u64, until: u64) {
+    fn free_expired(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.keys.object(key) else {
             return;
         };
@@ -352,7 +354,7 @@ impl Store {
             return;
         };
 
-        let until = object.passed(until);
+        let until = object.last_passed_expiry(until);
         let (increments, scores) = {
             let written = object.expiries.written(&self.history);
             let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
@@ -381,7 +383,7 @@ impl Store {
     /// Sets the eviction policy, and the number of keys that are sampled for each eviction.
     pub fn set_policy(&mut self, policy: Policy, samples: usize) {
         self.eviction = EvictionPool::new(policy, samples);
-        self.keys.measure_uses(self.eviction.measure());
+        self.keys.set_measure(self.eviction.measure());
     }
 
     /// Returns the rank of the next key that the policy removes. Of several stores, the lowest should evict.
@@ -400,7 +402,7 @@ impl Store {
 
     /// Adds to a counter. The caller must have checked that the sum fits.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
-        self.fold(Target::key(key));
+        self.fold_sums(Target::key(key));
         self.replay.track_increment(key, || by.clone());
         self.keys.increment(key, by, &self.history, self.format);
         self.notify(key);
@@ -419,7 +421,7 @@ impl Store {
     }
 
     /// Prepares an increment: folds the increments of earlier incarnations, if there are several parts.
-    pub(crate) fn fold(&mut self, at: Target<'_>) {
+    pub(crate) fn fold_sums(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
             None | Some(Content::Counter([_])) => return,
@@ -490,7 +492,7 @@ impl Store {
     }
 
     /// Exchanges two databases, for `SWAPDB`.
-    pub(crate) fn swap(&mut self, one: usize, other: usize) -> Result {
+    pub(crate) fn swap_databases(&mut self, one: usize, other: usize) -> Result {
         self.database(one)?;
         self.database(other)?;
         self.write_reserved(Databases::FIELD, &self.databases.swapped(one, other));
@@ -499,7 +501,7 @@ impl Store {
 
     /// Prepares the removal of a key, and returns the sums that the change must name. Sums in
     /// scores are removed at once.
-    pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
+    pub(crate) fn prepare_removal(&mut self, key: &[u8]) -> OwnedSums {
         self.free_all_scores(key);
         self.keys
             .content(key)
@@ -516,7 +518,7 @@ impl Store {
         let increments = increments
             .map(|(member, last, total)| (member.unwrap_or(Bytes::new(&[])), last, total));
         let change = AnyChange::SortedSet(ScoreChange::Free(increments.collect()));
-        self.make(&Change::Part {
+        self.change_silently(&Change::Part {
             key: Bytes::new(key),
             change,
         });
@@ -553,11 +555,11 @@ impl Store {
 
         let due = self.replay.release(&self.keys, max, may_release);
         let is_due = |_, field: &Scalar| expiry_dots(field).all(may_release);
-        let holding = self.keys.fields().holding();
+        let with_held = self.keys.fields().with_held();
         let fields =
             self.field_sweeps
                 .held
-                .find(&self.keys, holding, &(HELD..=NEVER - 1), max, &is_due);
+                .find(&self.keys, with_held, &(HELD..=NEVER - 1), max, &is_due);
 
         for field in &fields {
             fields::release(self, field);

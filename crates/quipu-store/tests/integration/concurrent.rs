@@ -41,7 +41,7 @@ impl Sites {
     fn of(format: u8) -> Self {
         let store = |name: &str| {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-            store.write_format(format);
+            store.upgrade_format(format);
             store.set_time(BEGIN);
             store
         };
@@ -101,9 +101,9 @@ impl Sites {
     }
 
     /// Makes both sites write a format.
-    fn write_format(&mut self, format: u8) {
+    fn upgrade_format(&mut self, format: u8) {
         for store in &mut self.stores {
-            store.write_format(format);
+            store.upgrade_format(format);
         }
     }
 
@@ -120,7 +120,7 @@ impl Sites {
 
             if self.in_flight.iter().all(Vec::is_empty) {
                 // A site that cannot apply a patch asks the other for the value.
-                let missing = [0, 1].map(|site| self.stores[site].missing());
+                let missing = [0, 1].map(|site| self.stores[site].missing_values());
                 if missing.iter().all(Vec::is_empty) {
                     break;
                 }
@@ -213,7 +213,7 @@ fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
     );
     assert!(show(&replies.take()[0]).starts_with("ERR numbers beyond 1.7e21 need"));
 
-    sites.write_format(FORMAT);
+    sites.upgrade_format(FORMAT);
     for (site, line) in [
         (0, "INCRBYFLOAT k 1e4000"),
         (1, "INCRBYFLOAT k -0.5"),
@@ -333,7 +333,7 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
     ] {
         for (first, second) in [(0, 1), (1, 0)] {
             let mut sites = Sites::new();
-            sites.write_format(PATCHING);
+            sites.upgrade_format(PATCHING);
             sites.call(0, &format!("SET k {long}"));
             sites.heal();
             sites.stores[second].set_time(1_000_001);
@@ -355,7 +355,7 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
 #[test]
 fn readers_see_the_previous_string_until_they_can_see_the_next() {
     let mut sites = Sites::new();
-    sites.write_format(PATCHING);
+    sites.upgrade_format(PATCHING);
     sites.call(0, &format!("SET k {}", "x".repeat(2000)));
     sites.heal();
     sites.call(0, "APPEND k 0");
@@ -515,7 +515,7 @@ fn a_key_that_expires_on_both_sites_is_removed_once() {
         sites.stores[site].set_time(1_020_000);
         assert_eq!(show(&sites.call(site, "GET k")), "nothing");
         let version = sites.stores[site].version();
-        sites.stores[site].expire(0, 1_020_000, &version, 10);
+        sites.stores[site].remove_expired(0, 1_020_000, &version, 10);
     }
 
     sites.call(0, "INCRBY k 1");

@@ -5,7 +5,7 @@ use quipu_store::{Cursor, Database, FORMAT, Replies, Reply, Script, Store, execu
 
 fn store(name: &str) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store
 }
 

@@ -5,7 +5,7 @@ use quipu_store::{Database, FORMAT, Output, Replies, Reply, Store, execute};
 
 fn store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store
 }
 

@@ -19,7 +19,7 @@ fn show(reply: &Reply) -> String {
 
 fn check(recorded: &str) {
     let mut store = Store::new(ReplicaId::new(NodeName::new("a"), 1), 7);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store.set_time(1_800_000_000_000);
     for (command, wanted) in recorded
         .lines()

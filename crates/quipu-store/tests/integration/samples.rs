@@ -11,7 +11,7 @@ use quipu_store::{FORMAT, Replies, Reply, Store, execute};
 
 fn store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store.set_time(1_800_000_000_000);
     store
 }

@@ -296,7 +296,7 @@ fn commands_count_for_the_memory_of_a_script() {
         ),
     ] {
         let mut store = store();
-        store.scripts.limit(Some(1));
+        store.scripts.set_max_memory(Some(1));
         let reply = eval(&mut store, &format!("{text} {script}"));
         assert!(store.outbox.unsent_memory() < 128 << 20, "{script}");
         assert!(reply.contains(error), "{script}: {reply:.100}");
@@ -374,7 +374,7 @@ fn older_sites_get_only_the_types_that_they_know() {
     let recorded = |format: u8, script: &str| {
         let mut host = Slow(store());
         let mut recording = Recording::default();
-        host.0.write_format(format);
+        host.0.upgrade_format(format);
         let command = CommandSpec::find(&[b"eval"]).unwrap();
         Script::begin(&mut host.0, command, &[script.as_bytes(), b"0"])
             .unwrap()

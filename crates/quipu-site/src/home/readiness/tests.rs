@@ -12,7 +12,7 @@ fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
     for frame in frames {
         store.receive(&frame.bytes).unwrap();
     }
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store
 }
 
@@ -243,5 +243,8 @@ fn a_home_that_was_handed_over_before_a_start_does_not_change_the_clock() {
     let mut paris = Host::new("paris");
     paris.at(10_000).store.pass_home(b"", "paris", 10_000);
     paris.at(60_000).step(Input::Tick);
-    assert_eq!((paris.store.lag(), paris.store.handed_over()), (0, None));
+    assert_eq!(
+        (paris.store.lag(), paris.store.unconfirmed_handover()),
+        (0, None)
+    );
 }

@@ -249,7 +249,7 @@ fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
                 "keys in its draft",
             ),
             (
-                site.inspect().keys.expired(0, site.now()).len(),
+                site.inspect().keys.expired_between(0, site.now()).len(),
                 "expired keys",
             ),
         ];

@@ -39,9 +39,9 @@ pub(super) struct Hold {
     /// True if a task or an open frame has needed the key since the last trim.
     pub(super) is_used: bool,
     /// The time of the last trim that found the key in use.
-    pub(super) used: u64,
+    pub(super) used_at: u64,
     /// The time of the last trim before the key was copied.
-    pub(super) copied: u64,
+    pub(super) copied_at: u64,
 }
 
 /// The changes that a store passes on to its draft. Frames that change no held key are not queued, so they
@@ -82,7 +82,7 @@ impl Feed {
             .as_ref()
             .is_some_and(|filter| filter.may_have(key))
         {
-            self.look_up(key);
+            self.touch_if_held(key);
         }
     }
 
@@ -138,8 +138,8 @@ impl Feed {
 
         let hold = Hold {
             is_used: true,
-            used: now,
-            copied: now,
+            used_at: now,
+            copied_at: now,
         };
         self.held.insert(key, hold);
         self.filter.get_or_insert_default().add(key);
@@ -198,7 +198,7 @@ impl Feed {
 
     #[cold]
     #[inline(never)]
-    fn look_up(&mut self, key: &[u8]) {
+    fn touch_if_held(&mut self, key: &[u8]) {
         self.is_touched = self.is_touched || self.holds(key);
     }
 }

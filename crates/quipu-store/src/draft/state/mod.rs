@@ -37,7 +37,7 @@ pub(crate) struct Draft {
     /// True from [`enter`] to [`leave`], while the draft has the source's scripts.
     is_entered: bool,
     /// The host's monotonic clock at the last [`trim()`].
-    trimmed: u64,
+    trimmed_at: u64,
     sweep: LeftoverSweep,
     /// The host's function for reading the allocated bytes, and the total that copies of keys have added
     /// since [`release`].
@@ -138,14 +138,14 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
     }
 
     if !std::mem::replace(&mut draft.draft.is_entered, true) {
-        draft.scripts.swap_shared(&mut source.scripts);
+        draft.scripts.swap_site_local(&mut source.scripts);
     }
 }
 
 /// Ends a batch of tasks. The source gets its scripts back.
 pub fn leave(draft: &mut Store, source: &mut Store) {
     if std::mem::take(&mut draft.draft.is_entered) {
-        draft.scripts.swap_shared(&mut source.scripts);
+        draft.scripts.swap_site_local(&mut source.scripts);
     }
     let garbage = draft.keys.take_lazy_free();
     if !garbage.is_empty() {
@@ -189,7 +189,7 @@ pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
         source.last_number(),
         "the source has changed"
     );
-    if name != RESERVED && source.feed.hold(name, draft.draft.trimmed) {
+    if name != RESERVED && source.feed.hold(name, draft.draft.trimmed_at) {
         let allocated = |draft: &Store| draft.draft.allocated.map_or(0, |count| count());
         let before = allocated(draft);
         copy(draft, source, name);
@@ -291,8 +291,8 @@ fn catch_up(draft: &mut Store, source: &mut Store) {
 
     if !frames.is_empty() {
         // An open frame has replaced the base of a patch here, but not yet in the source.
-        for (name, _) in draft.missing() {
-            draft.supply(&name, patched(&source.keys, &source.history, &name));
+        for (name, _) in draft.missing_values() {
+            draft.supply_values(&name, patched(&source.keys, &source.history, &name));
         }
         load_swapped(draft, source);
     }

@@ -50,7 +50,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
         sweep(draft, source);
     }
     draft.seal();
-    draft.draft.trimmed = now;
+    draft.draft.trimmed_at = now;
     draft.history.times.forget_as(&source.history.times);
 
     // Each of these steps is linear in the number of held keys, and a bulk frame pins nearly all of them.
@@ -122,8 +122,8 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
             || draft.watches.has(name)
             || draft.watches.is_swapped();
         if is_used {
-            hold.used = now;
-        } else if now.saturating_sub(hold.used) >= MAX_IDLE || !content.is_some_and(is_large) {
+            hold.used_at = now;
+        } else if now.saturating_sub(hold.used_at) >= MAX_IDLE || !content.is_some_and(is_large) {
             draft.keys.discard(name);
             return false;
         }
@@ -139,10 +139,10 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
                 .and_then(Content::object)
                 .is_some_and(|it| it.scalar.is_edited())
         };
-        if now.saturating_sub(hold.copied) >= MAX_AGE
+        if now.saturating_sub(hold.copied_at) >= MAX_AGE
             && (has_ids() || has_edits() || content.is_some_and(is_large))
         {
-            hold.copied = now;
+            hold.copied_at = now;
             outdated.insert(name.to_vec());
         }
         true
@@ -181,7 +181,7 @@ fn sweep(draft: &mut Store, source: &mut Store) {
         && let Some(cell) = cells.next()
     {
         let has_leftovers = |object: &Object| {
-            !object.is_written_string() && object.has_leftovers(me, object.passed(now))
+            !object.is_written_string() && object.has_leftovers(me, object.last_passed_expiry(now))
         };
         match source.keys.at(cell) {
             Some((name, Content::Object(object))) if has_leftovers(object) => {
@@ -195,6 +195,6 @@ fn sweep(draft: &mut Store, source: &mut Store) {
 
     for name in found {
         load(draft, source, &name);
-        draft.keys.leftovers().push(name);
+        draft.keys.leftovers_mut().push(name);
     }
 }

@@ -35,7 +35,7 @@ impl Cluster {
     pub(super) fn with_format(format: u8) -> Self {
         let site = |name| {
             let mut store = crate::testing::old_store(name);
-            store.write_format(format);
+            store.upgrade_format(format);
             store.set_time(START);
             store
         };
@@ -196,7 +196,7 @@ impl Cluster {
             .map(Store::now)
             .fold(self.draft.now(), u64::min);
         for site in &mut self.sites {
-            site.expire(0, until, &site.version(), 1000);
+            site.remove_expired(0, until, &site.version(), 1000);
         }
     }
 

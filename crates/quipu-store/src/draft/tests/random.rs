@@ -193,7 +193,7 @@ fn converge(cluster: &mut Cluster) {
     for (name, _) in cluster
         .sites
         .iter_mut()
-        .flat_map(Store::missing)
+        .flat_map(Store::missing_values)
         .collect::<Vec<_>>()
     {
         cluster

@@ -76,12 +76,12 @@ impl Scripts {
     }
 
     /// Returns the number of known scripts, and their bytes.
-    pub fn cached(&self) -> (usize, usize) {
+    pub fn cache_size(&self) -> (usize, usize) {
         self.cache.size()
     }
 
     /// Sets the host's limit for all memory. A script may add that much, or its own limit if that is more.
-    pub const fn limit(&mut self, max_memory: Option<usize>) {
+    pub const fn set_max_memory(&mut self, max_memory: Option<usize>) {
         self.max_memory = max_memory;
     }
 
@@ -105,7 +105,7 @@ impl Scripts {
         }
     }
 
-    pub(crate) const fn allow_oom(&mut self, is_allowed: bool) {
+    pub(crate) const fn set_allows_oom(&mut self, is_allowed: bool) {
         self.allows_oom = is_allowed;
     }
 
@@ -129,7 +129,7 @@ impl Scripts {
 
     /// Swaps the site-local script state with another store. Function libraries are replicated data, so they
     /// are not swapped.
-    pub(crate) fn swap_shared(&mut self, other: &mut Self) {
+    pub(crate) fn swap_site_local(&mut self, other: &mut Self) {
         std::mem::swap(self, other);
         std::mem::swap(&mut self.libraries, &mut other.libraries);
     }

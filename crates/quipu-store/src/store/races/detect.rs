@@ -136,12 +136,12 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
         };
 
     budget.refill(now);
-    let mut wanted = frame.header.increments;
+    let mut checkable = frame.header.increments;
     for change in &frame.changes {
         let Some(lane) = lane_of(change) else {
             continue;
         };
-        wanted += 1;
+        checkable += 1;
         if !budget.has_room(lane) {
             continue;
         }
@@ -151,7 +151,7 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
                 .frames()
                 .rev()
                 .filter(|frame| frame.incarnation == id);
-            (&key[..], unseen.watched(key, own))
+            (&key[..], unseen.check_watched(key, own))
         } else {
             (change.key(), unseen.race_with(change))
         };
@@ -163,10 +163,10 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     while budget.has_room(Lane::Increments)
         && let Some(increment) = increments.next()
     {
-        let race = unseen.increment(&Target::key(increment.key), &increment.by());
+        let race = unseen.check_increment(&Target::key(increment.key), &increment.by());
         record_check(budget, Lane::Increments, 1, increment.key, race);
     }
-    found.skip(wanted - checked);
+    found.skip(checkable - checked);
 }
 
 /// Returns the lane of a change that can race.
@@ -242,63 +242,65 @@ impl<'a> Unseen<'a> {
             Change::Write {
                 at, time, value, ..
             } => match at.field {
-                Some(field) => self.field(name, key, field, value),
-                None => self.string(name, key, *time, Some(value)),
+                Some(field) => self.check_field(name, key, field, value),
+                None => self.check_string(name, key, *time, Some(value)),
             },
             Change::WriteFields { fields, .. } => fields
                 .iter()
-                .find_map(|(field, value)| self.field(name, key, field, value)),
+                .find_map(|(field, value)| self.check_field(name, key, field, value)),
             Change::Field {
                 field,
                 change: FieldChange::Write { value, .. },
                 ..
-            } => self.field(name, key, field, value),
+            } => self.check_field(name, key, field, value),
             Change::Field {
                 field,
                 change: FieldChange::Delete { .. },
                 ..
-            } => self.field_removal(key, field),
-            Change::Expiry { .. } | Change::Field { .. } => self.expiry(change),
-            Change::Patch { time, .. } => self.string(name, key, *time, None),
-            Change::Edit { edit, .. } => self.edit(name, edit).map(|kind| (kind, None)),
+            } => self.check_field_removal(key, field),
+            Change::Expiry { .. } | Change::Field { .. } => self.check_expiry(change),
+            Change::Patch { time, .. } => self.check_string(name, key, *time, None),
+            Change::Edit { edit, .. } => self.check_edit(name, edit).map(|kind| (kind, None)),
             Change::Bit {
                 at,
                 digit: Digit::One,
                 ..
-            } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
-            Change::Increment { at, by, .. } => self.increment(at, by),
+            } => self.take_claim(key, Claim::BitSet(*at), RaceKind::Add),
+            Change::Increment { at, by, .. } => self.check_increment(at, by),
             Change::Clear { at, .. } => match at.field {
-                Some(field) => self.field_removal(key, field),
+                Some(field) => self.check_field_removal(key, field),
                 None => self
-                    .claimed(key, Claim::Updated(None), RaceKind::Revive)
-                    .or_else(|| self.claimed(key, Claim::Deleted, RaceKind::Delete)),
+                    .take_claim(key, Claim::Updated(None), RaceKind::Revive)
+                    .or_else(|| self.take_claim(key, Claim::Deleted, RaceKind::Delete)),
             },
             Change::Add { members, .. } => {
                 let set = self.content(name).and_then(Content::part::<Members>);
                 let is_new = |member: &[u8]| set.is_none_or(|set| !set.contains(member));
                 members
                     .iter()
-                    .find_map(|member| self.addition(key, member, || is_new(member)))
+                    .find_map(|member| self.check_addition(key, member, || is_new(member)))
             }
             Change::Remove { members, .. }
             | Change::Part {
                 change: AnyChange::SortedSet(ScoreChange::Remove(members)),
                 ..
-            } => members.iter().find_map(|member| self.removal(key, member)),
+            } => members
+                .iter()
+                .find_map(|member| self.check_removal(key, member)),
             Change::Part {
                 change: AnyChange::SortedSet(change),
                 ..
-            } => self.score(name, key, change),
+            } => self.check_score(name, key, change),
             Change::Part {
                 change: AnyChange::List(change),
                 ..
-            } => self.list(key, change),
+            } => self.check_list(key, change),
             _ => None,
         }
     }
 
     /// Checks a key that a transaction has watched. `own` are the latest frames of this site, the last first.
-    fn watched<'f>(
+    fn check_watched<'f>(
         &mut self,
         name: &[u8],
         own: impl Iterator<Item = &'f Frame>,
@@ -314,7 +316,7 @@ impl<'a> Unseen<'a> {
     }
 
     /// Checks a write of a string at a `time`. A patch has no `value`.
-    fn string(
+    fn check_string(
         &mut self,
         name: &[u8],
         key: KeyHash,
@@ -322,11 +324,11 @@ impl<'a> Unseen<'a> {
         value: Option<&[u8]>,
     ) -> Option<Found<'static>> {
         let object = self.content(name).and_then(Content::object);
-        let own = object.and_then(|object| object.scalar.write_by(|dot| self.has(dot)));
+        let own = object.and_then(|object| object.scalar.write_by(|dot| self.is_unseen(dot)));
         // If only one of the writes is a decision of a home, the other one is a plain `SET`.
         let is_decided = |time: u64| clock(time) != time;
         if own.is_none_or(|(own, _)| is_decided(own) == is_decided(time))
-            && let Some(race) = self.claimed(key, Claim::Created, RaceKind::Add)
+            && let Some(race) = self.take_claim(key, Claim::Created, RaceKind::Add)
         {
             return Some(race);
         }
@@ -334,7 +336,7 @@ impl<'a> Unseen<'a> {
         // An elected home remembers no updates, so its renewal outlives this site's deletion.
         if is_decided(time)
             && self.site.as_str() == ELECTED
-            && let Some(race) = self.claimed(key, Claim::Deleted, RaceKind::Revive)
+            && let Some(race) = self.take_claim(key, Claim::Deleted, RaceKind::Revive)
         {
             return Some(race);
         }
@@ -345,17 +347,17 @@ impl<'a> Unseen<'a> {
         } else {
             RaceKind::Edit
         };
-        self.claimed(key, Claim::Swapped, RaceKind::Swap)
+        self.take_claim(key, Claim::Swapped, RaceKind::Swap)
             .or(is_lost.then_some((kind, None)))
     }
 
     /// Checks an edit. Both apply, but the replies lack each other, or one overwrites bytes of the other.
     /// An increment beside it can be lost.
-    fn edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
+    fn check_edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
         let content = self.content(name)?;
         if content
             .own_increments(&Target::key(name), self.me)
-            .is_some_and(|own| self.has(own.last))
+            .is_some_and(|own| self.is_unseen(own.last))
         {
             return Some(RaceKind::Edit);
         }
@@ -364,7 +366,7 @@ impl<'a> Unseen<'a> {
         let mut own = log
             .newest()
             .take(COMPARED_EDITS)
-            .filter(|(dot, _)| self.has(*dot));
+            .filter(|(dot, _)| self.is_unseen(*dot));
         let adds = |field: &BitField| matches!(field.action, FieldAction::Add(_));
         own.find_map(|(_, own)| match (own, edit) {
             (Edit::Append(_), Edit::Append(_)) => Some(RaceKind::Push),
@@ -381,7 +383,7 @@ impl<'a> Unseen<'a> {
         })
     }
 
-    fn field<'c>(
+    fn check_field<'c>(
         &mut self,
         name: &[u8],
         key: KeyHash,
@@ -390,14 +392,15 @@ impl<'a> Unseen<'a> {
     ) -> Option<Found<'c>> {
         let fields = self.content(name).and_then(Content::part::<Fields>);
         let scalar = fields.and_then(|fields| fields.scalar(field));
-        self.addition(key, field, || scalar.is_none()).or_else(|| {
-            let (_, own) = scalar.as_ref()?.write_by(|dot| self.has(dot))?;
-            (own != value && !fields.is_some_and(is_stock))
-                .then_some((RaceKind::Overwrite, Some(field)))
-        })
+        self.check_addition(key, field, || scalar.is_none())
+            .or_else(|| {
+                let (_, own) = scalar.as_ref()?.write_by(|dot| self.is_unseen(dot))?;
+                (own != value && !fields.is_some_and(is_stock))
+                    .then_some((RaceKind::Overwrite, Some(field)))
+            })
     }
 
-    fn score<'c>(
+    fn check_score<'c>(
         &mut self,
         name: &[u8],
         key: KeyHash,
@@ -407,41 +410,45 @@ impl<'a> Unseen<'a> {
         match change {
             ScoreChange::Write { rule, scores, .. } => scores.iter().find_map(|(member, score)| {
                 let known = set.and_then(|set| set.score(member));
-                self.addition(key, member, || known.is_none()).or_else(|| {
-                    // `GT` and `LT` merge as on one Redis.
-                    let is_replaced = *rule == Rule::Set && known?.total_cmp(score).is_ne();
-                    let is_lost =
-                        is_replaced && set?.scalar(member)?.write_by(|dot| self.has(dot)).is_some();
-                    is_lost.then_some((RaceKind::Overwrite, Some(member)))
-                })
+                self.check_addition(key, member, || known.is_none())
+                    .or_else(|| {
+                        // `GT` and `LT` merge as on one Redis.
+                        let is_replaced = *rule == Rule::Set && known?.total_cmp(score).is_ne();
+                        let is_lost = is_replaced
+                            && set?
+                                .scalar(member)?
+                                .write_by(|dot| self.is_unseen(dot))
+                                .is_some();
+                        is_lost.then_some((RaceKind::Overwrite, Some(member)))
+                    })
             }),
             ScoreChange::Increment { member, .. } => {
                 let own = set?.increments_of(member, self.me)?;
-                self.has(own.last)
+                self.is_unseen(own.last)
                     .then_some((RaceKind::Increment, Some(member)))
             }
             _ => None,
         }
     }
 
-    fn list(&mut self, key: KeyHash, change: &ListChange<'_>) -> Option<Found<'static>> {
+    fn check_list(&mut self, key: KeyHash, change: &ListChange<'_>) -> Option<Found<'static>> {
         match change {
             ListChange::Push { .. } => {
-                let push = self.claimed(key, Claim::Pushed, RaceKind::Push);
-                self.claimed(key, Claim::Counted(Direction::Added), RaceKind::Count)
+                let push = self.take_claim(key, Claim::Pushed, RaceKind::Push);
+                self.take_claim(key, Claim::Counted(Direction::Added), RaceKind::Count)
                     .or(push)
             }
             ListChange::Cut(ranges) => {
                 let kind = ranges
                     .iter()
-                    .find_map(|(position, _)| self.removed(key, position))?;
+                    .find_map(|(position, _)| self.check_removed_item(key, position))?;
                 Some((kind, None))
             }
             ListChange::Put { .. } => None,
         }
     }
 
-    fn increment<'c>(&mut self, at: &Target<'c>, by: &Number) -> Option<Found<'c>> {
+    fn check_increment<'c>(&mut self, at: &Target<'c>, by: &Number) -> Option<Found<'c>> {
         self.concurrent_increment(at)
             .or_else(|| self.increment_of_deleted(at, by))
     }
@@ -460,7 +467,7 @@ impl<'a> Unseen<'a> {
         let removal = field.map(|field| self.claims.of_member(Direction::Removed, field));
         let mut claims = removal.into_iter().chain([Claim::Deleted]);
         claims
-            .find_map(|claim| self.claimed(key, claim, kind))
+            .find_map(|claim| self.take_claim(key, claim, kind))
             .map(|(kind, _)| (kind, field))
     }
 
@@ -468,20 +475,21 @@ impl<'a> Unseen<'a> {
         let content = self.content(at.key)?;
         let edits = content.object().and_then(|object| object.scalar.edits());
         if at.field.is_none()
-            && edits
-                .is_some_and(|log| log.is_alive() && log.latest().iter().any(|dot| self.has(*dot)))
+            && edits.is_some_and(|log| {
+                log.is_alive() && log.latest().iter().any(|dot| self.is_unseen(*dot))
+            })
         {
             return Some((RaceKind::Edit, None));
         }
 
         let own = content.own_increments(at, self.me)?;
         // The fields of a stock are its bookkeeping, and no reply shows them.
-        let is_race = self.has(own.last) && !content.part::<Fields>().is_some_and(is_stock);
+        let is_race = self.is_unseen(own.last) && !content.part::<Fields>().is_some_and(is_stock);
         is_race.then_some((RaceKind::Increment, at.field.map(|field| &field[..])))
     }
 
     /// Checks the addition of a member or field. `is_new` returns true if this site lacks it.
-    fn addition<'c>(
+    fn check_addition<'c>(
         &mut self,
         key: KeyHash,
         member: &'c [u8],
@@ -510,10 +518,10 @@ impl<'a> Unseen<'a> {
         if self.claims.find(key, counted, self.seen).is_none() || !is_new() {
             return None;
         }
-        self.claimed(key, counted, RaceKind::Count)
+        self.take_claim(key, counted, RaceKind::Count)
     }
 
-    fn expiry<'c>(&self, change: &'c Change<'_>) -> Option<Found<'c>> {
+    fn check_expiry<'c>(&self, change: &'c Change<'_>) -> Option<Found<'c>> {
         let (since, until) = change.expiry()?;
         let expiry = Expiry {
             dot: Dot::MIN,
@@ -540,34 +548,35 @@ impl<'a> Unseen<'a> {
         is_race.then_some((RaceKind::Expiry, change.named_field()))
     }
 
-    fn field_removal<'c>(&mut self, key: KeyHash, field: &'c [u8]) -> Option<Found<'c>> {
-        let revived = self.claimed(key, self.claims.of_update(field), RaceKind::Revive);
+    fn check_field_removal<'c>(&mut self, key: KeyHash, field: &'c [u8]) -> Option<Found<'c>> {
+        let revived = self.take_claim(key, self.claims.of_update(field), RaceKind::Revive);
         revived
             .map(|(kind, _)| (kind, Some(field)))
-            .or_else(|| self.removal(key, field))
+            .or_else(|| self.check_removal(key, field))
     }
 
     /// Checks the removal of a member or field.
-    fn removal<'c>(&mut self, key: KeyHash, member: &'c [u8]) -> Option<Found<'c>> {
-        self.removed(key, member)
+    fn check_removal<'c>(&mut self, key: KeyHash, member: &'c [u8]) -> Option<Found<'c>> {
+        self.check_removed_item(key, member)
             .map(|kind| (kind, (kind == RaceKind::Remove).then_some(member)))
     }
 
     /// Checks the removal of a member, a field, or the element at a position.
-    fn removed(&mut self, key: KeyHash, member: impl Hash) -> Option<RaceKind> {
+    fn check_removed_item(&mut self, key: KeyHash, member: impl Hash) -> Option<RaceKind> {
         self.checks += 1;
-        let same = self.claimed(
+        let same = self.take_claim(
             key,
             self.claims.of_member(Direction::Removed, member),
             RaceKind::Remove,
         );
-        let (kind, _) = same
-            .or_else(|| self.claimed(key, Claim::Counted(Direction::Removed), RaceKind::Count))?;
+        let (kind, _) = same.or_else(|| {
+            self.take_claim(key, Claim::Counted(Direction::Removed), RaceKind::Count)
+        })?;
         Some(kind)
     }
 
     /// Returns a race of a kind if an unseen write has made a claim.
-    fn claimed(&mut self, key: KeyHash, claim: Claim, kind: RaceKind) -> Option<Found<'static>> {
+    fn take_claim(&mut self, key: KeyHash, claim: Claim, kind: RaceKind) -> Option<Found<'static>> {
         self.claims
             .take(key, claim, self.seen)
             .map(|_| (kind, None))
@@ -578,7 +587,7 @@ impl<'a> Unseen<'a> {
     }
 
     /// Returns true if a change is one of the unseen writes.
-    const fn has(&self, dot: Dot) -> bool {
+    const fn is_unseen(&self, dot: Dot) -> bool {
         dot.incarnation() == self.me && dot.number() > self.seen
     }
 }

@@ -309,7 +309,7 @@ fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() 
             say(&mut paris, line);
             pass(&mut paris, &mut tokyo);
         }
-        paris.expire(0, paris.now(), &paris.version(), 10);
+        paris.remove_expired(0, paris.now(), &paris.version(), 10);
         for site in [&mut paris, &mut tokyo] {
             apply(site, &late);
         }
@@ -319,7 +319,7 @@ fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() 
         );
 
         for site in [&mut paris, &mut tokyo] {
-            site.expire(0, site.now(), &site.version(), 10);
+            site.remove_expired(0, site.now(), &site.version(), 10);
         }
         exchange(&mut paris, &mut tokyo);
         assert_eq!(say(&mut paris, read), say(&mut tokyo, read), "{ttl}");

@@ -20,7 +20,7 @@ fn databases_are_separate_and_replicated() {
         "earlier releases would show the keys under other names"
     );
 
-    paris.write_format(FORMAT);
+    paris.upgrade_format(FORMAT);
     let array = Reply::Array;
     for (database, line, reply) in [
         (0, "SET k zero", ok()),

@@ -330,7 +330,7 @@ fn a_site_that_has_applied_an_edit_lacks_no_value() {
     assert!(frames[0].bytes.len() < 100);
     for store in [&mut paris, &mut tokyo] {
         assert_eq!(
-            (say(store, "GETRANGE k 1999 -1"), store.missing()),
+            (say(store, "GETRANGE k 1999 -1"), store.missing_values()),
             (bulk("xparistokyo"), Vec::new())
         );
     }

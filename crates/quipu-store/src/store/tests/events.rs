@@ -99,7 +99,7 @@ fn sites(filters: [&str; 3]) -> [Store; 3] {
     let names = ["paris", "tokyo", "oslo"];
     let mut stores = names.map(crate::testing::old_store);
     for ((store, name), filter) in stores.iter_mut().zip(names).zip(filters) {
-        store.write_format(FORMAT);
+        store.upgrade_format(FORMAT);
         store.write_reserved(name.as_bytes(), b"there");
         let has_remote_writes = filter.contains('*');
         store.events.set_filter(EventFilter {

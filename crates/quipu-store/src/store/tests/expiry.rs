@@ -13,7 +13,7 @@ fn say_at(store: &mut Store, time: u64, lines: &str) {
 /// Removes what has expired at a site that assumes it has no peers.
 fn expire_alone(store: &mut Store, time: u64) {
     store.set_time(time);
-    store.expire(0, time, &store.version(), 10);
+    store.remove_expired(0, time, &store.version(), 10);
 }
 
 #[test]

@@ -8,7 +8,7 @@ const NOW: u64 = 1_800_000_000_000;
 /// Starts a site that knows these frames and writes the latest format, with its clock at a time.
 fn start(site: &str, incarnation: u64, frames: &[Frame], time: u64) -> Store {
     let mut store = restart(site, incarnation, frames);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store.set_time(time);
     store
 }
@@ -150,14 +150,14 @@ fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
 fn tokens_after_an_upgrade_exceed_those_of_format_5() {
     for moves in [1, 7, 8, 9000] {
         let mut paris = old_store("paris");
-        paris.write_format(5);
+        paris.upgrade_format(5);
         (0..moves).for_each(|_| paris.set_home(b"", "paris", false));
         let old = next(&mut paris);
         // This store writes the newer format before the older frames arrive.
         let mut from_frames = store("paris", 2);
         apply(&mut from_frames, &frames_of(&mut paris));
         for mut store in [from_frames, from_snapshot(&mut paris)] {
-            store.write_format(FORMAT);
+            store.upgrade_format(FORMAT);
             let mut store = from_snapshot(&mut store);
             assert_eq!(say(&mut store, "QUIPU.FENCE lock"), Reply::Integer(old));
             assert!(next(&mut store) > old, "{moves}");
@@ -190,9 +190,9 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     assert_eq!(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), ok());
     pass(&mut tokyo, &mut paris);
     // The new home follows the clock of the old one.
-    assert_eq!(paris.handed_over(), Some((Vec::new(), NOW)));
+    assert_eq!(paris.unconfirmed_handover(), Some((Vec::new(), NOW)));
     paris.set_home(b"", "paris", false);
-    assert_eq!(paris.handed_over(), None);
+    assert_eq!(paris.unconfirmed_handover(), None);
 
     // An older move arrives late.
     let mut paris = from_snapshot(&mut paris);

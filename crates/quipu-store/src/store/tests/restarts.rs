@@ -67,7 +67,7 @@ fn restarts_do_not_make_counters_grow() {
         let mut store = restart("s", incarnation, &wal);
         store.fold_previous_incarnations(&store.version());
         say_all(&mut store, "INCR n; HINCRBY h f 1");
-        store.write_format(FORMAT);
+        store.upgrade_format(FORMAT);
         say(&mut store, "ZINCRBY z 1 m");
         let scalar = store
             .get(b"z")

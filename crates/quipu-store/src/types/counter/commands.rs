@@ -120,7 +120,7 @@ pub(crate) fn sum(
 
 /// Prepares an increment of a counter or field, and returns this incarnation's new sum.
 pub(crate) fn total_after(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
-    store.fold(at);
+    store.fold_sums(at);
     let own = store
         .keys
         .content(at.key)

@@ -35,7 +35,7 @@ fn hll_in_string(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
 fn convert_string(store: &mut Store, key: &[u8]) -> Result {
     if let Some(hll) = hll_in_string(store, key)? {
         let expiry = store.get(key).map_or(NEVER, Content::expiry);
-        store.empty(key);
+        store.reset_key(key);
         add_registers(store, key, &hll);
         if expiry != NEVER {
             store.set_expiry(key, expiry);

@@ -275,7 +275,7 @@ pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) -> b
 
 /// Adds members. `are_known` is true if the set has all of them.
 fn write_members(store: &mut Store, key: &[u8], members: &[&[u8]], are_known: bool) {
-    store.make(&Change::Add {
+    store.change_silently(&Change::Add {
         key: Bytes::new(key),
         members: as_bytes(members),
     });

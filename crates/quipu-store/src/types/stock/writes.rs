@@ -298,7 +298,7 @@ fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
 /// Writes the marker of a new generation, and returns its name.
 fn begin_generation(store: &mut Store, name: &[u8]) -> String {
     let mask = (1 << (4 * DIGITS)) - 1;
-    let time = interval(store.now()).max(store.passed(name));
+    let time = interval(store.now()).max(store.last_passed_expiry(name));
     let random = store.rng.u64(..) ^ store.directories.own();
     let marker = format!("@{:0DIGITS$x}{:0DIGITS$x}", time & mask, random & mask);
     store.write_field(name, marker.as_bytes(), b"0");

@@ -227,7 +227,8 @@ fn write_with_options(
     }
 
     // After an expiry, removing the old TTL is a change of its own. A new TTL makes that unnecessary.
-    let keeps_expiry = options.keeps_expiry || expiry.is_some() && store.passed(key) > 0;
+    let keeps_expiry =
+        options.keeps_expiry || expiry.is_some() && store.last_passed_expiry(key) > 0;
     if options.if_missing || options.comparison.is_some() {
         claim(store, key, value, keeps_expiry);
     } else if options.if_exists {

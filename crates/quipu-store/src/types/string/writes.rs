@@ -31,9 +31,9 @@ pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     // One lookup shows for most keys that they have neither hidden values nor increments.
     let is_plain = store.keys.is_missing_or_plain(key);
-    let hides = !is_plain && store.passed(key) > 0;
+    let hides = !is_plain && store.last_passed_expiry(key) > 0;
 
-    let rank = store.rank(key);
+    let rank = store.prepare_rank(key);
     // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
     // would overrule it.
     let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES {
@@ -44,7 +44,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let increments = if is_plain {
         Vec::new()
     } else {
-        store.increments_under(key)
+        store.prepare_removal(key)
     };
 
     store.change(&Change::Write {
@@ -97,7 +97,7 @@ pub(crate) fn set_bit(
     if is_one || changes {
         drop_expired_string(store, key);
         store.open_for_write(key);
-        store.make(&Change::Bit {
+        store.change_silently(&Change::Bit {
             key: Bytes::new(key),
             at,
             digit,
@@ -113,7 +113,7 @@ pub(crate) fn set_bit(
 /// bit would revive them.
 fn drop_expired_string(store: &mut Store, key: &[u8]) {
     let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
-    if store.passed(key) > 0
+    if store.last_passed_expiry(key) > 0
         && store.get(key).is_none()
         && store.keys.object(key).is_some_and(has_string)
     {
@@ -132,7 +132,7 @@ pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
     if store.keys.has_edits() {
         store
             .keys
-            .with_edits(key, &|scalar| scalar.redo_edits(&store.history));
+            .change_edited_string(key, &|scalar| scalar.redo_edits(&store.history));
     }
 }
 
@@ -208,7 +208,7 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
         return;
     };
 
-    let increments = store.increments_under(key);
+    let increments = store.prepare_removal(key);
     let key = Bytes::new(key);
     let from = from as u64;
     let bytes = Bytes::new(bytes);

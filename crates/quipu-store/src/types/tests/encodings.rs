@@ -17,7 +17,7 @@ struct Cluster {
 
 fn store(site: usize, incarnation: u64, format: u8) -> Store {
     let mut store = Store::new(id(&format!("s{site}"), incarnation), 7);
-    store.write_format(format);
+    store.upgrade_format(format);
     store.set_time(1_000_000);
     store
 }

@@ -69,7 +69,7 @@ impl Cluster {
             .map(|name| Store::new(id(name, 1), 7))
             .collect();
         for site in &mut sites {
-            site.write_format(format);
+            site.upgrade_format(format);
         }
 
         let mut cluster = Self {
@@ -111,9 +111,9 @@ impl Cluster {
             Step::Collect(site) => {
                 self.heal();
                 let version = self.sites[site].version();
-                self.sites[site].expire(0, self.now, &version, 100);
+                self.sites[site].remove_expired(0, self.now, &version, 100);
             }
-            Step::Upgrade(site) => self.sites[site].write_format(FORMAT),
+            Step::Upgrade(site) => self.sites[site].upgrade_format(FORMAT),
             Step::Wait(millis) => self.now += millis,
         }
 

@@ -37,7 +37,7 @@ pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[
         .map(|(member, score)| (Bytes::new(member), *score + 0.0))
         .collect();
     let time = store.now();
-    store.make(&part(key, ScoreChange::Write { time, rule, scores }));
+    store.change_silently(&part(key, ScoreChange::Write { time, rule, scores }));
     if !are_known {
         store.notify(key);
     }

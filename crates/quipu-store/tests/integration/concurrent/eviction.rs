@@ -55,7 +55,7 @@ fn keys_that_another_site_uses_are_not_taken_first() {
             for key in 0..20 {
                 sites.call(1, &line.replace("KEY", &(key % 10).to_string()));
             }
-            let read = sites.stores[1].keys.take_read();
+            let read = sites.stores[1].keys.take_recent_reads();
             // Each key is reported once a minute.
             assert_eq!(read.len(), if line.starts_with("GET") { 10 } else { 0 });
             sites.stores[0].keys.record_remote_reads(&read);

@@ -34,7 +34,7 @@ fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2
 fn remove_expired(sites: &mut Sites, since: u64, until: u64) {
     let version: VersionVector = sites.stores[0].version();
     for store in &mut sites.stores {
-        store.expire(since, until, &version, 100);
+        store.remove_expired(since, until, &version, 100);
     }
     sites.heal();
 }
@@ -246,7 +246,7 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     store.set_time(BEGIN + 100_000);
     let known = store.version();
     assert_ne!(known, version);
-    store.expire(BEGIN + 20_000, BEGIN + 100_000, &known, 100);
+    store.remove_expired(BEGIN + 20_000, BEGIN + 100_000, &known, 100);
     assert_eq!(store.keys.stored_len(), 1);
 
     // The other site has extended what it knows.
@@ -404,7 +404,7 @@ fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_
 #[test]
 fn a_call_gives_up_if_too_many_expiries_are_not_known_everywhere() {
     let mut store = Store::new(ReplicaId::new(NodeName::new("a"), 1), 1);
-    store.write_format(FORMAT);
+    store.upgrade_format(FORMAT);
     store.set_time(BEGIN);
     let set = |store: &mut Store, key: &str, seconds: &str| {
         let args = ["SET", key, "v", "EX", seconds].map(str::as_bytes);
@@ -420,6 +420,6 @@ fn a_call_gives_up_if_too_many_expiries_are_not_known_everywhere() {
     store.set_time(BEGIN + 60_000);
 
     // The other site has returned, and lacks 100 expiries that are earlier than the known one.
-    assert_eq!(store.expire(0, BEGIN + 60_000, &known, 10), 0);
-    assert_eq!(store.expire(0, BEGIN + 60_000, &known, 11), 1);
+    assert_eq!(store.remove_expired(0, BEGIN + 60_000, &known, 10), 0);
+    assert_eq!(store.remove_expired(0, BEGIN + 60_000, &known, 11), 1);
 }

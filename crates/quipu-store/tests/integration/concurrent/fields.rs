@@ -22,7 +22,7 @@ fn known(commands: &str) -> Sites {
 fn remove_expired(sites: &mut Sites, since: u64) -> usize {
     let version = sites.stores[0].version();
     let now = sites.stores[0].now();
-    let count = sites.stores[0].expire(since, now, &version, 100);
+    let count = sites.stores[0].remove_expired(since, now, &version, 100);
     sites.heal();
     count
 }
@@ -203,7 +203,7 @@ fn a_field_stays_until_all_members_have_passed_its_expiry() {
     let mut sites = known("HSETEX h EX 60 FIELDS 1 f 1");
     let version = sites.stores[0].version();
     sites.stores[0].set_time(BEGIN + 100_000);
-    sites.stores[0].expire(0, BEGIN + 30_000, &version, 100);
+    sites.stores[0].remove_expired(0, BEGIN + 30_000, &version, 100);
     sites.call(1, "HPERSIST h FIELDS 1 f");
     sites.heal();
     assert_eq!(answers(&mut sites, "HGET h f"), ["1", "1"]);

@@ -115,7 +115,7 @@ fn an_expired_counter_begins_anew_without_the_events_that_it_had() {
         sites.set_time(super::BEGIN + 10_000);
         if removes {
             let version = sites.stores[0].version();
-            sites.stores[0].expire(0, super::BEGIN + 10_000, &version, 100);
+            sites.stores[0].remove_expired(0, super::BEGIN + 10_000, &version, 100);
             sites.heal();
         }
 

@@ -150,7 +150,7 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
     let mut sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y"), 0);
     advance_to(&mut sites, 700);
     let version = sites.stores[0].version();
-    sites.stores[0].expire(0, BEGIN + 700_000, &version, 10);
+    sites.stores[0].remove_expired(0, BEGIN + 700_000, &version, 10);
     sites.heal();
     assert_eq!(
         sites.stores.each_ref().map(|store| store.keys.stored_len()),

@@ -175,7 +175,7 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
 #[test]
 fn a_transfer_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
     let mut sites = shops_of(5);
-    sites.write_format(FORMAT);
+    sites.upgrade_format(FORMAT);
 
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(1, "DEL k");
@@ -195,7 +195,7 @@ fn the_giver_reports_a_removal_beside_a_transfer_without_a_generation() {
     ] {
         let mut sites = shops_of(format);
         for store in &mut sites.stores {
-            store.write_format(FORMAT);
+            store.upgrade_format(FORMAT);
             store.races.mark_recovered();
         }
 
@@ -323,7 +323,7 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
     };
     assert_eq!(fields, [Reply::Bulk(b"a:0000000000000001".to_vec())]);
 
-    sites.write_format(FORMAT);
+    sites.upgrade_format(FORMAT);
     sites.call(1, "QUIPU.STOCK ADD k 2");
     assert_eq!(shown(&mut sites), [(10, 12), (2, 12)]);
 
@@ -427,7 +427,7 @@ fn a_sale_stays_while_an_absent_site_can_extend_the_ttl_of_the_stock() {
     sites.heal();
     for store in &mut sites.stores {
         store.set_time(BEGIN + 9000);
-        store.expire(BEGIN + 1000, BEGIN + 9000, &store.version(), 10);
+        store.remove_expired(BEGIN + 1000, BEGIN + 9000, &store.version(), 10);
     }
 
     for frame in absent.take_frames() {

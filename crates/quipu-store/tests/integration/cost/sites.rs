@@ -23,7 +23,7 @@ impl Sites {
     pub(super) fn new(size: usize, shorter: usize) -> Self {
         let stores = ["paris", "tokyo"].map(|name| {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-            store.write_format(FORMAT);
+            store.upgrade_format(FORMAT);
             store.set_time(NOW);
             store
         });

@@ -110,7 +110,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     store.open_for_write(key);
     claim(store, key, position, false);
     if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
-        store.make(&Change::Part {
+        store.change_silently(&Change::Part {
             key: Bytes::new(key),
             change: AnyChange::Source(MarkSource),
         });
