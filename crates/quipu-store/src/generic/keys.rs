@@ -14,7 +14,7 @@ use crate::protocol::{
 };
 use crate::store::class::{GENERIC, NEW};
 use crate::store::{Store, races};
-use crate::types::stock::writes::{check_stock_stays, renew_stock};
+use crate::types::stock::writes::{check_stock_rename, renew_stock};
 use crate::types::string::writes::write_string;
 use crate::types::{ENTRY, Kind, Typed};
 
@@ -240,7 +240,7 @@ pub(crate) fn rename_key(
     to: &[u8],
     [from_event, to_event]: [&'static str; 2],
 ) -> Result<bool> {
-    check_stock_stays(store, from)?;
+    check_stock_rename(store, from)?;
     let exists = copy_key(store, from, to);
     if exists {
         store.clear(from);

@@ -49,7 +49,7 @@ impl Object {
 
     /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
     pub(crate) fn expiries_to_keep(&self, passed: u64, history: &History) -> Vec<u64> {
-        let written = self.expiries.written(history);
+        let written = self.expiries.write_times(history);
         self.expiries.kept(passed, |times| {
             self.has(&|dot| times.contains(&written.at(dot)))
         })
@@ -63,7 +63,7 @@ impl Object {
         until: u64,
         history: &History,
     ) -> (u64, BTreeMap<Incarnation, u64>) {
-        let written = self.expiries.written(history);
+        let written = self.expiries.write_times(history);
 
         // Find each incarnation's first value that stays. `has` serves as a visitor here.
         let bounds = RefCell::new(BTreeMap::new());
@@ -103,7 +103,7 @@ impl Object {
 
         let until = self
             .expiries
-            .last(self.expiries.written(env.history).at(dot));
+            .last(self.expiries.write_times(env.history).at(dot));
         if until > self.hidden_until() {
             let scalar = std::mem::take(&mut self.scalar);
             let parts = std::mem::take(&mut self.parts);
@@ -136,7 +136,7 @@ impl Object {
         // Find the last expiry that leaves a visible value.
         self.join_expired(env.seed);
         while until > 0 {
-            let written = self.expiries.written(env.history);
+            let written = self.expiries.write_times(env.history);
             let content = self.split_off(&|dot| written.at(dot) < until, env.seed);
             if self.has_value() {
                 self.expired = Some(Box::new(Expired { until, content }));
@@ -210,7 +210,7 @@ impl Object {
         let Some(mut expired) = self.expired.take() else {
             return self.with_scalar(at, env.seed, change);
         };
-        let written = self.expiries.written(env.history);
+        let written = self.expiries.write_times(env.history);
         let until = expired.until;
         let mut old = Scalar::default();
         expired
@@ -244,7 +244,7 @@ impl Object {
         let Some(mut expired) = self.expired.take() else {
             return change(&mut self.parts);
         };
-        let written = self.expiries.written(env.history);
+        let written = self.expiries.write_times(env.history);
         let until = expired.until;
 
         self.parts
@@ -260,7 +260,7 @@ impl Object {
         let mut parts = &mut self.parts;
         if let Some(expired) = &mut self.expired {
             let mut others = &mut expired.content.parts;
-            if self.expiries.written(env.history).at(author.dot) < expired.until {
+            if self.expiries.write_times(env.history).at(author.dot) < expired.until {
                 std::mem::swap(&mut parts, &mut others);
             }
             remove_members(others, members, author);

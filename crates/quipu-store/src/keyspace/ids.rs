@@ -91,9 +91,9 @@ impl Object {
     fn without_excluded<'a>(&self, visible: Visible<'a>) -> Visible<'a> {
         if let Visible::Sum(sum) = &visible
             && let Some(ids) = self.ids()
-            && ids.excludes()
+            && ids.has_exclusions()
         {
-            return Visible::Sum(sum.minus(&ids.excluded(|dot| self.scalar.sum_with(dot))));
+            return Visible::Sum(sum.minus(&ids.excluded_sum(|dot| self.scalar.sum_with(dot))));
         }
         visible
     }
@@ -101,7 +101,7 @@ impl Object {
     /// Returns the units that are refunded to a share of a stock, because another site has made the same
     /// sales.
     pub(crate) fn refund(&self, share: &[u8]) -> i64 {
-        let Some(ids) = self.ids().filter(|ids| ids.excludes()) else {
+        let Some(ids) = self.ids().filter(|ids| ids.has_exclusions()) else {
             return 0;
         };
         let shares: Vec<_> = self
@@ -110,7 +110,7 @@ impl Object {
             .flat_map(Fields::counters)
             .collect();
 
-        let excluded = ids.excluded(|dot| {
+        let excluded = ids.excluded_sum(|dot| {
             let (field, first) =
                 oldest_sum_with(dot, shares.iter().map(|(field, sums)| (*field, &**sums)))?;
             (field == share).then_some(first)
@@ -121,7 +121,7 @@ impl Object {
     /// Appends a stock with its refunds as RDB, and returns the type byte. Returns `None` if there
     /// are no refunds.
     pub(super) fn put_refunded(&self, bytes: &mut Vec<u8>, history: &History) -> Option<u8> {
-        if !self.ids()?.excludes() {
+        if !self.ids()?.has_exclusions() {
             return None;
         }
         let fields = Fields::of(self.visible_part()?)?;

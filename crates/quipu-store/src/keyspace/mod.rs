@@ -475,7 +475,7 @@ impl Keyspace {
                 });
             } else if author.dot.number() == history.known(me) {
                 // The change is new, not replayed.
-                is_expiring = change.writes() && object.expiry() != NEVER;
+                is_expiring = change.can_add_value() && object.expiry() != NEVER;
             }
         });
         self.lazy_free = lazy_free;

@@ -249,9 +249,9 @@ impl Object {
 impl Object {
     /// Applies a change. Returns true if existing entries may have moved to other cells.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) -> bool {
-        self.scalar.expect_change(author.dot, env.history);
-        self.scalar.check_old_bits(change, author, env.history);
-        if change.writes() {
+        self.scalar.detect_replay(author.dot, env.history);
+        self.scalar.record_bit_conflict(change, author, env.history);
+        if change.can_add_value() {
             self.prepare_write(author.dot, env);
         }
 
@@ -270,7 +270,7 @@ impl Object {
         }
 
         self.tidy();
-        if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
+        if change.affects_expiries() || self.expired.is_some() && !self.has_value() {
             is_moved |= self.recompute_split(env);
         }
         is_moved
@@ -367,7 +367,7 @@ impl Object {
                 if let Some(incarnation) = env.history.find(*incarnation) {
                     let dot = Dot::new(incarnation, (*number).max(1));
                     self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
-                        scalar.state(dot, value);
+                        scalar.set_full_value(dot, value);
                     });
                 }
             }
@@ -383,7 +383,7 @@ impl Object {
         mark: u64,
         env: Env<'_>,
     ) {
-        let written = self.expiries.written(env.history);
+        let written = self.expiries.write_times(env.history);
         let until = self.hidden_until();
         let is_old = |dot: Dot| written.at(dot) < until;
 
@@ -447,7 +447,7 @@ impl Object {
     /// Edits the string. A new edit leaves hidden values as they are, because joining them takes linear time.
     fn edit_string(&mut self, dot: Dot, env: Env<'_>, edit: &dyn Fn(&mut Scalar)) {
         if self.expired.is_none()
-            || self.expiries.written(env.history).at(dot) >= self.hidden_until()
+            || self.expiries.write_times(env.history).at(dot) >= self.hidden_until()
         {
             edit(&mut self.scalar);
         } else {
@@ -495,7 +495,9 @@ impl Object {
                 };
                 self.expiries.replace(author, expiry, keeps);
             }
-            Change::Retain { since, until, .. } => self.expiries.retain(author, *since, *until),
+            Change::Retain { since, until, .. } => {
+                self.expiries.add_retained(author, *since, *until)
+            }
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
             _ => {}
         }

@@ -188,7 +188,7 @@ impl Replay {
             _ => {}
         }
 
-        if !change.is_of_expiries() || matches!(change, Change::Retain { .. }) {
+        if !change.affects_expiries() || matches!(change, Change::Retain { .. }) {
             return;
         }
         if is_source && is_recorded {

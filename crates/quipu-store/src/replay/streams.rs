@@ -4,7 +4,7 @@ use super::{PRODUCER_IDS, SourceCall, Translation, find_list, number};
 use crate::protocol::is;
 use crate::types::Stream;
 use crate::types::stream::commands::deletion::References;
-use crate::types::stream::commands::id;
+use crate::types::stream::commands::parse_id;
 use crate::types::stream::id::Id;
 
 /// The options of `XADD` and `XTRIM`, and the arguments after them.
@@ -65,7 +65,7 @@ impl<'a, 'b> TrimOptions<'a, 'b> {
 
         let limit = self.trim.last()?;
         Some(if is(self.trim[0], "minid") {
-            let first = id(limit, 0).ok()?;
+            let first = parse_id(limit, 0).ok()?;
             ids.take_while(|id| *id < first)
                 .filter(may_remove)
                 .collect()
@@ -93,9 +93,9 @@ pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 
     // Clients may have added newer entries here.
     let mut add = Translation::of(&[&[b"XADD", call.key, b"LATE"], options.rest].concat());
-    add.calls[0].entry_id = id(new, 0).ok();
+    add.calls[0].entry_id = parse_id(new, 0).ok();
     add.divergence = options.has_producer.then_some(PRODUCER_IDS);
-    trim(add, call, &options, id(new, 0).ok())
+    trim(add, call, &options, parse_id(new, 0).ok())
 }
 
 pub(super) fn xtrim<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
@@ -150,7 +150,7 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 
     let mut all = Translation::default();
     for text in ids {
-        let id = id(text, 0).ok()?;
+        let id = parse_id(text, 0).ok()?;
         let Some(before) = group
             .pending
             .at(id)

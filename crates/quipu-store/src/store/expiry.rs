@@ -152,7 +152,7 @@ pub(super) fn kept_expiries(
     since: u64,
     until: u64,
 ) -> Option<Vec<u64>> {
-    let written = object.expiries.written(history);
+    let written = object.expiries.write_times(history);
     let passed = object.last_passed_expiry(until);
     let is_new = |dot| history.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;

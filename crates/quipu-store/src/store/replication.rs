@@ -425,7 +425,7 @@ impl Store {
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
             let is_late = header.time.saturating_add(TIME_RETENTION) < self.now;
             let is_of_expiries =
-                |it: &Change<'_>| it.is_of_expiries() || matches!(it, Change::Field { .. });
+                |it: &Change<'_>| it.affects_expiries() || matches!(it, Change::Field { .. });
             if is_late && parsed.changes.iter().any(is_of_expiries) {
                 report_forgotten_times(self, &parsed);
                 self.history.backdate_seen(incarnation, header.time);

@@ -356,7 +356,7 @@ impl Store {
 
         let until = object.last_passed_expiry(until);
         let (increments, scores) = {
-            let written = object.expiries.written(&self.history);
+            let written = object.expiries.write_times(&self.history);
             let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
             let increments = self.sums().in_object(object, is_old);
             let scores = self.sums().in_scores(Content::Object(object), is_old);
@@ -429,7 +429,9 @@ impl Store {
             Some(content) if content.expiry() <= self.now => return,
             Some(Content::Object(object)) if object.expired.is_some() => return,
             // The sum would hide which increments it contains.
-            Some(Content::Object(object)) if object.ids().is_some_and(Ids::excludes) => return,
+            Some(Content::Object(object)) if object.ids().is_some_and(Ids::has_exclusions) => {
+                return;
+            }
             Some(Content::Hash(fields))
                 if at
                     .field

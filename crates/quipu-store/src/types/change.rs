@@ -343,7 +343,7 @@ impl Change<'_> {
     }
 
     /// Returns true if the change can add a value. Removals and expiries add none.
-    pub(crate) fn writes(&self) -> bool {
+    pub(crate) fn can_add_value(&self) -> bool {
         match self {
             Self::Part { change, .. } => change.adds(),
             Self::Bit { digit, .. } => *digit != Digit::Zero,
@@ -439,7 +439,7 @@ impl Change<'_> {
     }
 
     /// Returns true if the change can affect the expiries of its key.
-    pub(crate) const fn is_of_expiries(&self) -> bool {
+    pub(crate) const fn affects_expiries(&self) -> bool {
         match self {
             Self::Write {
                 at, keeps_expiry, ..

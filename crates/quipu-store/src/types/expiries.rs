@@ -177,7 +177,7 @@ impl Expiries {
                 one.until
             }
             _ => self
-                .counting()
+                .effective()
                 .filter(|until| *until > time)
                 .min()
                 .unwrap_or(NEVER),
@@ -189,7 +189,7 @@ impl Expiries {
         if self.0.iter().all(|expiry| expiry.until > time) {
             return 0;
         }
-        self.counting()
+        self.effective()
             .filter(|until| *until <= time)
             .max()
             .unwrap_or(0)
@@ -207,7 +207,7 @@ impl Expiries {
     }
 
     /// Returns the effective expiries: those that no other expiry extended before they passed.
-    fn counting(&self) -> impl Iterator<Item = u64> {
+    fn effective(&self) -> impl Iterator<Item = u64> {
         let is_extended = |one: &Expiry| {
             self.0
                 .iter()
@@ -303,7 +303,7 @@ impl Expiries {
     }
 
     /// Returns the times of the values under the key.
-    pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
+    pub(crate) fn write_times<'a>(&self, history: &'a History) -> WriteTimes<'a> {
         let mut marks = SmallVec::<[(Dot, u64); 2]>::new();
         for mark in self.marks() {
             marks.push((mark.dot, mark.since));
@@ -373,7 +373,7 @@ impl Expiries {
     }
 
     /// Adds a retained expiry. It replaces the retained ones that the author had seen and that end after `since`.
-    pub(crate) fn retain(&mut self, author: &Author<'_>, since: u64, until: u64) {
+    pub(crate) fn add_retained(&mut self, author: &Author<'_>, since: u64, until: u64) {
         self.0
             .retain(|old| !(old.is_retained() && old.until > since && author.has_seen(old.dot)));
         self.0.push(Expiry::retained(author.dot, since, until));

@@ -41,7 +41,7 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
     let visible = store
         .of_kind(key, Kind::String)?
         .map(|content| content.visible(&store.history));
-    let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
+    let sum = integer_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     store.increment(key, &by.into());
     store.raise(STRING, "incrby", key);
     reply(out, sum)
@@ -49,7 +49,11 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
 
 /// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits.
 /// An increment that returns to the range is then accepted.
-pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorReply) -> Result<i64> {
+pub(crate) fn integer_sum(
+    visible: Option<&Visible<'_>>,
+    by: i64,
+    error: ErrorReply,
+) -> Result<i64> {
     let before = match visible {
         None | Some(Visible::Nothing) => Some(Number::ZERO),
         Some(Visible::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
@@ -73,12 +77,12 @@ pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorRepl
 pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     store.of_kind(key, Kind::String)?;
-    let by = decimal(args[1], ErrorReply::INFINITE)?;
+    let by = parse_decimal(args[1], ErrorReply::INFINITE)?;
     store.refresh(key);
     let visible = store
         .get(key)
         .map(|content| content.visible(&store.history));
-    let sum = sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
+    let sum = decimal_sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
 
     store.raise_if_new(key);
     store.increment(key, &by);
@@ -87,7 +91,7 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 }
 
 /// Parses a decimal. Fails with `infinite` if the text stands for infinity.
-pub(crate) fn decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
+pub(crate) fn parse_decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
     let magnitude = text
         .strip_prefix(b"-")
         .or_else(|| text.strip_prefix(b"+"))
@@ -101,7 +105,7 @@ pub(crate) fn decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
 }
 
 /// Returns the result of a decimal increment.
-pub(crate) fn sum(
+pub(crate) fn decimal_sum(
     store: &Store,
     visible: Option<&Visible<'_>>,
     by: &Number,
@@ -119,7 +123,7 @@ pub(crate) fn sum(
 }
 
 /// Prepares an increment of a counter or field, and returns this incarnation's new sum.
-pub(crate) fn total_after(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
+pub(crate) fn prepare_increment(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
     store.fold_sums(at);
     let own = store
         .keys

@@ -21,7 +21,7 @@ use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::{Container, OVERHEAD, Table};
 use crate::number::Number;
 use crate::types::change::FieldSum;
-use crate::types::string::mark;
+use crate::types::string::record_latest;
 use crate::types::{ApplyContext, ENTRY, Part};
 
 /// Maximum number of ids of a key that are examined at a time.
@@ -56,7 +56,7 @@ type SumOf<'a> = &'a dyn Fn(Dot) -> Option<(usize, u64)>;
 pub(crate) struct Ids {
     table: Table<IdIncrements>,
     /// The cells of the ids with several increments.
-    several: BTreeSet<u32>,
+    duplicates: BTreeSet<u32>,
     /// The increments that do not count.
     excluded: BTreeMap<Dot, i64>,
     /// The sum of the excluded increments of each incarnation, so that a read need not add them up.
@@ -89,7 +89,7 @@ impl Ids {
     }
 
     /// Returns the sum of the counter's excluded increments. `sum_of` returns the sum with an increment.
-    pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
+    pub(crate) fn excluded_sum(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
         let mut all = Number::ZERO;
         for (&incarnation, total) in &self.totals {
             let dots = Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING);
@@ -111,7 +111,7 @@ impl Ids {
     }
 
     /// Returns true if some increments do not count.
-    pub(crate) fn excludes(&self) -> bool {
+    pub(crate) fn has_exclusions(&self) -> bool {
         !self.excluded.is_empty()
     }
 
@@ -131,7 +131,7 @@ impl Ids {
                 && increments.iter().all(|one| is_over(one.dot))
             {
                 self.table.remove(cell);
-                self.several.remove(&cell);
+                self.duplicates.remove(&cell);
             }
         }
 
@@ -231,7 +231,7 @@ impl Ids {
                 .collect();
             known.extend(new);
             if known.len() > 1 {
-                self.several.insert(cell);
+                self.duplicates.insert(cell);
             }
         }
         cell
@@ -268,7 +268,7 @@ impl Part for Ids {
         }
 
         let cell = self.add(&change.id, &[increment]);
-        if self.several.contains(&cell) {
+        if self.duplicates.contains(&cell) {
             self.exclude(cell, self.first_at(cell, history));
         }
     }
@@ -279,11 +279,11 @@ impl Part for Ids {
             .filter(|(of, seen)| *of != author.dot.incarnation() && **seen > 0);
         let seen = seen.map(|(of, seen)| Dot::new(of, *seen));
         for dot in seen.chain([author.dot]) {
-            mark(&mut self.removed, dot);
+            record_latest(&mut self.removed, dot);
         }
 
         self.retain_excluded(|ids, dot| !ids.is_removed(dot));
-        for cell in self.several.iter().copied().collect::<Vec<_>>() {
+        for cell in self.duplicates.iter().copied().collect::<Vec<_>>() {
             self.exclude(cell, None);
         }
     }
@@ -333,7 +333,7 @@ impl Container for Ids {
     fn new(seed: u64) -> Self {
         Self {
             table: Table::new(seed),
-            several: BTreeSet::new(),
+            duplicates: BTreeSet::new(),
             excluded: BTreeMap::new(),
             totals: BTreeMap::new(),
             removed: Vec::new(),
@@ -362,7 +362,7 @@ impl Container for Ids {
             self.add_excluded(dot, by);
         }
         for dot in other.removed {
-            mark(&mut self.removed, dot);
+            record_latest(&mut self.removed, dot);
         }
     }
 
@@ -417,7 +417,7 @@ impl Container for Ids {
             self.add_excluded(name(dot), by);
         }
         for dot in snapshot.removed {
-            mark(&mut self.removed, name(dot));
+            record_latest(&mut self.removed, name(dot));
         }
     }
 
@@ -439,7 +439,7 @@ impl Container for Ids {
         }
 
         for dot in self.removed.iter().chain(&other.removed) {
-            mark(&mut all.removed, *dot);
+            record_latest(&mut all.removed, *dot);
         }
 
         // Each store may have coalesced old exclusions differently, so take those that both know
@@ -454,7 +454,7 @@ impl Container for Ids {
             }
         }
 
-        for cell in all.several.clone() {
+        for cell in all.duplicates.clone() {
             all.exclude(cell, all.first_at(cell, history));
         }
         *self = all;

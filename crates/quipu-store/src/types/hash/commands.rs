@@ -18,10 +18,10 @@ use crate::protocol::{
 use crate::store::class::HASH;
 use crate::store::fields::{self, Lifetime};
 use crate::store::{Portable, Store, races};
-use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
+use crate::types::counter::commands::{decimal_sum, integer_sum, parse_decimal, prepare_increment};
 use crate::types::stock::writes::renew_stock;
 use crate::types::string::Visible;
-use crate::types::string::expiry::shown;
+use crate::types::string::expiry::visible_value;
 use crate::types::{Change, Few, Target, distinct_names};
 
 /// Maximum size of the fields and values of one change, in bytes. A frame can end between larger ones.
@@ -201,7 +201,7 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let field = args[1];
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
-    let sum = whole_sum(visible.as_ref(), by, ErrorReply::FIELD_NOT_INTEGER)?;
+    let sum = integer_sum(visible.as_ref(), by, ErrorReply::FIELD_NOT_INTEGER)?;
 
     store.open_for_write(key);
     increment_field(store, key, field, Number::from(by));
@@ -212,9 +212,9 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let field = args[1];
-    let by = decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
+    let by = parse_decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
-    let sum = sum(store, visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
+    let sum = decimal_sum(store, visible.as_ref(), &by, ErrorReply::FIELD_NOT_FLOAT)?;
 
     store.open_for_write(key);
     increment_field(store, key, field, by);
@@ -234,7 +234,7 @@ pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
             let pairs = found.into_iter().map(|(field, scalar)| {
-                let value = shown(scalar, &store.history).to_bytes();
+                let value = visible_value(scalar, &store.history).to_bytes();
                 (field, value.unwrap_or_default())
             });
             (next, pairs.collect())
@@ -260,7 +260,7 @@ pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
     fields::refresh(store, key, field);
     let at = Target::field(key, field);
-    let total = total_after(store, at, &by);
+    let total = prepare_increment(store, at, &by);
     store.change(&Change::Increment { at, total, by });
     fields::retain(store, key, field);
 }

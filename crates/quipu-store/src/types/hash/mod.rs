@@ -16,7 +16,9 @@ use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
-use super::string::expiry::{Timing, mark_of, open_increments, shown, timing, update_annotations};
+use super::string::expiry::{
+    Timing, mark_of, open_increments, timing, update_annotations, visible_value,
+};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, History, Incarnation, NEVER, real_expiry};
@@ -123,7 +125,7 @@ impl Fields {
                         .is_some_and(|schedule| has_passed(timing(scalar), schedule.now()))
                 };
                 let scalar = large.table.get(field).filter(|scalar| !is_hidden(scalar));
-                scalar.map_or(Visible::Nothing, |scalar| shown(scalar, history))
+                scalar.map_or(Visible::Nothing, |scalar| visible_value(scalar, history))
             }
         }
     }
@@ -216,7 +218,7 @@ impl Fields {
             ),
             Self::Large(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
                 let (name, scalar) = large.table.at(cell)?;
-                Some((name, shown(scalar, history).to_bytes()?))
+                Some((name, visible_value(scalar, history).to_bytes()?))
             })),
         }
     }
@@ -230,7 +232,7 @@ impl Fields {
                 .map(|entry| (entry.name, packed::visible(entry.encoding, entry.value)))?,
             Self::Large(large) => {
                 let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
-                (name, shown(scalar, history))
+                (name, visible_value(scalar, history))
             }
         };
         Some((name, visible.to_bytes()?))

@@ -6,7 +6,7 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 use smallvec::smallvec;
 
-use super::position::{ListPosition, Step, mark_of};
+use super::position::{ListPosition, Step, author_hash};
 use super::{Element, List, ListChange, Spans};
 use crate::database::key_at;
 use crate::format::{LISTS, POPPED_POSITIONS};
@@ -118,8 +118,8 @@ fn take_elements(
     }
 
     if count > 0 {
-        let removed = between(list, range).into_iter().collect();
-        claim_elements(store, key, removed);
+        let removed = span_of(list, range).into_iter().collect();
+        cut_and_record(store, key, removed);
         store.raise_removal(LIST, pop_event(is_head), key);
     }
     taken
@@ -154,12 +154,12 @@ fn take_element<T>(
     };
     let position = element.position();
     let result = read(element);
-    claim_elements(store, key, smallvec![(position, None)]);
+    cut_and_record(store, key, smallvec![(position, None)]);
     Ok(Some(result))
 }
 
 /// Returns the first and last position in a range of indexes, unless it is empty.
-fn between(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<ListPosition>)> {
+fn span_of(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<ListPosition>)> {
     let first = list.position(range.clone().next()?)?;
     Some((
         first,
@@ -172,7 +172,7 @@ fn between(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<Lis
 }
 
 /// Parses the name of an end. Returns true for the head.
-fn is_head(arg: &[u8]) -> Result<bool> {
+fn parse_is_head(arg: &[u8]) -> Result<bool> {
     choice(arg, &[("left", true), ("right", false)]).ok_or(ErrorReply::SYNTAX)
 }
 
@@ -330,7 +330,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             // The search ran from the tail.
             found.reverse();
         }
-        claim_elements(store, key, merge_adjacent(found));
+        cut_and_record(store, key, merge_adjacent(found));
         store.raise_removal(LIST, "lrem", key);
     }
     Ok(())
@@ -357,7 +357,7 @@ pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         let len = list.len();
         let kept = index_range(len, start, stop);
         let removed = [0..kept.start, kept.end..len].into_iter();
-        let removed = removed.filter_map(|range| between(list, range)).collect();
+        let removed = removed.filter_map(|range| span_of(list, range)).collect();
         cut_elements(store, args[0], removed);
         store.raise_removal(LIST, "ltrim", args[0]);
     }
@@ -366,7 +366,12 @@ pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    move_element(store, args, (is_head(args[2])?, is_head(args[3])?), out)
+    move_element(
+        store,
+        args,
+        (parse_is_head(args[2])?, parse_is_head(args[3])?),
+        out,
+    )
 }
 
 pub(crate) fn rpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -403,7 +408,7 @@ fn move_element(
 /// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
 pub(crate) fn lmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (keys, end, options) = keys_and_end(args)?;
-    let is_head = is_head(end)?;
+    let is_head = parse_is_head(end)?;
     let count = pop_count(options)?;
     for key in keys {
         if store.part::<List>(key)?.is_some() {
@@ -470,7 +475,7 @@ pub(crate) fn blocking_pop(
 
 /// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
 pub(crate) fn blmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let ends = (is_head(args[2])?, is_head(args[3])?);
+    let ends = (parse_is_head(args[2])?, parse_is_head(args[3])?);
     seconds(args[4])?;
     move_element(store, args, ends, out)
 }
@@ -526,7 +531,7 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
 
 /// Removes the elements between positions, and records the removal for the race detector. For commands whose
 /// reply reveals that they removed these elements.
-fn claim_elements(store: &mut Store, key: &[u8], ranges: Spans) {
+fn cut_and_record(store: &mut Store, key: &[u8], ranges: Spans) {
     let first = ranges.first().map(|(first, _)| first.clone());
     cut_elements(store, key, ranges);
     races::record_removed(store, key, first);
@@ -534,7 +539,10 @@ fn claim_elements(store: &mut Store, key: &[u8], ranges: Spans) {
 
 /// Returns the mark of this incarnation, and the lowest number of its next change.
 fn next_step(store: &Store) -> (u32, i64) {
-    (mark_of(store.id()), (store.last_number() + 1).cast_signed())
+    (
+        author_hash(store.id()),
+        (store.last_number() + 1).cast_signed(),
+    )
 }
 
 fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {

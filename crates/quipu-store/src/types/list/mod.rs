@@ -17,7 +17,7 @@ use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Few, Older, Part, extrapolate, put_texts};
 use crate::causal::{Author, History};
 use crate::collections::{Element, Sequence, Write};
-use position::{ListPosition, Step, mark_of};
+use position::{ListPosition, Step, author_hash};
 
 /// The number of elements that a push adds at a time. Limits the temporary memory.
 const BATCH: usize = 1024;
@@ -130,7 +130,7 @@ impl Part for List {
                 let number = if *is_head { -number } else { number };
                 let step = Step {
                     time: *time,
-                    author: mark_of(history.id(incarnation)),
+                    author: author_hash(history.id(incarnation)),
                     number,
                     index: 0,
                 };

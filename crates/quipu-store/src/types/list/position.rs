@@ -32,7 +32,7 @@ const GAP: i64 = 1 << 32;
 pub(crate) struct Step {
     /// The author's clock in ms, or a later time if the end of the list has one. Negative at the head.
     pub(crate) time: i64,
-    /// The [mark](mark_of) of the author.
+    /// The [mark](author_hash) of the author.
     pub(crate) author: u32,
     /// The number of the change. Negative at the head.
     pub(crate) number: i64,
@@ -50,7 +50,7 @@ pub(crate) struct ListPosition {
 
 /// Returns a hash of the author, which breaks ties between steps with the same time and number. All
 /// sites compute the same one.
-pub(crate) fn mark_of(author: ReplicaId) -> u32 {
+pub(crate) fn author_hash(author: ReplicaId) -> u32 {
     let bytes = author
         .node
         .as_str()

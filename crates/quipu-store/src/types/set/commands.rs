@@ -17,7 +17,7 @@ use crate::types::{Change, as_bytes, distinct, distinct_names};
 
 /// A set difference collects the members of a subtracted set, instead of searching in it, if that set is
 /// smaller by this factor.
-pub(crate) const SMALLER: usize = 8;
+pub(crate) const COLLECT_RATIO: usize = 8;
 
 /// Returns the members of a set, in no particular order.
 fn names(set: Option<&Members>) -> Vec<&[u8]> {
@@ -205,7 +205,7 @@ pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a
     for key in &keys[1..] {
         // Each key costs time in proportion to its own size at most.
         match store.part::<Members>(key)? {
-            Some(other) if other.len() < difference.len() / SMALLER => {
+            Some(other) if other.len() < difference.len() / COLLECT_RATIO => {
                 removed.extend(other.names());
             }
             Some(other) => difference.retain(|member| !other.contains(member)),

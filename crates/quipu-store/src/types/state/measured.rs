@@ -37,7 +37,7 @@ impl MeasuredState {
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
-        let delta = self.size_of(&other.state, other.size());
+        let delta = self.delta_size(&other.state, other.size());
         if !self.state.merge(&other.state) {
             return;
         }
@@ -115,7 +115,7 @@ impl MeasuredState {
         if estimated <= limit {
             return None;
         }
-        if !estimate.is_trial_due(self.size_of(delta, length), now) {
+        if !estimate.is_trial_due(self.delta_size(delta, length), now) {
             return Some(estimated);
         }
 
@@ -138,7 +138,7 @@ impl MeasuredState {
         None
     }
 
-    fn size_of(&self, delta: &AnyState, bytes: usize) -> DeltaSize {
+    fn delta_size(&self, delta: &AnyState, bytes: usize) -> DeltaSize {
         DeltaSize {
             bytes,
             deleted: self

@@ -23,7 +23,7 @@ const MAX_WAIT: u64 = 20_000;
 
 /// Returns a stock. Without the key there is nothing left.
 pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
-    let StockFields { valid, removed, .. } = shares(store, name)?;
+    let StockFields { valid, removed, .. } = read_stock_fields(store, name)?;
     let others = other_sites(store).map(|site| (site, 0)).collect();
     let mut stock = Stock {
         here: 0,
@@ -66,7 +66,7 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.open_for_write(name);
     let StockFields {
         generations, valid, ..
-    } = shares(store, name).unwrap_or_default();
+    } = read_stock_fields(store, name).unwrap_or_default();
     let generation = match generations
         .into_iter()
         .find(|generation| has_reached(store, generation))
@@ -100,7 +100,7 @@ pub(crate) fn take_stock(
     name: &[u8],
     mut count: i64,
 ) -> Option<Vec<(String, i64)>> {
-    let own = shares_for(store, name, count)?;
+    let own = sellable_shares(store, name, count)?;
 
     store.refresh(name);
     let mut all = Vec::new();
@@ -123,7 +123,7 @@ pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64
     }
 
     // A refund goes to the oldest sum that spans the sale. Extending that sum now keeps the refund in one share.
-    let valid = shares(store, name).unwrap_or_default().valid;
+    let valid = read_stock_fields(store, name).unwrap_or_default().valid;
     let sums = valid.iter().map(StockShare::name).filter_map(|field| {
         let at = Target::field(name, field.as_bytes());
         let sum = store.keys.content(name)?.own_increments(&at, store.me())?;
@@ -173,8 +173,8 @@ pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
 
 /// Fails if a key is a stock of which other sites have units. It must not be renamed, because they
 /// could sell these under the old name.
-pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
-    let Ok(shares) = shares(store, name) else {
+pub(crate) fn check_stock_rename(store: &Store, name: &[u8]) -> Result {
+    let Ok(shares) = read_stock_fields(store, name) else {
         return Ok(());
     };
     // Any other hash can have fields that look like shares without a generation.
@@ -198,7 +198,7 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
 /// Gives the copy of a stock its own generation. The old markers could bring back what was removed. The shares
 /// are read from the `original`, because its fields lack the refunds.
 pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
-    let Some(shares) = shares(store, original)
+    let Some(shares) = read_stock_fields(store, original)
         .ok()
         .filter(|shares| !shares.generations.is_empty())
     else {
@@ -222,12 +222,12 @@ pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
 
 /// Returns true if this site can sell units now.
 pub(crate) fn can_take_stock(store: &Store, name: &[u8], count: i64) -> bool {
-    shares_for(store, name, count).is_some()
+    sellable_shares(store, name, count).is_some()
 }
 
 /// Returns the shares from which this site can sell now, if they have enough.
-fn shares_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>> {
-    let mut own = shares(store, name).ok()?.valid;
+fn sellable_shares(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>> {
+    let mut own = read_stock_fields(store, name).ok()?.valid;
     own.retain(|share| {
         share.count > 0
             && store.directories.is_own(share.directory)
@@ -240,7 +240,7 @@ fn shares_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>>
 }
 
 /// Reads the fields of a stock. Without the key there are none.
-fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
+fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockFields> {
     let mut generations = Vec::new();
     let mut valid = Vec::new();
     for (field, value) in pairs(store, name)? {

@@ -199,15 +199,16 @@ impl Stream {
             .shared
             .iter()
             .filter_map(|id| self.entries.at(id))
-            .filter(|entry| !group.has(entry));
+            .filter(|entry| !group.has_delivered(entry));
 
         // A group whose cursor was set beyond the end also skips new entries up to that id.
         let skipped = self
             .entries
             .elements(0)
             .take_while(|entry| entry.compare(&group.first).is_le());
-        let skipped = skipped
-            .filter(|entry| !index.shared.contains(&entry.position()) && !group.has_dot(entry));
+        let skipped = skipped.filter(|entry| {
+            !index.shared.contains(&entry.position()) && !group.cursor_covers(entry)
+        });
         (later.sum::<usize>() + shared.count()).saturating_sub(skipped.count())
     }
 }

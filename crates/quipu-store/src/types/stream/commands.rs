@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::Stream;
 use super::id::Id;
-use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
+use super::writes::{add_entry, cut_entries, id_suffix, set_last_id};
 use crate::format::STREAMS;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply,
@@ -33,7 +33,7 @@ const TWO_LIMITS: ErrorReply = ErrorReply::new(
 );
 
 /// Parses an id. If it has only a time, the count is `missing`.
-pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
+pub(crate) fn parse_id(text: &[u8], missing: u64) -> Result<Id> {
     let number = |text: &str| text.parse().map_err(|_| INVALID_ID);
     let text = std::str::from_utf8(text).map_err(|_| INVALID_ID)?;
     let (ms, count) = text
@@ -48,18 +48,18 @@ pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
 /// Parses ids, sorts them, and removes duplicates.
 fn distinct_ids(args: Args<'_>) -> Result<Vec<Id>> {
     args.iter()
-        .map(|text| id(text, 0))
+        .map(|text| parse_id(text, 0))
         .collect::<Result<_>>()
         .map(distinct)
 }
 
 /// Parses an end of a range. `-` and `+` stand for all ids, and a parenthesis excludes the id.
-pub(crate) fn end(text: &[u8], is_last: bool) -> Result<Id> {
+pub(crate) fn parse_range_end(text: &[u8], is_last: bool) -> Result<Id> {
     match text {
         b"-" => Ok(Id::MIN),
         b"+" => Ok(Id::MAX),
         [b'(', rest @ ..] if !rest.is_empty() => {
-            let id = id(rest, if is_last { u64::MAX } else { 0 })?;
+            let id = parse_id(rest, if is_last { u64::MAX } else { 0 })?;
             let (neighbour, name) = if is_last {
                 (id.previous(), "end")
             } else {
@@ -67,7 +67,7 @@ pub(crate) fn end(text: &[u8], is_last: bool) -> Result<Id> {
             };
             neighbour.ok_or_else(|| format!("ERR invalid {name} ID for the interval").into())
         }
-        _ => id(text, if is_last { u64::MAX } else { 0 }),
+        _ => parse_id(text, if is_last { u64::MAX } else { 0 }),
     }
 }
 
@@ -116,7 +116,7 @@ impl<'a> XaddOptions<'a> {
                     threshold = next;
                 }
                 limit = Some(if is(option, "minid") {
-                    Limit::First(id(threshold, 0)?)
+                    Limit::First(parse_id(threshold, 0)?)
                 } else {
                     Limit::Length(unsigned(
                         threshold,
@@ -231,14 +231,14 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         );
     }
 
-    let mark = mark_of_ids(store);
+    let suffix = id_suffix(store);
     let id = match wanted {
         NewId::Any => {
             let ms = store.now().max(last.ms);
-            last.new_at(ms, mark)
-                .or_else(|| last.new_at(ms.checked_add(1)?, mark))
+            last.new_at(ms, suffix)
+                .or_else(|| last.new_at(ms.checked_add(1)?, suffix))
         }
-        NewId::At(ms) => last.new_at(ms, mark),
+        NewId::At(ms) => last.new_at(ms, suffix),
         NewId::Id(id) if is_late => {
             let is_free = |id: &Id| stream.is_none_or(|stream| !stream.has_entry(*id));
             std::iter::successors(Some(id), |id| id.next()).find(is_free)
@@ -272,8 +272,8 @@ impl NewId {
     fn parse(text: &[u8]) -> Result<Self> {
         match text.strip_suffix(b"-*") {
             None if text == b"*" => Ok(Self::Any),
-            Some(ms) if !ms.contains(&b'-') => Ok(Self::At(id(ms, 0)?.ms)),
-            _ => Ok(Self::Id(id(text, 0)?)),
+            Some(ms) if !ms.contains(&b'-') => Ok(Self::At(parse_id(ms, 0)?.ms)),
+            _ => Ok(Self::Id(parse_id(text, 0)?)),
         }
     }
 }
@@ -306,7 +306,7 @@ pub(crate) fn xdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `XSETID key last-id [ENTRIESADDED number] [MAXDELETEDID id]`.
 pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let last = id(args[1], 0)?;
+    let last = parse_id(args[1], 0)?;
     let mut added = None;
     let mut removed = None;
     let mut options = OptionParser(&args[2..]);
@@ -316,7 +316,7 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             continue;
         }
         let text = options.value("maxdeletedid").ok_or(ErrorReply::SYNTAX)?;
-        removed = Some(id(text, 0)?);
+        removed = Some(parse_id(text, 0)?);
         if removed > Some(last) {
             return Err(ErrorReply::new(
                 "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
@@ -366,8 +366,8 @@ pub(crate) fn xrange(
     out: &mut dyn Output,
 ) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
-    let first = end(args[first], false)?;
-    let last = end(args[last], true)?;
+    let first = parse_range_end(args[first], false)?;
+    let last = parse_range_end(args[last], true)?;
     let mut max = usize::MAX;
     let mut options = OptionParser(&args[3..]);
     while options.has_more() {

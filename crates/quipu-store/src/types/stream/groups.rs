@@ -122,12 +122,12 @@ impl Group {
     }
 
     /// Returns true if an entry was delivered, or is skipped.
-    pub(super) fn has(&self, entry: &Element<'_, Added>) -> bool {
-        entry.compare(&self.first).is_le() || self.has_dot(entry)
+    pub(super) fn has_delivered(&self, entry: &Element<'_, Added>) -> bool {
+        entry.compare(&self.first).is_le() || self.cursor_covers(entry)
     }
 
     /// Returns true if the cursor of the group has passed a change that added an entry.
-    pub(super) fn has_dot(&self, entry: &Element<'_, Added>) -> bool {
+    pub(super) fn cursor_covers(&self, entry: &Element<'_, Added>) -> bool {
         entry
             .writes()
             .any(|write| write.dot.number() <= self.delivered_of(write.dot.incarnation()))
@@ -167,7 +167,7 @@ impl Group {
         self.consumers.contains_key(name)
     }
 
-    pub(super) fn deliver(&mut self, incarnation: Incarnation, number: u64) {
+    pub(super) fn raise_cursor(&mut self, incarnation: Incarnation, number: u64) {
         let incarnation = usize::from(incarnation);
         if self.delivered.len() <= incarnation {
             self.delivered.resize(incarnation + 1, 0);
@@ -175,21 +175,21 @@ impl Group {
         self.delivered[incarnation] = self.delivered[incarnation].max(number);
     }
 
-    fn take(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
+    fn assign(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
         let named = &mut self.consumers.entry(consumer.to_vec()).or_default().named;
         named.retain(|(dot, _)| !author.has_seen(*dot));
         named.push((author.dot, time));
-        self.pending.take(consumer, time, entries, author);
+        self.pending.assign(consumer, time, entries, author);
     }
 
-    fn leave(&mut self, consumer: &[u8], author: &Author<'_>) {
+    fn remove_consumer(&mut self, consumer: &[u8], author: &Author<'_>) {
         if let Some(GroupConsumer { named, .. }) = self.consumers.get_mut(consumer) {
             named.retain(|(dot, _)| !author.has_seen(*dot));
             if named.is_empty() {
                 self.consumers.remove(consumer);
             }
         }
-        self.pending.leave(consumer, author);
+        self.pending.remove_consumer(consumer, author);
     }
 
     /// Advances the cursor. Returns false and does nothing if the cursor was set anew meanwhile.
@@ -200,7 +200,7 @@ impl Group {
 
         for (incarnation, number) in &progress.numbers {
             if let Some(incarnation) = history.find(*incarnation) {
-                self.deliver(incarnation, *number);
+                self.raise_cursor(incarnation, *number);
             }
         }
         self.last = self.last.max(progress.last);
@@ -209,7 +209,7 @@ impl Group {
     }
 
     /// Sets the cursor, unless a later change has set it.
-    fn begin(
+    fn set_cursor(
         &mut self,
         (is_new, first, next): (bool, Id, Arrival),
         progress: &GroupProgress,
@@ -240,7 +240,7 @@ impl Group {
             };
             let number = numbers.get(&incarnation).copied().unwrap_or(default);
             if number > 0 {
-                self.deliver(incarnation, number);
+                self.raise_cursor(incarnation, number);
             }
         }
 
@@ -379,7 +379,7 @@ impl Stream {
         let is_unread = |group: &Group| {
             entry
                 .as_ref()
-                .map_or(group.last < id, |entry| !group.has(entry))
+                .map_or(group.last < id, |entry| !group.has_delivered(entry))
         };
         self.groups()
             .any(|group| is_unread(group) || group.pending.at(id).is_some())
@@ -389,7 +389,7 @@ impl Stream {
     pub(crate) fn undelivered(&self, group: &Group) -> impl Iterator<Item = (Id, Dot)> {
         let elements = self
             .elements_after(self.start_of(group))
-            .filter(|(_, entry)| !group.has(entry));
+            .filter(|(_, entry)| !group.has_delivered(entry));
         elements.map(|(_, entry)| (entry.position(), first_write(&entry).dot))
     }
 
@@ -397,7 +397,7 @@ impl Stream {
     /// search.
     pub(super) fn start_of(&self, group: &Group) -> Arrival {
         let delivered = if self.authors.are_delivered(group) {
-            group.next.max(self.now())
+            group.next.max(self.arrival_end())
         } else {
             group.next
         };
@@ -419,7 +419,7 @@ impl Stream {
         let delivered = self
             .elements_after(start)
             .take(steps)
-            .take_while(|(_, entry)| group.has(entry));
+            .take_while(|(_, entry)| group.has_delivered(entry));
         delivered.last().map_or(start, |(arrival, _)| arrival)
     }
 }
@@ -478,7 +478,7 @@ impl Stream {
     }
 
     /// Returns the numbers of entries that a group has read and not read, as far as they are known.
-    pub(crate) fn reading(&self, group: &Group) -> [Option<u64>; 2] {
+    pub(crate) fn read_and_lag(&self, group: &Group) -> [Option<u64>; 2] {
         if !self.late.is_empty() {
             // Late entries make ids useless for telling which entries were read.
             let lag = self.lag(group) as u64;
@@ -518,7 +518,7 @@ impl Stream {
             }),
             GroupChange::Leave(consumer) => {
                 self.groups
-                    .change_each(name, |group| group.leave(consumer, author));
+                    .change_each(name, |group| group.remove_consumer(consumer, author));
             }
             GroupChange::Begin {
                 is_new,
@@ -532,12 +532,12 @@ impl Stream {
                 let next = if *is_new || !author.has_seen_all(history) {
                     Arrival::default()
                 } else if progress.numbers.is_empty() {
-                    self.now()
+                    self.arrival_end()
                 } else {
                     self.arrival_of(progress.last)
                 };
                 self.groups.change(name, birth, |group| {
-                    group.begin((*is_new, *first, next), progress, author, history);
+                    group.set_cursor((*is_new, *first, next), progress, author, history);
                 });
             }
             GroupChange::Take {
@@ -548,7 +548,7 @@ impl Stream {
             } => {
                 let mut is_moved = false;
                 self.groups.change(name, birth, |group| {
-                    group.take(consumer, *time, entries, author);
+                    group.assign(consumer, *time, entries, author);
                     is_moved = progress
                         .as_ref()
                         .is_some_and(|progress| group.advance(progress, history));
@@ -592,7 +592,7 @@ impl Group {
             .map(|(name, one)| (name, named(&one.named)))
             .collect();
 
-        self.pending.check();
+        self.pending.assert_indexes();
         let write = |write: Write<'_>| (name(write.dot), write.time, write.value.to_vec());
         let pending = self.pending.stored().elements(0);
         let pending: Vec<_> = pending

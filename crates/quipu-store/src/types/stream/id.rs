@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::causal::Incarnation;
 use crate::collections::{SimplePosition, Write};
-use crate::types::list::position::mark_of;
+use crate::types::list::position::author_hash;
 use crate::varint::{read, unzigzag, write, zigzag};
 
 /// The id of an entry.
@@ -23,14 +23,14 @@ pub(crate) struct Id {
 }
 
 /// The number of bits of a count that say which site has chosen it.
-const MARK_BITS: u32 = 16;
+const SUFFIX_BITS: u32 = 16;
 
-/// The lowest mark of a site. Counts of a site without others begin with 0, so they do not look like marks.
-const MARKS: u64 = 1 << (MARK_BITS - 1);
+/// The lowest suffix of a site. Counts of a site without others begin with 0, so they do not look like marks.
+const MIN_SUFFIX: u64 = 1 << (SUFFIX_BITS - 1);
 
-/// Returns the mark of a site, which is the same in all its incarnations.
-pub(crate) fn site_mark(site: NodeName) -> u64 {
-    MARKS | u64::from(mark_of(ReplicaId::new(site, 0))) & (MARKS - 1)
+/// Returns the suffix of a site, which is the same in all its incarnations.
+pub(crate) fn site_suffix(site: NodeName) -> u64 {
+    MIN_SUFFIX | u64::from(author_hash(ReplicaId::new(site, 0))) & (MIN_SUFFIX - 1)
 }
 
 impl Id {
@@ -62,13 +62,13 @@ impl Id {
         }
     }
 
-    /// Returns the id for a new entry at time `ms`, given that `self` is the stream's latest id. `mark` is
-    /// the site's mark, or 0 if there are no other sites. Returns `None` if `ms` is before this id's time,
+    /// Returns the id for a new entry at time `ms`, given that `self` is the stream's latest id. `suffix` is
+    /// the site's suffix, or 0 if there are no other sites. Returns `None` if `ms` is before this id's time,
     /// or has no count left.
-    pub(crate) fn new_at(self, ms: u64, mark: u64) -> Option<Self> {
+    pub(crate) fn new_at(self, ms: u64, suffix: u64) -> Option<Self> {
         let count = match ms.cmp(&self.ms) {
-            Ordering::Greater => mark,
-            Ordering::Equal => count_after(self.count, mark)?,
+            Ordering::Greater => suffix,
+            Ordering::Equal => count_after(self.count, suffix)?,
             Ordering::Less => return None,
         };
         Some(Self { ms, count })
@@ -76,11 +76,11 @@ impl Id {
 }
 
 /// Returns the next count of a site within a millisecond.
-fn count_after(count: u64, mark: u64) -> Option<u64> {
-    if mark == 0 {
+fn count_after(count: u64, suffix: u64) -> Option<u64> {
+    if suffix == 0 {
         count.checked_add(1)
     } else {
-        Some(((count >> MARK_BITS) + 1).checked_mul(1 << MARK_BITS)? | mark)
+        Some(((count >> SUFFIX_BITS) + 1).checked_mul(1 << SUFFIX_BITS)? | suffix)
     }
 }
 
@@ -109,9 +109,9 @@ impl From<Added> for Id {
 /// The delta-encoding state: the last id, the last entries of two incarnations, and the last late
 /// arrival.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Before {
+pub(crate) struct EntryCodecState {
     id: Id,
-    /// The two latest incarnations, each with the number of its last entry and its site's mark.
+    /// The two latest incarnations, each with the number of its last entry and its site's suffix.
     incarnations: [(Incarnation, u64, u64); 2],
     arrival: u64,
 }
@@ -136,13 +136,13 @@ const LATE: u8 = 32;
 const SHORT: [u8; 4] = [0, LATER, OTHER, OTHER | LATER];
 const FLAGS: u8 = 4;
 
-impl Before {
+impl EntryCodecState {
     /// Returns the count that the next id of a site has, as far as the last entries show.
-    fn next_count(&self, is_later: bool, mark: u64) -> u64 {
+    fn next_count(&self, is_later: bool, suffix: u64) -> u64 {
         if is_later {
-            mark
+            suffix
         } else {
-            count_after(self.id.count, mark).unwrap_or(0)
+            count_after(self.id.count, suffix).unwrap_or(0)
         }
     }
 
@@ -150,11 +150,11 @@ impl Before {
     fn unpack(&mut self, flags: u8, rest: &mut &[u8]) -> Option<(Incarnation, Added)> {
         let has = |flag: u8| flags & flag > 0;
         let sum = |old: u64, difference| old.wrapping_add_signed(unzigzag(difference));
-        let (mut incarnation, mut number, mut mark) = self.incarnations[usize::from(has(OTHER))];
+        let (mut incarnation, mut number, mut suffix) = self.incarnations[usize::from(has(OTHER))];
         if has(INCARNATION) {
             incarnation = Incarnation::try_from(read(rest)?).ok()?;
             number = 0;
-            mark = 0;
+            suffix = 0;
         }
 
         let ms = if has(LATER) {
@@ -165,7 +165,7 @@ impl Before {
         let count = if has(COUNT) {
             read(rest)?
         } else {
-            self.next_count(has(LATER), mark)
+            self.next_count(has(LATER), suffix)
         };
         let number = if has(NUMBER) {
             sum(number, read(rest)?)
@@ -197,8 +197,8 @@ impl Before {
             arrival,
         }: Added,
     ) {
-        let mark = if id.count & MARKS > 0 {
-            id.count & ((1 << MARK_BITS) - 1)
+        let suffix = if id.count & MIN_SUFFIX > 0 {
+            id.count & ((1 << SUFFIX_BITS) - 1)
         } else {
             0
         };
@@ -206,7 +206,7 @@ impl Before {
         if self.incarnations[0].0 != incarnation {
             self.incarnations[1] = self.incarnations[0];
         }
-        self.incarnations[0] = (incarnation, number, mark);
+        self.incarnations[0] = (incarnation, number, suffix);
         self.id = id;
         if arrival > 0 {
             self.arrival = arrival;
@@ -216,7 +216,7 @@ impl Before {
 
 impl SimplePosition for Added {
     type Position = Id;
-    type Last = Before;
+    type Last = EntryCodecState;
 
     fn of(id: &Id, write: &Write<'_>) -> Option<Self> {
         Some(Self {
@@ -234,18 +234,18 @@ impl SimplePosition for Added {
         (self.number, self.arrival)
     }
 
-    fn pack(self, incarnation: Incarnation, last: &mut Before, bytes: &mut Vec<u8>) -> u8 {
+    fn pack(self, incarnation: Incarnation, last: &mut EntryCodecState, bytes: &mut Vec<u8>) -> u8 {
         let known = last
             .incarnations
             .iter()
             .position(|(other, ..)| *other == incarnation);
-        let (_, number, mark) = known.map_or((incarnation, 0, 0), |at| last.incarnations[at]);
+        let (_, number, suffix) = known.map_or((incarnation, 0, 0), |at| last.incarnations[at]);
         let is_later = self.id.ms != last.id.ms;
 
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
         let flags = flag(known == Some(1), OTHER)
             | flag(is_later, LATER)
-            | flag(self.id.count != last.next_count(is_later, mark), COUNT)
+            | flag(self.id.count != last.next_count(is_later, suffix), COUNT)
             | flag(self.number != number.wrapping_add(1), NUMBER)
             | flag(known.is_none(), INCARNATION)
             | flag(self.arrival > 0, LATE);
@@ -274,7 +274,11 @@ impl SimplePosition for Added {
     }
 
     #[inline]
-    fn unpack(encoding: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+    fn unpack(
+        encoding: u8,
+        last: &mut EntryCodecState,
+        rest: &mut &[u8],
+    ) -> Option<(Incarnation, Self)> {
         let flags = *SHORT
             .get(usize::from(encoding))
             .or_else(|| rest.split_off_first())?;
@@ -283,7 +287,7 @@ impl SimplePosition for Added {
         }
 
         // The usual entry is the next change of the same author.
-        let (incarnation, number, mark) = last.incarnations[0];
+        let (incarnation, number, suffix) = last.incarnations[0];
         let ms = if flags == LATER {
             last.id.ms.wrapping_add(read(rest)?)
         } else {
@@ -291,7 +295,7 @@ impl SimplePosition for Added {
         };
         let id = Id {
             ms,
-            count: last.next_count(flags == LATER, mark),
+            count: last.next_count(flags == LATER, suffix),
         };
         let added = Self {
             id,

@@ -144,7 +144,7 @@ impl Stream {
     }
 
     /// Returns the current end of the arrival order.
-    pub(crate) const fn now(&self) -> Arrival {
+    pub(crate) const fn arrival_end(&self) -> Arrival {
         Arrival {
             top: self.top,
             number: self.arrived,
@@ -196,7 +196,7 @@ impl Stream {
             let position = late.position();
             let ids = late
                 .values()
-                .map(|(_, id)| unpacked(position.top, id))
+                .map(|(_, id)| unpack_late_id(position.top, id))
                 .collect::<SmallVec<[Id; 1]>>();
             ids.into_iter().filter_map(move |id| {
                 let entry = self.entries.at(&id)?;
@@ -265,14 +265,14 @@ fn arrival(entry: &Element<'_, Added>) -> u64 {
 }
 
 /// Encodes the id of a late entry.
-fn packed(top: Id, id: Id) -> Vec<u8> {
+fn pack_late_id(top: Id, id: Id) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(8);
     write(&mut bytes, top.ms.wrapping_sub(id.ms));
     write(&mut bytes, id.count);
     bytes
 }
 
-fn unpacked(top: Id, mut bytes: &[u8]) -> Id {
+fn unpack_late_id(top: Id, mut bytes: &[u8]) -> Id {
     Id {
         ms: top.ms.wrapping_sub(take(&mut bytes)),
         count: take(&mut bytes),
@@ -326,7 +326,7 @@ impl Stream {
             top: self.top,
             number,
         };
-        let late = packed(self.top, id);
+        let late = pack_late_id(self.top, id);
         let dot = Dot::new(dot.incarnation(), number.clamp(1, Dot::PENDING));
         let write = Write {
             time: 0,

@@ -95,7 +95,7 @@ impl PendingList {
 /// Changes.
 impl PendingList {
     /// Gives entries to a consumer, each with the number of its deliveries.
-    pub(super) fn take(
+    pub(super) fn assign(
         &mut self,
         consumer: &[u8],
         time: u64,
@@ -146,7 +146,7 @@ impl PendingList {
     }
 
     /// Ends the deliveries to a consumer that the author had seen.
-    pub(super) fn leave(&mut self, consumer: &[u8], author: &Author<'_>) {
+    pub(super) fn remove_consumer(&mut self, consumer: &[u8], author: &Author<'_>) {
         let own = self
             .by_consumer
             .get(consumer)
@@ -156,7 +156,7 @@ impl PendingList {
 
         for id in ids {
             self.remove(id, &|write| {
-                unpacked(write.value).1 == consumer && author.has_seen(write.dot)
+                unpack_delivery(write.value).1 == consumer && author.has_seen(write.dot)
             });
         }
     }
@@ -176,18 +176,19 @@ impl PendingList {
     /// Removes some deliveries of an entry. Most often none is left, and one search is enough.
     fn remove(&mut self, id: Id, is_removed: &dyn Fn(Write<'_>) -> bool) {
         let mut consumer = None;
-        let mut is_left = false;
+        let mut has_remaining = false;
         self.entries.retain(Some((&id, &id)), &mut |_, write| {
-            consumer.get_or_insert_with(|| ConsumerName::from_slice(unpacked(write.value).1));
+            consumer
+                .get_or_insert_with(|| ConsumerName::from_slice(unpack_delivery(write.value).1));
             let is_kept = !is_removed(write);
-            is_left |= is_kept;
+            has_remaining |= is_kept;
             is_kept
         });
 
         if let Some(consumer) = consumer {
             self.unindex(id, &consumer);
         }
-        if is_left {
+        if has_remaining {
             self.index(&self.owners(id, id));
         }
     }
@@ -263,7 +264,7 @@ struct Owner {
 fn pending<'a>(entry: &Element<'a, Added>) -> Pending<'a> {
     // The first value is that of the latest delivery.
     let (time, value) = entry.values().next().unwrap_or_default();
-    let (count, consumer) = unpacked(value);
+    let (count, consumer) = unpack_delivery(value);
     Pending {
         id: entry.position(),
         consumer,
@@ -273,13 +274,13 @@ fn pending<'a>(entry: &Element<'a, Added>) -> Pending<'a> {
 }
 
 /// Returns the number of deliveries and the consumer.
-fn unpacked(mut value: &[u8]) -> (u64, &[u8]) {
+fn unpack_delivery(mut value: &[u8]) -> (u64, &[u8]) {
     (take(&mut value), value)
 }
 
 #[cfg(test)]
 impl PendingList {
-    pub(super) fn check(&self) {
+    pub(super) fn assert_indexes(&self) {
         let mut by_consumer = BTreeMap::<_, Vec<_>>::new();
         let all = self.owners(Id::MIN, Id::MAX);
         for owner in &all {

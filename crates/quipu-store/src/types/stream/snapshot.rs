@@ -99,7 +99,7 @@ impl Group {
         let mut group = later.clone();
         if earlier.turn == later.turn {
             for (incarnation, number) in (0..).zip(&earlier.delivered) {
-                group.deliver(incarnation, *number);
+                group.raise_cursor(incarnation, *number);
             }
         }
 
@@ -133,7 +133,7 @@ impl GroupHead<'_> {
         new.next = self.next;
 
         for dot in self.delivered.into_iter().map(name) {
-            new.deliver(dot.incarnation(), dot.number());
+            new.raise_cursor(dot.incarnation(), dot.number());
         }
 
         for (consumer, dot, time) in self.consumers {

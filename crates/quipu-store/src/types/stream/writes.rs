@@ -4,7 +4,7 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::groups::{GroupChange, GroupProgress};
-use super::id::{Id, site_mark};
+use super::id::{Id, site_suffix};
 use super::portable::PortableStream;
 use super::{Stream, StreamChange};
 use crate::format::STREAMS;
@@ -56,7 +56,7 @@ pub(crate) fn change_group(
 
 /// Returns a creation id for a group, which no other site chooses.
 pub(crate) fn new_birth(store: &Store) -> u64 {
-    store.now() << 16 | site_mark(store.id().node)
+    store.now() << 16 | site_suffix(store.id().node)
 }
 
 fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
@@ -67,11 +67,11 @@ fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
 }
 
 /// Returns the mark of this site in the ids that it chooses, or 0 if it knows no other site.
-pub(crate) fn mark_of_ids(store: &Store) -> u64 {
+pub(crate) fn id_suffix(store: &Store) -> u64 {
     let me = store.id().node;
     let is_alone =
         store.history.stable().is_all() || store.history.ids().iter().all(|id| id.node == me);
-    if is_alone { 0 } else { site_mark(me) }
+    if is_alone { 0 } else { site_suffix(me) }
 }
 
 /// Writes a whole stream under a key without content.

@@ -56,7 +56,7 @@ impl Bits {
         digit: Digit,
         writes: impl Iterator<Item = Dot>,
     ) {
-        mark(&mut self.latest, author.dot);
+        record_latest(&mut self.latest, author.dot);
         let here = self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).copied();
         let seen: SmallVec<[(u32, Dot); 1]> =
             here.filter(|(_, dot)| is_seen(author, *dot)).collect();
@@ -117,7 +117,7 @@ impl Bits {
                     if digit || !has(old, *at) {
                         put(old, *at, digit);
                     }
-                    mark(marks, *dot);
+                    record_latest(marks, *dot);
                 }
                 !is_old
             });
@@ -240,10 +240,10 @@ impl Bits {
         }
 
         for dot in other.marks {
-            mark(&mut self.marks, dot);
+            record_latest(&mut self.marks, dot);
         }
         for dot in other.latest {
-            mark(&mut self.latest, dot);
+            record_latest(&mut self.latest, dot);
         }
 
         self.ones.extend(other.ones);
@@ -383,7 +383,7 @@ impl Scalar {
         };
         if let Some(write) = self.write.take_if(is_old) {
             let string = bits.on(Some(&write)).into_owned();
-            mark(&mut bits.marks, write.dot);
+            record_latest(&mut bits.marks, write.dot);
             bits.old = string;
             bits.zeros = BTreeSet::new();
         }
@@ -393,7 +393,7 @@ impl Scalar {
     /// happens if the author was not a member. It should remove only the bits that it had seen, but this
     /// store has dropped their dots and cannot tell which they are.
     #[inline]
-    pub(crate) fn check_old_bits(
+    pub(crate) fn record_bit_conflict(
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
@@ -492,7 +492,7 @@ pub(super) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
 }
 
 /// Records a change in a list with the latest change of each incarnation.
-pub(crate) fn mark(marks: &mut Vec<Dot>, dot: Dot) {
+pub(crate) fn record_latest(marks: &mut Vec<Dot>, dot: Dot) {
     match marks
         .iter_mut()
         .find(|mark| mark.incarnation() == dot.incarnation())

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
 use super::edit::{Edit, Undo};
-use super::{Bits, Scalar, is_seen, mark};
+use super::{Bits, Scalar, is_seen, record_latest};
 use crate::causal::{Author, Dot, History, Known, Sides};
 
 /// Maximum number of edits that are redone at once after one that has arrived out of order.
@@ -212,7 +212,7 @@ impl EditLog {
 
         if !self.is_replaying {
             edit.apply(text);
-            mark(&mut folded.marks, dot);
+            record_latest(&mut folded.marks, dot);
         }
         true
     }
@@ -223,7 +223,7 @@ impl EditLog {
             && !self.is_replaying
         {
             for dot in folded.marks.iter().chain([&dot]) {
-                mark(&mut self.conflicts, *dot);
+                record_latest(&mut self.conflicts, *dot);
             }
         }
     }
@@ -243,7 +243,7 @@ impl EditLog {
             self.record_conflict(new.dot);
         }
 
-        mark(&mut self.latest, new.dot);
+        record_latest(&mut self.latest, new.dot);
         self.bytes += new.size();
         self.undo_while(|logged| logged.rank() > rank);
         self.redo_while(|logged| logged.rank() < rank);
@@ -272,7 +272,7 @@ impl EditLog {
     fn recount(&mut self) {
         let mut latest = self.marks().to_vec();
         for logged in self.logged() {
-            mark(&mut latest, logged.dot);
+            record_latest(&mut latest, logged.dot);
         }
         self.latest = latest;
         self.bytes = self.logged().map(LoggedEdit::size).sum();
@@ -314,7 +314,7 @@ impl EditLog {
         }
 
         for dot in &other.conflicts {
-            mark(&mut self.conflicts, *dot);
+            record_latest(&mut self.conflicts, *dot);
         }
         if let Some(lost) = other
             .marks()
@@ -449,14 +449,14 @@ impl Scalar {
         let folded = log.folded.get_or_insert_with(new);
         folded.known = history.all_known().iter().sum();
         for dot in base {
-            mark(&mut folded.marks, dot);
+            record_latest(&mut folded.marks, dot);
         }
         self.write = None;
         more.writes = Vec::new();
         more.bits = None;
 
         while let Some(logged) = log.applied.pop_front_if(|logged| is_stable(logged.dot)) {
-            mark(&mut folded.marks, logged.dot);
+            record_latest(&mut folded.marks, logged.dot);
             if (logged.rank(), logged.dot) > (folded.last, folded.last_dot) {
                 folded.last = logged.rank();
                 folded.last_dot = logged.dot;
@@ -469,7 +469,7 @@ impl Scalar {
 
     /// Records whether the next change is one that a snapshot's folded value already reflects.
     #[inline]
-    pub(crate) fn expect_change(&mut self, dot: Dot, history: &History) {
+    pub(crate) fn detect_replay(&mut self, dot: Dot, history: &History) {
         if let Some(log) = self.edits_mut() {
             let is_ahead = |folded: &FoldedEdits| folded.known > history.all_known().iter().sum();
             log.is_replaying =
@@ -491,7 +491,7 @@ impl Scalar {
             .edits
             .get_or_insert_default();
         for dot in changes {
-            mark(&mut log.conflicts, *dot);
+            record_latest(&mut log.conflicts, *dot);
         }
     }
 

@@ -75,7 +75,7 @@ impl<'a> TimedField<'a> {
 
     /// Returns true if there is a written value, even if it has expired.
     pub(crate) fn has_write(&self) -> bool {
-        self.scalar.present().next().is_some()
+        self.scalar.present_writes().next().is_some()
     }
 
     /// Returns the time from which the whole field is hidden, or [`NEVER`].
@@ -99,7 +99,7 @@ impl<'a> TimedField<'a> {
     /// Returns the dot of each written value, and the last one of each sum.
     pub(crate) fn values(&self) -> impl Iterator<Item = Dot> + use<'a> {
         self.scalar
-            .present()
+            .present_writes()
             .map(|write| write.dot)
             .chain(sums(self.scalar))
     }
@@ -146,14 +146,14 @@ fn timing_of_annotations(field: &Scalar) -> Timing {
         };
         (field.expiry(), cleanup)
     } else {
-        (untimed::counting(field), 0)
+        (untimed::effective_expiry(field), 0)
     };
     Timing { until, cleanup }
 }
 
 /// Returns the value of a field that has not expired as a whole.
 #[inline]
-pub(crate) fn shown<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
+pub(crate) fn visible_value<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
     if field.more.is_some() && is_timed(field) {
         newer_part(field, history)
     } else {
@@ -243,7 +243,7 @@ pub(crate) fn update_annotations(field: &mut Scalar, history: &History) {
         return;
     }
 
-    let written: Vec<Dot> = field.present().map(|write| write.dot).collect();
+    let written: Vec<Dot> = field.present_writes().map(|write| write.dot).collect();
     let mut untimed: Vec<Dot> = if is_timed(field) {
         sums(field).collect()
     } else {
@@ -283,7 +283,9 @@ pub(super) fn merged_annotations(
 
     let [(our_expiries, our_rest), (their_expiries, their_rest)] = [ours, theirs].map(|field| {
         // One store can have an annotation for an expiry that the other one's value still implies.
-        let implying = field.present().filter(|write| implies_expiry(field, write));
+        let implying = field
+            .present_writes()
+            .filter(|write| implies_expiry(field, write));
         let implied =
             implying.map(|write| encode(AnnotationKind::Expiry, write.dot, &[write.at, NEVER]));
         let annotations = field

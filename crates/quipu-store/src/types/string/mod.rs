@@ -57,7 +57,7 @@ use super::counter::partial_sum::{PackedSum, PartialSum};
 use super::expiries::RANKED;
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::number::Number;
-pub(crate) use bits::{Bits, Digit, Text, mark};
+pub(crate) use bits::{Bits, Digit, Text, record_latest};
 pub(crate) use edit_log::EditLog;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
@@ -222,7 +222,7 @@ impl Scalar {
         let has_bits = || self.bits().is_some_and(Bits::is_alive) || self.is_edited();
         self.only_write().is_some()
             || self.has_sums()
-            || self.present().next().is_some()
+            || self.present_writes().next().is_some()
             || has_bits()
     }
 
@@ -311,7 +311,7 @@ impl Scalar {
 
     /// Applies a [`Change::Value`]: sets the value of a write if it is missing, and records that a
     /// frame has all of it.
-    pub(crate) fn state(&mut self, dot: Dot, value: &[u8]) {
+    pub(crate) fn set_full_value(&mut self, dot: Dot, value: &[u8]) {
         if let Some(write) = self.take(dot) {
             self.rewind_edits();
             self.insert(ScalarWrite {
@@ -536,7 +536,7 @@ impl Scalar {
     }
 
     /// Returns the writes whose value this store has.
-    fn present(&self) -> impl Iterator<Item = &ScalarWrite> {
+    fn present_writes(&self) -> impl Iterator<Item = &ScalarWrite> {
         self.writes().filter(|write| write.value.is_present())
     }
 
@@ -551,12 +551,13 @@ impl Scalar {
     }
 
     fn latest(&self, history: &History) -> Option<&ScalarWrite> {
-        self.present().max_by_key(|write| write.rank(history))
+        self.present_writes()
+            .max_by_key(|write| write.rank(history))
     }
 
     /// Returns the time and the value of a write whose dot passes a test, even if another write has won.
     pub(crate) fn write_by(&self, test: impl Fn(Dot) -> bool) -> Option<(u64, &[u8])> {
-        self.present()
+        self.present_writes()
             .find(|write| test(write.dot))
             .map(|write| (write.at, write.value.bytes()))
     }
@@ -729,7 +730,7 @@ impl Scalar {
 
     /// Returns all concurrent values, each as readers would see it if it won. The first is the winner.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Visible<'_>> {
-        let mut writes: Vec<_> = self.present().collect();
+        let mut writes: Vec<_> = self.present_writes().collect();
         writes.sort_by_key(|write| std::cmp::Reverse(write.rank(history)));
         if self.is_edited() {
             writes.truncate(1);

@@ -39,7 +39,7 @@ impl Packed for Scalar {
     fn origin(&self) -> Origin {
         let increments = self.increments().iter().map(|sum| sum.last);
         let sums = increments.chain(self.folded().iter().map(|sum| sum.last));
-        let write = self.present().next();
+        let write = self.present_writes().next();
         let dot = write.iter().map(|write| write.dot).chain(sums).next();
         Origin {
             dot: dot.unwrap_or(Dot::MIN),

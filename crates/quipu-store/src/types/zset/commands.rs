@@ -349,7 +349,7 @@ pub(crate) fn pop(
 ) -> Result {
     let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
-    let taken = take(store, args[0], count.unwrap_or(1), is_last);
+    let taken = pop_members(store, args[0], count.unwrap_or(1), is_last);
     match (count, &taken[..]) {
         (None, [member]) => member.write_to(out),
         _ => write_entries(
@@ -363,7 +363,7 @@ pub(crate) fn pop(
 }
 
 /// Pops the first or last members of a sorted set, raises the event, and returns them in this order.
-pub(crate) fn take(
+pub(crate) fn pop_members(
     store: &mut Store,
     key: &[u8],
     count: usize,
@@ -413,7 +413,7 @@ pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let is_last = choice(end, &[("min", false), ("max", true)]).ok_or(ErrorReply::SYNTAX)?;
     for key in keys {
         if store.part::<SortedSet>(key)?.is_some() {
-            return reply(out, (key_at(key), take(store, key, count, is_last)));
+            return reply(out, (key_at(key), pop_members(store, key, count, is_last)));
         }
     }
     reply(out, NullArray)
@@ -428,7 +428,7 @@ pub(crate) fn blocking_pop(
 ) -> Result {
     for key in keys_before_timeout(args)? {
         store.part::<SortedSet>(key)?;
-        if let Some((member, score)) = take(store, key, 1, is_last).pop() {
+        if let Some((member, score)) = pop_members(store, key, 1, is_last).pop() {
             return reply(out, (key_at(key), member, score));
         }
     }

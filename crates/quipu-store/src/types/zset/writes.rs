@@ -30,7 +30,7 @@ pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[
             .all(|(member, score)| set.score(member) == Some(*score))
     });
 
-    free_members(store, key, scores.iter().map(|(member, _)| *member));
+    remove_foreign_increments(store, key, scores.iter().map(|(member, _)| *member));
     // Redis does not show the sign of a zero in small sets.
     let scores = scores
         .iter()
@@ -47,7 +47,7 @@ pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     if members.is_empty() {
         return;
     }
-    free_members(store, key, members.iter().copied());
+    remove_foreign_increments(store, key, members.iter().copied());
     store.change(&part(key, ScoreChange::Remove(as_bytes(members))));
 }
 
@@ -105,7 +105,11 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
 }
 
 /// Removes the increments of other incarnations in some members.
-fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item = &'a [u8]>) {
+fn remove_foreign_increments<'a>(
+    store: &mut Store,
+    key: &[u8],
+    members: impl Iterator<Item = &'a [u8]>,
+) {
     let Some(content) = store.keys.content(key) else {
         return;
     };

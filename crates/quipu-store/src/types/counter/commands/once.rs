@@ -6,7 +6,7 @@
 
 use serde_bytes::Bytes;
 
-use super::{total_after, whole_sum};
+use super::{integer_sum, prepare_increment};
 use crate::format::{IDS, SOURCE_MARKS};
 use crate::keyspace::Object;
 use crate::number::parse_integer;
@@ -64,10 +64,10 @@ pub(crate) fn check_id(
         .of_kind(key, Kind::String)?
         .map(|content| content.visible(&store.history));
     if known.is_some() {
-        let sum = whole_sum(visible.as_ref(), 0, ErrorReply::NOT_INTEGER)?;
+        let sum = integer_sum(visible.as_ref(), 0, ErrorReply::NOT_INTEGER)?;
         return Ok((sum, None));
     }
-    let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
+    let sum = integer_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     Ok((sum, Some(id)))
 }
 
@@ -79,7 +79,7 @@ fn digest(id: &[u8]) -> Digest {
 
 /// Adds to a counter, and remembers the id; the caller has checked that the id is new and that the sum fits.
 pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
-    let total = total_after(store, Target::key(key), &by.into());
+    let total = prepare_increment(store, Target::key(key), &by.into());
     let change = AnyChange::Ids(IdChange { id, total, by });
     store.change(&Change::Part {
         key: Bytes::new(key),

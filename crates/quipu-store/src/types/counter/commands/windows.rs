@@ -51,7 +51,7 @@ impl WindowOptions {
         };
         for [option, value] in pairs {
             match integer(value)? {
-                time if is(option, "at") => options.at = millis(time, now)?,
+                time if is(option, "at") => options.at = event_time(time, now)?,
                 length @ 1..=MAX_SECONDS if is(option, "last") => options.seconds = length,
                 _ if is(option, "last") => {
                     return Err("ERR LAST takes 1 to 316224000 seconds (ten years)".into());
@@ -74,7 +74,7 @@ impl WindowOptions {
 }
 
 /// Returns an event's time. A wrong unit would make it too old for every window, or one of today.
-fn millis(time: i64, now: u64) -> Result<u64> {
+fn event_time(time: i64, now: u64) -> Result<u64> {
     let known = u64::try_from(time)
         .ok()
         .filter(|time| PLAUSIBLE_MILLIS.contains(time));

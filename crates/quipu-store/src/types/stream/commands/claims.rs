@@ -3,7 +3,7 @@
 use serde_bytes::Bytes;
 
 use super::groups::{find_group, progress_with, raise_if_new_consumer, write_delivered};
-use super::{end, id};
+use super::{parse_id, parse_range_end};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating,
 };
@@ -109,7 +109,7 @@ impl XclaimOptions {
                 () if let Some(count) = options.value("retrycount") => {
                     parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok();
                 }
-                () if let Some(last) = options.value("lastid") => parsed.last = id(last, 0)?,
+                () if let Some(last) = options.value("lastid") => parsed.last = parse_id(last, 0)?,
                 () => return Err(ErrorReply::unknown_option("XCLAIM", option)),
             }
         }
@@ -125,7 +125,10 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let (stream, group) = find_group(store, key, name, "")?;
     let idle = parse_min_idle(idle, "XCLAIM")?;
     let now = store.now();
-    let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
+    let ids: Vec<Id> = rest
+        .iter()
+        .map_while(|text| parse_id(text, 0).ok())
+        .collect();
     let options = XclaimOptions::parse(&rest[ids.len()..], now.cast_signed())?;
 
     group.record_attempt(consumer, now);
@@ -172,7 +175,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         return Err(ErrorReply::SYNTAX);
     };
     let idle = parse_min_idle(idle, "XAUTOCLAIM")?;
-    let first = end(first, false)?;
+    let first = parse_range_end(first, false)?;
     let now = store.now();
 
     let mut count = 100;

@@ -1,6 +1,6 @@
 //! `XDELEX` and `XACKDEL`: removals that specify what happens to the references of consumer groups.
 
-use super::id;
+use super::parse_id;
 use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, at_least, choice, reply};
 use crate::store::Store;
 use crate::store::class::STREAM;
@@ -64,7 +64,7 @@ fn delete(
     }
     let ids = ids
         .iter()
-        .map(|text| id(text, 0))
+        .map(|text| parse_id(text, 0))
         .collect::<Result<Vec<_>>>()?;
 
     let mut has_removed = false;

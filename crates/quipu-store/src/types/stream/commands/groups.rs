@@ -6,7 +6,7 @@ use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 
 use super::reading::ReadOptions;
-use super::{distinct_ids, end, id};
+use super::{distinct_ids, parse_id, parse_range_end};
 use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
 use crate::format::STREAMS;
@@ -93,7 +93,7 @@ pub(crate) fn destroy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 /// `XGROUP CREATECONSUMER key group consumer`.
 pub(crate) fn create_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let group = existing(store, args)?;
+    let group = existing_group(store, args)?;
     let is_new = !group.has_consumer(args[2]);
     if is_new {
         let consumer = Bytes::new(args[2]);
@@ -111,7 +111,7 @@ pub(crate) fn create_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
 
 /// `XGROUP DELCONSUMER key group consumer`.
 pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let group = existing(store, args)?;
+    let group = existing_group(store, args)?;
     let pending = group.pending.count_of(args[2]);
     if group.has_consumer(args[2]) {
         change_group(
@@ -127,7 +127,7 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
 }
 
 /// Returns the group that a subcommand needs.
-fn existing<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
+fn existing_group<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
     let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
     stream
         .group(args[1])
@@ -142,7 +142,7 @@ pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> ErrorReply {
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
-fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
+fn parse_group_options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
     let mut makes_stream = false;
     let mut read = None;
     let mut options = OptionParser(args);
@@ -167,7 +167,7 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let [key, name, start, rest @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
     };
-    let (makes_stream, read) = options(rest, b"CREATE", true)?;
+    let (makes_stream, read) = parse_group_options(rest, b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
 
     let stream = store.part::<Stream>(key)?;
@@ -190,8 +190,8 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
 pub(crate) fn set_id(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (_, read) = options(&args[3..], b"SETID", false)?;
-    let Group { birth, turn, .. } = *existing(store, args)?;
+    let (_, read) = parse_group_options(&args[3..], b"SETID", false)?;
+    let Group { birth, turn, .. } = *existing_group(store, args)?;
     let position = match args[2] {
         b"-" => Some(Id::MIN),
         b"+" => Some(Id::MAX),
@@ -207,7 +207,7 @@ fn parse_start(stream: Option<&Stream>, text: &[u8]) -> Result<Option<Id>> {
     if text == b"$" {
         return Ok(None);
     }
-    let id = id(text, 0)?;
+    let id = parse_id(text, 0)?;
     let is_last = stream.is_some_and(|stream| id > Id::MIN && id == stream.last_id());
     Ok(if is_last { None } else { Some(id) })
 }
@@ -260,7 +260,7 @@ enum ReadKind {
     /// New entries.
     New,
     /// The consumer's pending entries after an id.
-    Known(Id),
+    Pending(Id),
 }
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...`.
@@ -277,7 +277,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             b">" if stream.undelivered(group).next().is_none() => {}
             b">" => found.push((*key, ReadKind::New)),
             b"$" => return Err(NO_LAST_ID),
-            _ => found.push((*key, ReadKind::Known(id(after, 0)?))),
+            _ => found.push((*key, ReadKind::Pending(parse_id(after, 0)?))),
         }
     }
     if found.is_empty() {
@@ -291,7 +291,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         }
         out.stream();
         out.bulk(key_at(key));
-        hand_out(
+        deliver_entries(
             store,
             key,
             (name, consumer),
@@ -304,7 +304,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 }
 
 /// Replies with at most `max` entries, and records that the consumer has them.
-fn hand_out(
+fn deliver_entries(
     store: &mut Store,
     key: &[u8],
     (name, consumer): (&[u8], &[u8]),
@@ -326,7 +326,7 @@ fn hand_out(
             };
             (entries, Some(progress))
         }
-        ReadKind::Known(after) => {
+        ReadKind::Pending(after) => {
             let known = after
                 .next()
                 .into_iter()
@@ -412,8 +412,8 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         _ => return Err(ErrorReply::SYNTAX),
     };
     let count = saturating(count)?;
-    let first = end(first, false)?;
-    let last = end(last, true)?;
+    let first = parse_range_end(first, false)?;
+    let last = parse_range_end(last, true)?;
 
     let (_, group) = find_group(store, key, name, "")?;
     let now = store.now();

@@ -164,7 +164,7 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
 
 /// Writes three fields: the position of a group, how much of the stream it has read, and how much is left.
 fn write_progress(stream: &Stream, group: &Group, out: &mut dyn Output) {
-    let [read, lag] = stream.reading(group);
+    let [read, lag] = stream.read_and_lag(group);
     write_fields(
         out,
         &[

@@ -1,6 +1,6 @@
 //! `XREAD`. It returns entries in the order in which they arrived here.
 
-use super::{INVALID_ID, id};
+use super::{INVALID_ID, parse_id};
 use crate::database::key_at;
 use crate::protocol::{
     Args, ErrorReply, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply,
@@ -96,7 +96,7 @@ pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry
 pub(crate) fn position_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arrival> {
     let stream = store.part::<Stream>(key)?;
     if text == b"$" || text == b"+" {
-        return Ok(stream.map(Stream::now).unwrap_or_default());
+        return Ok(stream.map(Stream::arrival_end).unwrap_or_default());
     }
     if text == b">" {
         return Err(ErrorReply::new(
@@ -110,12 +110,12 @@ pub(crate) fn position_after(store: &Store, key: &[u8], text: &[u8]) -> Result<A
     {
         let number = number.parse().map_err(|_| INVALID_ID)?;
         return Ok(Arrival {
-            top: id(top.as_bytes(), 0)?,
+            top: parse_id(top.as_bytes(), 0)?,
             number,
         });
     }
 
-    let id = id(text, 0)?;
+    let id = parse_id(text, 0)?;
     Ok(stream.map_or(Arrival { top: id, number: 0 }, |stream| {
         stream.arrival_of(id)
     }))

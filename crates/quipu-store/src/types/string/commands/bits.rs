@@ -24,7 +24,7 @@ const MAX_GAP: usize = 1024;
 
 const BAD_OFFSET: ErrorReply = ErrorReply::new("ERR bit offset is not an integer or out of range");
 
-fn position(text: &[u8]) -> Result<u32> {
+fn parse_offset(text: &[u8]) -> Result<u32> {
     integer(text)
         .ok()
         .and_then(|at| u32::try_from(at).ok())
@@ -46,7 +46,7 @@ fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
 }
 
 pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let at = position(args[1])?;
+    let at = parse_offset(args[1])?;
     let is_one = integer(args[2])
         .ok()
         .and_then(as_bit)
@@ -66,13 +66,13 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let at = position(args[1])?;
+    let at = parse_offset(args[1])?;
     reply(out, bit_of(store, args[0], at)?.0)
 }
 
 /// Returns the bit range from `start` to `end`. Negative ends count from the end of the string. `width` is
 /// the size of a unit in bits: 8 or 1.
-fn range([start, end]: [i64; 2], width: usize, length: usize) -> Range<usize> {
+fn bit_range([start, end]: [i64; 2], width: usize, length: usize) -> Range<usize> {
     let units = string_range(length * 8 / width, start, end);
     units.start * width..units.end * width
 }
@@ -103,7 +103,7 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let bits = if is_reversed {
         0..0
     } else {
-        range(ends, width, string.len())
+        bit_range(ends, width, string.len())
     };
 
     let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
@@ -133,14 +133,14 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         return reply(out, -i64::from(is_one));
     };
 
-    let bits = range([start, end.unwrap_or(-1)], width, string.len());
+    let bits = bit_range([start, end.unwrap_or(-1)], width, string.len());
     let found = (bits.start / 8..bits.end.div_ceil(8))
         .step_by(SEARCH_STEP)
         .find_map(|from| {
             let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCH_STEP));
             let before = 8 * from;
             let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
-            find(&part, &bits, is_one).map(|at| before + at)
+            find_bit(&part, &bits, is_one).map(|at| before + at)
         });
 
     // The string is padded with zeros, unless the client has named its end.
@@ -153,7 +153,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// Returns the first bit of a range that has this value.
-fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
+fn find_bit(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
     let other = if is_one { 0 } else { 0xff };
     let mut at = bits.start / 8;
     let end = bits.end.div_ceil(8);
@@ -259,7 +259,7 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
     })
 }
 
-fn fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
+fn parse_fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
     let mut fields = Vec::new();
     let mut overflow = Overflow::Wrap;
     while let Some((name, rest)) = args.split_first() {
@@ -285,7 +285,7 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
 }
 
 pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let fields = fields(&args[1..])?;
+    let fields = parse_fields(&args[1..])?;
     redo_edits(store, args[0]);
     string_text(store, args[0])?;
 
@@ -385,7 +385,7 @@ fn run_fields(
 }
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    if fields(&args[1..])?
+    if parse_fields(&args[1..])?
         .iter()
         .any(|field| field.action != FieldAction::Get)
     {

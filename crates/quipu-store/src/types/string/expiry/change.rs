@@ -94,7 +94,7 @@ impl FieldChange<'_> {
                 };
                 expiries.replace(author, expiry, keeps);
             }
-            Self::Retain { since, until } => expiries.retain(author, *since, *until),
+            Self::Retain { since, until } => expiries.add_retained(author, *since, *until),
             Self::Write { time, value, seen } => field.write(author, *time, value, &own(seen)),
             Self::Delete { seen, keeps } => {
                 field.clear(author, &own(seen));
@@ -140,7 +140,7 @@ fn store_expiries(field: &mut Scalar, expiries: &Expiries, mut before: Vec<Scala
         _ => false,
     });
 
-    let written: Vec<Dot> = field.present().map(|write| write.dot).collect();
+    let written: Vec<Dot> = field.present_writes().map(|write| write.dot).collect();
     let is_stored =
         |dot: Dot| written.contains(&dot) || before.iter().any(|annotation| annotation.dot == dot);
     for expiry in expiries.iter().filter(|expiry| !is_stored(expiry.dot)) {

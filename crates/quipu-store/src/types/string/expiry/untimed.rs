@@ -33,7 +33,7 @@ impl UntimedExpiry {
             is_retained,
             writes: field
                 .into_iter()
-                .flat_map(Scalar::present)
+                .flat_map(Scalar::present_writes)
                 .map(tag)
                 .collect(),
         }
@@ -85,7 +85,7 @@ impl UntimedExpiry {
 }
 
 /// Returns the time from which a field with a value is hidden, or [`NEVER`] if none of its expiries counts.
-pub(super) fn counting(field: &Scalar) -> u64 {
+pub(super) fn effective_expiry(field: &Scalar) -> u64 {
     let of = |write: Option<&ScalarWrite>| {
         let belongs =
             |expiry: &UntimedExpiry| write.is_none_or(|write| expiry.writes.contains(&tag(write)));
@@ -98,7 +98,7 @@ pub(super) fn counting(field: &Scalar) -> u64 {
 
     // Among values from the same millisecond, any may be the visible one, so use the longest of their TTLs.
     let latest = field
-        .present()
+        .present_writes()
         .map(|write| (write.at, of(Some(write))))
         .max();
     latest.map_or_else(|| of(None), |(_, until)| until)

@@ -75,14 +75,14 @@ pub(crate) fn geohash(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     out.array(args.len() - 1);
     for member in &args[1..] {
         point_of(set, member)
-            .map(|point| point.name().to_vec())
+            .map(|point| point.geohash().to_vec())
             .write_to(out);
     }
     Ok(())
 }
 
 /// Returns a unit of length in metres.
-fn unit(arg: &[u8]) -> Result<f64> {
+fn parse_unit(arg: &[u8]) -> Result<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
     choice(arg, &units).ok_or(ErrorReply::new(
         "ERR unsupported unit provided. please use M, KM, FT, MI",
@@ -103,7 +103,7 @@ fn write_distance(distance: f64, out: &mut dyn Output) {
 pub(crate) fn geodist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let unit = match &args[3..] {
         [] => 1.0,
-        [arg] => unit(arg)?,
+        [arg] => parse_unit(arg)?,
         _ => return Err(ErrorReply::SYNTAX),
     };
     let set = store.part::<SortedSet>(args[0])?;
@@ -251,7 +251,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 if radius < 0.0 {
                     return Err("ERR radius cannot be negative".into());
                 }
-                self.unit = unit(arg)?;
+                self.unit = parse_unit(arg)?;
                 self.shape = Some(Shape::Circle {
                     radius: radius * self.unit,
                 });
@@ -263,7 +263,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 if width < 0.0 || height < 0.0 {
                     return Err("ERR height or width cannot be negative".into());
                 }
-                self.unit = unit(arg)?;
+                self.unit = parse_unit(arg)?;
                 self.shape = Some(Shape::Box {
                     width: width * self.unit,
                     height: height * self.unit,

@@ -42,13 +42,14 @@ impl<'a> Ends<'a> {
         Ok(match by {
             By::Rank => Self::Ranks(integer(from)?, integer(until)?),
             By::Score => {
-                let parse =
-                    |text| score(text).ok_or(ErrorReply::new("ERR min or max is not a float"));
+                let parse = |text| {
+                    parse_score_bound(text).ok_or(ErrorReply::new("ERR min or max is not a float"))
+                };
                 Self::Scores(parse(from)?, parse(until)?)
             }
             By::Name => {
                 let parse = |text| {
-                    name(text).ok_or(ErrorReply::new(
+                    parse_name_bound(text).ok_or(ErrorReply::new(
                         "ERR min or max not valid string range item",
                     ))
                 };
@@ -105,7 +106,7 @@ impl NameBound<'_> {
     }
 }
 
-fn score(text: &[u8]) -> Option<ScoreBound> {
+fn parse_score_bound(text: &[u8]) -> Option<ScoreBound> {
     let (number, is_excluded) = text
         .strip_prefix(b"(")
         .map_or((text, false), |number| (number, true));
@@ -118,7 +119,7 @@ fn score(text: &[u8]) -> Option<ScoreBound> {
     Some((score, is_excluded))
 }
 
-fn name(text: &[u8]) -> Option<NameBound<'_>> {
+fn parse_name_bound(text: &[u8]) -> Option<NameBound<'_>> {
     match text {
         b"-" => Some(NameBound::First),
         b"+" => Some(NameBound::Last),
@@ -190,9 +191,9 @@ impl<'a> Query<'a> {
         // A negative offset skips everything, and a negative count means no limit.
         let skipped = match self.ends {
             Ends::Ranks(..) => 0,
-            _ => count(self.limit.0).min(end - start),
+            _ => max_if_negative(self.limit.0).min(end - start),
         };
-        let max = count(self.limit.1).min(end - start - skipped);
+        let max = max_if_negative(self.limit.1).min(end - start - skipped);
         if self.is_reversed {
             end - skipped - max..end - skipped
         } else {
@@ -217,7 +218,7 @@ impl<'a> Query<'a> {
     }
 }
 
-fn count(number: i64) -> usize {
+fn max_if_negative(number: i64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 

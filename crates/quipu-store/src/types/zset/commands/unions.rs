@@ -11,7 +11,7 @@ use crate::protocol::{
     unlimited, write_entries,
 };
 use crate::store::Store;
-use crate::types::set::commands::SMALLER;
+use crate::types::set::commands::COLLECT_RATIO;
 use crate::types::zset::SortedSet;
 use crate::types::{Kind, Members};
 
@@ -198,7 +198,7 @@ fn combine<'a>(
             let mut large = Vec::new();
             let len = first.0.len();
             for (other, _) in others {
-                if other.len() < len / SMALLER {
+                if other.len() < len / COLLECT_RATIO {
                     removed.extend(other.members().map(|(member, _)| member));
                 } else {
                     large.push(other);

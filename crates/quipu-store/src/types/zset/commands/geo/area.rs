@@ -70,7 +70,7 @@ impl Point {
     }
 
     /// Returns the point's geohash. It has the bits of a cell, but in a map that ends at the poles.
-    pub(crate) fn name(self) -> [u8; 11] {
+    pub(crate) fn geohash(self) -> [u8; 11] {
         let bits = self.cell([180.0, 90.0]);
         let char_at =
             |at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize];
