@@ -151,7 +151,7 @@ impl Logger {
     }
 
     /// Logs the state of the link to a site or address, unless it is unchanged. Any but `IN_SYNC` is a warning.
-    pub(crate) fn link_state(&mut self, peer: &str, state: &str) {
+    pub(crate) fn log_link_state(&mut self, peer: &str, state: &str) {
         if self.has_link_state(peer, state) {
             return;
         }
@@ -171,12 +171,12 @@ impl Logger {
     }
 
     /// Returns the latest state of the link to this site.
-    pub(crate) fn latest(&self, peer: &str) -> Option<&str> {
+    pub(crate) fn latest_link_state(&self, peer: &str) -> Option<&str> {
         self.latest.get(peer).map(String::as_str)
     }
 
     /// Forgets the latest state, so that it is reported if it returns.
-    pub(crate) fn forget(&mut self, peer: &str) {
+    pub(crate) fn forget_link_state(&mut self, peer: &str) {
         self.latest.remove(peer);
     }
 
@@ -211,11 +211,11 @@ mod tests {
         let mut logger = Logger::new(Rc::new(sink), Level::Warning);
 
         for reason in ["refused", "refused", "closed"] {
-            logger.link_state("oslo", reason);
+            logger.log_link_state("oslo", reason);
         }
-        logger.forget("oslo");
-        logger.link_state("oslo", "closed");
-        logger.link_state("oslo", IN_SYNC);
+        logger.forget_link_state("oslo");
+        logger.log_link_state("oslo", "closed");
+        logger.log_link_state("oslo", IN_SYNC);
 
         for error in [None, Some("full"), Some("full"), None] {
             logger.set_wal_error(error);

@@ -37,7 +37,10 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     } = call;
 
     if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
-        let busy = server.global.script.busy(server.tunables.script_timeout);
+        let busy = server
+            .global
+            .script
+            .busy_error(server.tunables.script_timeout);
         return Ok(busy.map_or(Admission::Wait, |busy| {
             Admission::Refuse(Rejection::Busy(busy))
         }));
@@ -70,7 +73,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     let global = &server.global;
     let may_pause = global.pause.may_be_active()
         || shard.is_evicting()
-        || shard.backlog.is_on()
+        || shard.backpressure.is_on()
         || shard.site.is_clock_unverified();
     Ok(if may_pause && is_paused(shard, global, session, command) {
         Admission::Wait
@@ -143,7 +146,7 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
 
     let is_write =
         command.writes || command.has(flag::RUNS_QUEUE) && session.transaction().may_write();
-    if shard.backlog.is_on() && is_write {
+    if shard.backpressure.is_on() && is_write {
         // The commit ends the backlog, or asks the disk to sync.
         shard.request_commit();
         return true;

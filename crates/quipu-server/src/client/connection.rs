@@ -18,7 +18,7 @@ use super::pipeline::{MAX_OUTPUT, Stop, execute};
 use super::proxy;
 use super::session::Session;
 use super::wait_for::WaitFor;
-use crate::net::framing::first_message;
+use crate::net::framing::parse_link_command;
 use crate::net::resp::{Request, parse};
 use crate::net::stream::{Accepted, ReadEnd};
 use crate::registry::{Block, Buffer, Client, Outgoing, Push};
@@ -136,7 +136,7 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     let mut input = Vec::with_capacity(INITIAL_INPUT);
     let first = async {
         while input.len() < INITIAL_INPUT
-            && first_message(&input).is_none()
+            && parse_link_command(&input).is_none()
             && input != proxy::GREETING
         {
             if reader.read_buf(&mut input).await? == 0 {
@@ -148,7 +148,7 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     // A site sends its hello immediately after connecting.
     let _ = timeout(HELLO_TIMEOUT, first).await;
 
-    if let Some(hello) = first_message(&input) {
+    if let Some(hello) = parse_link_command(&input) {
         let transport = Transport::Socket(reader.session().copied());
         return handshake::accept(
             ShardHandle::first(&server),
@@ -225,7 +225,7 @@ impl<'a> Connection<'a> {
                 self.outgoing.take(&mut response);
                 break;
             }
-            if let Some(hello) = first_message(&self.input.bytes) {
+            if let Some(hello) = parse_link_command(&self.input.bytes) {
                 return Ok(ConnectionEnd::Link(hello));
             }
             if self.input.bytes == proxy::GREETING {
@@ -389,7 +389,7 @@ impl<'a> Connection<'a> {
     async fn wait_to_retry(&mut self, range: u16) -> io::Result<()> {
         let server = self.server;
         let shard = ShardHandle::new(server, range);
-        let is_backlogged = || shard.get().is_ok_and(|shard| shard.backlog.is_on());
+        let is_backlogged = || shard.get().is_ok_and(|shard| shard.backpressure.is_on());
         let was_backlogged = is_backlogged();
         self.send_all().await?;
 
@@ -398,7 +398,7 @@ impl<'a> Connection<'a> {
             // The disk has caught up meanwhile.
         } else if pause.is_active() && !server.borrow().global.script.is_paused() {
             tokio::select! { () = pause.over() => {}, error = self.input.disconnected() => return Err(error) }
-        } else if let Ok(cleared) = shard.get().map(|shard| shard.backlog.cleared()) {
+        } else if let Ok(cleared) = shard.get().map(|shard| shard.backpressure.cleared()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         }
 

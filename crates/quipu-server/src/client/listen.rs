@@ -155,7 +155,7 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
                 let socket = file.accept().await;
                 let client = server
                     .borrow_mut()
-                    .admit_local(&file.path().to_string_lossy());
+                    .admit_unix(&file.path().to_string_lossy());
                 (Accepted::Unix(socket), client)
             }
         };

@@ -404,7 +404,7 @@ impl Session {
             following.progress.record_write(self.client.is_own());
         }
         self.dependencies.record_write(shard);
-        shard.backlog.record_write(&shard.site);
+        shard.backpressure.record_write(&shard.site);
     }
 
     /// Records a write, and serves the clients that it unblocks. In a transaction they wait for its end.

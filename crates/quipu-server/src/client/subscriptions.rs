@@ -78,7 +78,7 @@ impl Subscriptions {
                 server
                     .shards
                     .first()
-                    .check_strength(&mut server.global, kind, &name);
+                    .report_weakened_channel(&mut server.global, kind, &name);
             }
             let is_changed = self.set(server, kind, &name, joins);
             self.write_confirmation(call, Some(&name), out);

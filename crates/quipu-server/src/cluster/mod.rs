@@ -72,7 +72,7 @@ impl Ranges {
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
-        let own = holding.held(&config.data, holding.index);
+        let own = holding.initial_ranges(&config.data, holding.index);
         let me = Holder {
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().unwrap_or_default(),
@@ -97,7 +97,7 @@ impl Ranges {
             let neighbour = Holder {
                 port: port_of(me.port, process),
                 tls_port: me.tls_port.map(|port| port_of(port, process)),
-                ranges: holding.held(&config.data, process),
+                ranges: holding.initial_ranges(&config.data, process),
                 ..me.clone()
             };
             let is_other = process != holding.index;

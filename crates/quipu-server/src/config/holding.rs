@@ -23,7 +23,7 @@ pub struct Holding {
 
 impl Holding {
     /// Returns the ranges with which a process begins.
-    pub(crate) fn held(&self, data: &Path, process: usize) -> Vec<u16> {
+    pub(crate) fn initial_ranges(&self, data: &Path, process: usize) -> Vec<u16> {
         let given = || self.processes.get(process).cloned().unwrap_or_default();
         self.saved(data, process).unwrap_or_else(given)
     }
@@ -42,7 +42,7 @@ impl Holding {
         let new = path.with_extension("new");
 
         let mut file = File::create(&new)?;
-        writeln!(file, "{}\n{}", self.given(), listed(held))?;
+        writeln!(file, "{}\n{}", self.given(), format_ranges(held))?;
         file.sync_all()?;
 
         fs::rename(new, path)?;
@@ -65,7 +65,7 @@ impl Holding {
     fn given(&self) -> String {
         self.processes
             .iter()
-            .map(listed)
+            .map(format_ranges)
             .collect::<Vec<_>>()
             .join(" ")
     }
@@ -76,7 +76,7 @@ fn path(data: &Path, process: usize) -> PathBuf {
 }
 
 /// Writes numbers of ranges as `--hold` takes them.
-pub(crate) fn listed<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
+pub(crate) fn format_ranges<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
     ranges
         .into_iter()
         .map(ToString::to_string)
@@ -101,7 +101,7 @@ mod tests {
         first.save(&data, &[0, 5]).unwrap();
         first.remove_stale(&data);
         assert_eq!(
-            [0, 1].map(|process| first.held(&data, process)),
+            [0, 1].map(|process| first.initial_ranges(&data, process)),
             [vec![0, 5], vec![2]]
         );
 
@@ -109,9 +109,9 @@ mod tests {
             processes: vec![vec![0, 1], vec![5]],
             ..first
         };
-        assert_eq!(second.held(&data, 0), [0, 1]);
+        assert_eq!(second.initial_ranges(&data, 0), [0, 1]);
         second.remove_stale(&data);
-        assert_eq!(first.held(&data, 0), [0, 1]);
+        assert_eq!(first.initial_ranges(&data, 0), [0, 1]);
 
         fs::remove_dir_all(&data).unwrap();
     }

@@ -129,7 +129,10 @@ pub(super) fn admit_write(
 
     let limit = server.tunables.http_key_rate;
     let account = Account::Key(key.to_vec());
-    if !server.quotas.spend(account, 1, limit, clock::monotonic()) {
+    if !server
+        .quotas
+        .try_charge(account, 1, limit, clock::monotonic())
+    {
         return Err(AccessError::KeyRate { limit });
     }
     Ok(())
@@ -139,7 +142,10 @@ pub(super) fn admit_write(
 pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), AccessError> {
     let limit = server.tunables.http_client_rate;
     let account = Account::Client(grant.client().to_owned());
-    if !server.quotas.spend(account, 1, limit, clock::monotonic()) {
+    if !server
+        .quotas
+        .try_charge(account, 1, limit, clock::monotonic())
+    {
         return Err(AccessError::ClientRate { limit });
     }
     Ok(())

@@ -144,9 +144,9 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     server.shards.add(shard);
 
     // The new shard needs the rules for scripts.
-    server.read_users();
+    server.reload_users();
     // An ACL file that has become invalid since the start must not prevent a move.
-    if let Err(error) = server.expect_users(range) {
+    if let Err(error) = server.load_configured_users(range) {
         server.global.logger.warn(error.to_string());
     }
     server.apply_event_filter();

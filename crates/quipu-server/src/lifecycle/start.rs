@@ -49,7 +49,7 @@ pub(crate) fn open_all(
     // 0 stands for all keys if these are not sharded.
     let held = config.ranges.as_ref().map_or(vec![0], |holding| {
         holding.remove_stale(&config.data);
-        holding.held(&config.data, holding.index)
+        holding.initial_ranges(&config.data, holding.index)
     });
 
     let all = held
@@ -170,7 +170,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     let mut server = server.borrow_mut();
     server.tick(opened.range);
     server
-        .expect_users(opened.range)
+        .load_configured_users(opened.range)
         .map_err(|error| StartError::Users(error.into()))
 }
 

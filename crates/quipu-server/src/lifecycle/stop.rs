@@ -325,7 +325,7 @@ pub(crate) async fn wait(
         let Server {
             global, tunables, ..
         } = &*server.borrow();
-        !global.script.is_paused() || global.script.busy(tunables.script_timeout).is_some()
+        !global.script.is_paused() || global.script.busy_error(tunables.script_timeout).is_some()
     };
     poll_until(STEP_TIMEOUT, &mut is_done).await;
 

@@ -73,7 +73,7 @@ impl CommandStats {
 
     /// Counts a call. Returns true if it must be timed.
     #[inline]
-    pub(crate) fn count(&mut self, command: &'static CommandSpec) -> bool {
+    pub(crate) fn record_call(&mut self, command: &'static CommandSpec) -> bool {
         self.calls += 1;
         let is_next = self.calls.is_multiple_of(SAMPLE_INTERVAL);
         if !is_next
@@ -107,12 +107,12 @@ impl CommandStats {
     }
 
     /// Counts a call that was refused before it began.
-    pub(crate) fn refuse(&mut self, command: &'static CommandSpec) {
+    pub(crate) fn record_rejected(&mut self, command: &'static CommandSpec) {
         self.of(command).refused += 1;
     }
 
     /// Counts a call that was answered with an error.
-    pub(crate) fn fail(&mut self, command: &'static CommandSpec) {
+    pub(crate) fn record_failed(&mut self, command: &'static CommandSpec) {
         self.of(command).failed += 1;
     }
 
@@ -126,7 +126,7 @@ impl CommandStats {
     }
 
     /// Records how long a call took.
-    pub(crate) fn time(&mut self, command: &'static CommandSpec, took: Duration) {
+    pub(crate) fn record_duration(&mut self, command: &'static CommandSpec, took: Duration) {
         let are_kept = self.durations.are_kept;
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
 
@@ -260,7 +260,7 @@ impl Calls {
 
     /// Returns a cumulative histogram with bounds of 1, 2, 4, … microseconds, estimated from the timed calls. It runs
     /// from the first non-empty bucket to the bucket that includes all calls.
-    pub(crate) fn doublings(&self) -> Vec<(i64, u64)> {
+    pub(crate) fn cumulative_histogram(&self) -> Vec<(i64, u64)> {
         let mut shown: Vec<(i64, u64)> = Vec::new();
         for micros in (0..40).map(|doublings| 1 << doublings) {
             let timed = self.within(micros as f64);
@@ -327,12 +327,12 @@ mod tests {
         let mut stats = CommandStats::default();
         let get = CommandSpec::find(&[b"GET"]).unwrap();
         for micros in 1..=1000 {
-            stats.count(get);
-            stats.time(get, Duration::from_micros(micros));
+            stats.record_call(get);
+            stats.record_duration(get, Duration::from_micros(micros));
         }
         stats.flush_repeated();
-        stats.fail(get);
-        stats.refuse(get);
+        stats.record_failed(get);
+        stats.record_rejected(get);
         stats.record_error(b"-WRONGTYPE Operation\r\n");
 
         let get = stats.commands().next().unwrap();
@@ -342,7 +342,7 @@ mod tests {
             "{}",
             get.duration(0.5)
         );
-        assert_eq!(get.doublings().last(), Some(&(2048, 1000)));
+        assert_eq!(get.cumulative_histogram().last(), Some(&(2048, 1000)));
 
         let mut text = String::new();
         stats.write_calls(&mut text).unwrap();

@@ -105,9 +105,9 @@ impl Migration {
         let stage = progress.stage();
         let (error, summary) = progress.report();
         if let Some(error) = error {
-            logger.link_state(&source, &error);
+            logger.log_link_state(&source, &error);
         } else if stage == SyncStage::Streaming {
-            logger.link_state(&source, IN_SYNC);
+            logger.log_link_state(&source, IN_SYNC);
         }
 
         for (reason, left_out) in &summary.left_out {
@@ -122,7 +122,7 @@ impl Migration {
 
         let has_ended = stage == SyncStage::Ended && progress.is_stopped();
         if has_ended {
-            logger.forget(&source);
+            logger.forget_link_state(&source);
             remove_marker(directory, logger);
             self.last = self.following.take();
         }

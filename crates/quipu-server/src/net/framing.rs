@@ -121,7 +121,7 @@ pub(crate) const COMMAND: &[u8] = b"QUIPU.LINK";
 const BEGINNING: &[u8] = b"*2\r\n$10\r\nQUIPU.LINK\r\n";
 
 /// Returns the encoded first message of another site, if the input begins with one.
-pub(crate) fn first_message(input: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn parse_link_command(input: &[u8]) -> Option<Vec<u8>> {
     if !input.starts_with(BEGINNING) {
         return None;
     }

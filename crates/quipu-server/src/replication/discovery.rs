@@ -63,7 +63,7 @@ fn receive(server: &mut Server, announcement: &[u8]) {
         let error = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"
         );
-        server.global.logger.link_state("other ranges", &error);
+        server.global.logger.log_link_state("other ranges", &error);
     }
 }
 

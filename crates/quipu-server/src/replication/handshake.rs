@@ -100,7 +100,7 @@ pub(crate) async fn accept(
     if shard.global().config.tls.cluster == TlsRule::Yes && !is_trusted {
         let error =
             "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
-        shard.get()?.logger.link_state(&theirs.site, error);
+        shard.get()?.logger.log_link_state(&theirs.site, error);
         return Err(ErrorKind::PermissionDenied.into());
     }
 
@@ -197,7 +197,10 @@ async fn authenticate(
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
 
-    shard.get()?.logger.forget(SharedLog::shown(address));
+    shard
+        .get()?
+        .logger
+        .forget_link_state(SharedLog::shown(address));
     shard
         .get()?
         .site
@@ -293,7 +296,7 @@ async fn run(
             })?;
             if theirs.role == Role::Witness || shard.get()?.site.is_witness() {
                 // There is nothing to replicate.
-                shard.get()?.logger.link_state(name.as_str(), IN_SYNC);
+                shard.get()?.logger.log_link_state(name.as_str(), IN_SYNC);
             }
             let result = tokio::select! {
                 result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
@@ -335,7 +338,7 @@ fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
         || logger.has_link_state(site, IN_SYNC)
         || logger.has_link_state(site, CLOCKS_DIFFER)
     {
-        logger.forget(site);
+        logger.forget_link_state(site);
     }
 
     // If the other site has only stopped, the next attempt to connect finds the reason.
@@ -343,7 +346,7 @@ fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
         error.kind(),
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
     ) {
-        logger.link_state(site, &error.to_string());
+        logger.log_link_state(site, &error.to_string());
     }
 }
 
@@ -363,7 +366,7 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
             {
                 shard
                     .logger
-                    .link_state(SharedLog::shown(&address), &error.to_string());
+                    .log_link_state(SharedLog::shown(&address), &error.to_string());
             }
         });
     }

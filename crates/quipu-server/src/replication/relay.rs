@@ -81,7 +81,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
                 .borrow_mut()
                 .global
                 .logger
-                .link_state(&log_name, &error.to_string());
+                .log_link_state(&log_name, &error.to_string());
         } else if monotonic() >= last_seen + ROUTE_TIMEOUT {
             break;
         }
@@ -92,7 +92,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     }
 
     let mut server = server.borrow_mut();
-    server.global.logger.forget(&log_name);
+    server.global.logger.forget_link_state(&log_name);
     server.global.broker.remove_route(&route.address);
 }
 
@@ -180,7 +180,7 @@ impl RelayConnection<'_> {
             // Earlier releases refuse stamps and the list of dropped messages.
             if reply.starts_with('-') && is_published(&message) {
                 self.feed.record_dropped(&message, global.broker.channels());
-                global.logger.link_state(self.log_name, &reply[1..]);
+                global.logger.log_link_state(self.log_name, &reply[1..]);
             }
             if was_full && !self.feed.holds_publishers() {
                 global.broker.measure_routes();

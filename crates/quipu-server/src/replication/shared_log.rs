@@ -67,7 +67,7 @@ pub(crate) async fn serve(
 async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<(), ShardMoved> {
     loop {
         if let Some(session) = Box::pin(begin(shard, shared_log, false)).await? {
-            shard.get()?.logger.link_state(SHARED_LOG, IN_SYNC);
+            shard.get()?.logger.log_link_state(SHARED_LOG, IN_SYNC);
             session.ended().await;
         }
         sleep(RECONNECT_DELAY).await;
@@ -115,7 +115,7 @@ async fn begin(
             shard
                 .get()?
                 .logger
-                .link_state(SHARED_LOG, &error.to_string());
+                .log_link_state(SHARED_LOG, &error.to_string());
             stall_read_replicas(shard, true)?;
             reply(shard, EngineReply::Failed).await?;
             return Ok(None);
@@ -224,7 +224,7 @@ async fn supervise(
             FailureKind::Refused | FailureKind::Other => true,
         };
         if is_logged {
-            shard.logger.link_state(SHARED_LOG, &error.to_string());
+            shard.logger.log_link_state(SHARED_LOG, &error.to_string());
         }
     })?;
     reply(&shard, EngineReply::Failed).await

@@ -52,7 +52,7 @@ impl Pending {
 
 impl Server {
     /// Reads the configured users for a range that has just been opened. They take effect at once.
-    pub(crate) fn expect_users(&mut self, range: u16) -> Result<(), UserError> {
+    pub(crate) fn load_configured_users(&mut self, range: u16) -> Result<(), UserError> {
         let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
         if source.kind == UserSourceKind::File
             && source.users.is_empty()
@@ -76,7 +76,7 @@ impl Server {
         }
 
         self.pending_users.insert(range, pending);
-        self.read_users();
+        self.reload_users();
         self.apply_pending_users();
         Ok(())
     }
@@ -114,7 +114,7 @@ impl Server {
                 .warn(format!("the configured users are not in effect: {error}"));
         }
 
-        self.read_users();
+        self.reload_users();
         if range != self.shards.first().range() {
             return;
         }
@@ -172,7 +172,7 @@ impl Server {
     }
 
     /// Replaces all users with those of the ACL file.
-    pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
+    pub(crate) fn load_acl_file(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
         let source = UserSource::file(self.acl.catalog(), path)?;
         if self
             .shards
@@ -211,7 +211,7 @@ impl Server {
     }
 
     /// Writes all users into the ACL file.
-    pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
+    pub(crate) fn save_acl_file(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
         let source = UserSource::saved(UserSourceKind::File, self.acl.users().text());
         file::write(path, &source.text)?;
         self.record_latest(range, &source);

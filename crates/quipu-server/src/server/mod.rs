@@ -59,7 +59,7 @@ pub(crate) struct Server {
     pub(crate) acl: Acl,
     pub(crate) certificates: Certificates,
     pub(crate) monitors: Monitors,
-    pub(crate) slow: SlowLog,
+    pub(crate) slow_log: SlowLog,
     pub(crate) command_stats: CommandStats,
     pub(crate) http: HttpCounters,
     pub(crate) quotas: Quotas,
@@ -115,7 +115,7 @@ impl Server {
             acl: Acl::new(catalog),
             certificates,
             monitors: Monitors::default(),
-            slow: SlowLog::default(),
+            slow_log: SlowLog::default(),
             command_stats: CommandStats::default(),
             http: HttpCounters::default(),
             quotas: Quotas::default(),
@@ -253,7 +253,7 @@ impl Server {
     }
 
     /// Registers a client of the Unix socket at `path`. Fails if there are too many.
-    pub(crate) fn admit_local(&mut self, path: &str) -> Result<Rc<Client>, AdmitError> {
+    pub(crate) fn admit_unix(&mut self, path: &str) -> Result<Rc<Client>, AdmitError> {
         let client = Client::over_unix_socket(path, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
@@ -262,7 +262,7 @@ impl Server {
     pub(crate) fn drop_unopened(&mut self, client: &Client, error: &std::io::Error) {
         self.global.clients.remove(client);
         if let Some(cause) = explain_certificate_error(error) {
-            self.global.logger.link_state("a TLS client", cause);
+            self.global.logger.log_link_state("a TLS client", cause);
         }
     }
 

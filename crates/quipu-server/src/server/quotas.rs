@@ -32,7 +32,13 @@ pub(crate) struct Quotas {
 impl Quotas {
     /// Counts operations against a rate per second, where 0 means no limit. Returns false, and counts
     /// nothing, if the rate is used up. This is the generic cell rate algorithm. `now` is in milliseconds.
-    pub(crate) fn spend(&mut self, account: Account, operations: u64, rate: u64, now: u64) -> bool {
+    pub(crate) fn try_charge(
+        &mut self,
+        account: Account,
+        operations: u64,
+        rate: u64,
+        now: u64,
+    ) -> bool {
         let busy_until = self.busy_until.get(&account).copied().unwrap_or(0);
         let is_allowed = rate == 0 || busy_until < now * 1000 + BURST;
         if is_allowed {
@@ -87,7 +93,7 @@ mod tests {
         let mut quotas = Quotas::default();
         let mut allowed = |name: &str, now| {
             (0..1000)
-                .filter(|_| quotas.spend(Account::Client(name.into()), 1, 10, now))
+                .filter(|_| quotas.try_charge(Account::Client(name.into()), 1, 10, now))
                 .count()
         };
         assert_eq!(
@@ -102,7 +108,7 @@ mod tests {
         quotas.forget_idle(7000);
         assert_eq!(quotas.busy_until.len(), 1);
         assert!(
-            quotas.spend(Account::Client("ada".into()), 1, 0, 6000),
+            quotas.try_charge(Account::Client("ada".into()), 1, 0, 6000),
             "0 means no limit"
         );
     }

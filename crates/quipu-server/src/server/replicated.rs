@@ -33,7 +33,7 @@ impl Server {
             shard.request_commit();
         }
 
-        self.read_users();
+        self.reload_users();
         if releasing.is_none() {
             self.merged = self.shared_state();
         }

@@ -93,7 +93,7 @@ fn choose(server: &mut Server) -> Option<Member> {
     }
 
     let is_elected = site.home_of(b"") == Some(ELECTED);
-    let deciding = shard.deciding_site();
+    let deciding = shard.home_site();
     let is_lost = if is_elected {
         deciding.is_none()
     } else {

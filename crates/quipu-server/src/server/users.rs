@@ -141,7 +141,7 @@ impl Server {
             store_user(&mut shard.site, name, *user);
         }
         self.record_password(range);
-        self.read_users();
+        self.reload_users();
         Ok(())
     }
 
@@ -157,12 +157,12 @@ impl Server {
     pub(super) fn refresh_users(&mut self) {
         self.apply_pending_users();
         if self.acl.is_outdated(&self.shards.first().site) {
-            self.read_users();
+            self.reload_users();
         }
     }
 
     /// Reads the users, and disconnects clients whose users no longer exist, or have lost their channels.
-    pub(crate) fn read_users(&mut self) {
+    pub(crate) fn reload_users(&mut self) {
         let Self {
             acl,
             shards,

@@ -54,7 +54,7 @@ impl Shard {
         }
         self.held.on_commit(self.wal.end());
         self.release_replies(&global.config);
-        self.backlog
+        self.backpressure
             .update(&self.site, &self.wal, global.config.max_memory);
 
         self.free_lazily();
@@ -136,7 +136,7 @@ impl Shard {
 
         let config = &global.config;
         self.release_replies(config);
-        self.backlog
+        self.backpressure
             .update(&self.site, &self.wal, config.max_memory);
         if self.site.is_snapshotting() {
             self.request_commit();
@@ -249,7 +249,7 @@ impl Shard {
                     self.requests.link_waker(name).notify_one();
                 }
             }
-            Effect::LinkState(name, state) => self.logger.link_state(name.as_str(), &state),
+            Effect::LinkState(name, state) => self.logger.log_link_state(name.as_str(), &state),
         }
     }
 
@@ -324,7 +324,7 @@ impl Shard {
             .ordinary_reply_limit(global.config.max_memory);
         self.site.limit_replies(reply_limit);
 
-        self.sync_scripts(&global.config);
+        self.update_script_limit_and_log(&global.config);
         self.log_disk_errors();
         self.site.set_link_expected(self.links.has_connection());
         self.set_time(global);
@@ -356,7 +356,7 @@ impl Shard {
         let reads_backlog =
             !self.is_current && self.nats().is_some_and(|session| !session.is_over());
         self.lag
-            .tick(&self.site, self.deciding_site(), reads_backlog, monotonic());
+            .tick(&self.site, self.home_site(), reads_backlog, monotonic());
         self.free_frames();
     }
 

@@ -201,7 +201,7 @@ impl Shard {
     }
 
     /// Passes `maxmemory` to the store's scripts, and logs the messages of `redis.log`.
-    pub(crate) fn sync_scripts(&mut self, config: &Config) {
+    pub(crate) fn update_script_limit_and_log(&mut self, config: &Config) {
         self.site.limit_script_memory(
             usize::try_from(config.max_memory)
                 .ok()

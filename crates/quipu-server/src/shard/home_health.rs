@@ -93,7 +93,7 @@ impl HomeHealth {
     ) {
         let is_member = !site.is_read_replica() && !site.is_loading();
         let has_others = is_member && site.members().len() > 1;
-        self.keep_mark(site, wal, directory, has_others);
+        self.update_behind_mark(site, wal, directory, has_others);
 
         let is_writable = !wal.disk().has_error();
         let fixed = site
@@ -175,7 +175,7 @@ impl HomeHealth {
     /// Marks the directory as behind while other sites are sent frames that the WAL lacks, and removes the mark once
     /// the disk has everything. The next tick retries a failure. Until the mark is set, the home cannot move. Until
     /// it is removed, a restart waits for all members.
-    pub(crate) fn keep_mark(
+    pub(crate) fn update_behind_mark(
         &mut self,
         site: &mut Site,
         wal: &FileWal,

@@ -63,7 +63,7 @@ pub(crate) struct Shard {
     pub(crate) links: Links,
     pub(crate) logger: Logger,
     pub(crate) requests: WaitingClients,
-    pub(crate) backlog: Backpressure,
+    pub(crate) backpressure: Backpressure,
     pub(crate) saves: Saves,
     pub(crate) home_health: HomeHealth,
     pub(crate) election: ElectionWatch,
@@ -125,7 +125,7 @@ impl Shard {
             links: Links::new(lost_until),
             logger,
             requests: WaitingClients::default(),
-            backlog: Backpressure::default(),
+            backpressure: Backpressure::default(),
             saves: Saves::new(),
             home_health,
             election: ElectionWatch::default(),
@@ -227,7 +227,7 @@ impl Shard {
     }
 
     /// Returns true if this site can run the commands that need the home of all keys.
-    pub(crate) fn decides_about_all(&self) -> bool {
+    pub(crate) fn is_home_of_all_keys(&self) -> bool {
         !self.site.may_forward()
             || self
                 .site
@@ -235,7 +235,7 @@ impl Shard {
     }
 
     /// Returns the site that decides about all keys: the fixed home, or the leader that this site knows.
-    pub(crate) fn deciding_site(&self) -> Option<NodeName> {
+    pub(crate) fn home_site(&self) -> Option<NodeName> {
         match self.site.home_of(b"")? {
             "" => None,
             ELECTED => self.site.election()?.leader,

@@ -32,7 +32,7 @@ impl Shard {
     /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
     pub(crate) fn publish(&mut self, global: &mut Global, message: Publication<'_>) -> i64 {
         let mut receivers = global.broker.channels().publish_from(None, message) as u64;
-        self.check_strength(global, message.kind, message.channel);
+        self.report_weakened_channel(global, message.kind, message.channel);
         if self.links.has_peers()
             || global.config.shared_log.is_some()
             || global.broker.feeds().next().is_some()
@@ -60,7 +60,12 @@ impl Shard {
     }
 
     /// Reports the use of a strong channel that this server can only treat as an ordinary one.
-    pub(crate) fn check_strength(&self, global: &mut Global, kind: TopicKind, name: &[u8]) {
+    pub(crate) fn report_weakened_channel(
+        &self,
+        global: &mut Global,
+        kind: TopicKind,
+        name: &[u8],
+    ) {
         if self.site.ignores_strong_mode(kind, name) && global.broker.count_weakened() {
             let name = name[..name.len().min(MAX_NAME)].escape_ascii();
             self.logger.warn(format!(

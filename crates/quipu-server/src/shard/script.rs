@@ -68,7 +68,7 @@ struct Running {
 }
 
 impl Running {
-    const fn busy(&self) -> Busy {
+    const fn busy_error(&self) -> Busy {
         if self.function.is_some() {
             Busy::Function
         } else {
@@ -116,9 +116,9 @@ impl PausedScript {
     }
 
     /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
-    pub(crate) fn busy(&self, timeout: u64) -> Option<Busy> {
+    pub(crate) fn busy_error(&self, timeout: u64) -> Option<Busy> {
         let running = self.0.as_ref()?;
-        (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy())
+        (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy_error())
     }
 
     pub(crate) fn is_killed(&self) -> bool {
@@ -150,7 +150,7 @@ impl PausedScript {
         match &mut self.0 {
             None => Err(KillError::NotBusy),
             Some(script) if script.function.is_some() != is_function => {
-                Err(KillError::OtherKind(script.busy()))
+                Err(KillError::OtherKind(script.busy_error()))
             }
             Some(script) if script.has_written => Err(KillError::HasWritten),
             Some(script) => {

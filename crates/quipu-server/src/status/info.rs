@@ -11,7 +11,7 @@ use super::election::{awaits_voters, elections, role_name};
 use super::memory::MemoryUsage;
 use super::races;
 use crate::clock::monotonic;
-use crate::config::holding::listed;
+use crate::config::holding::format_ranges;
 use crate::link::state::Link;
 use crate::metrics::process::{cpu_times, system_memory};
 use crate::migration::state::Following;
@@ -714,7 +714,7 @@ fn cpu(_: &Server, info: &mut Info) {
 fn cluster(server: &Server, info: &mut Info) {
     info.add_flag("cluster_enabled", server.ranges.is_some());
     if server.ranges.is_some() {
-        info.add("ranges_held", listed(&server.shards.ranges()));
+        info.add("ranges_held", format_ranges(&server.shards.ranges()));
     }
 }
 

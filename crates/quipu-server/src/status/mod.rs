@@ -82,7 +82,7 @@ pub(crate) fn shared_log_error(server: &Server) -> Option<SharedLogDown> {
 
     let reason = shard
         .logger
-        .latest(SHARED_LOG)
+        .latest_link_state(SHARED_LOG)
         .filter(|state| *state != IN_SYNC)
         .unwrap_or("connecting");
     Some(SharedLogDown {

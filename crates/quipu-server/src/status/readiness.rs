@@ -75,7 +75,7 @@ fn is_behind_shared_log(shard: &Shard) -> bool {
     shard
         .nats()
         .is_some_and(|session| session.engine.is_behind())
-        && shard.deciding_site() != Some(shard.site.name())
+        && shard.home_site() != Some(shard.site.name())
 }
 
 /// Returns true unless all keys are strong and their homes are unavailable.

@@ -184,7 +184,7 @@ pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Re
 /// Replaces the users of all sites by those of the file.
 pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
-    server.load_users(range, &path).map_err(|error| {
+    server.load_acl_file(range, &path).map_err(|error| {
         format!("ERR {error}WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
     })?;
 
@@ -195,7 +195,7 @@ pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[
 
 pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
-    if let Err(error) = server.save_users(range, &path) {
+    if let Err(error) = server.save_acl_file(range, &path) {
         server.global.logger.log(
             Level::Warning,
             format!("cannot write `{}`: {error}", path.display()),

@@ -58,7 +58,7 @@ pub(super) fn histogram(server: &mut Server, _: &mut Session, names: &[&[u8]]) -
         .commands()
         .filter(|calls| is_wanted(calls.name()));
     Ok(Response::map(commands.filter_map(|calls| {
-        let ranges = calls.doublings();
+        let ranges = calls.cumulative_histogram();
         if ranges.is_empty() {
             return None;
         }
@@ -78,17 +78,17 @@ pub(super) fn slowlog_get(server: &mut Server, session: &mut Session, args: &[&[
     };
 
     server
-        .slow
+        .slow_log
         .show(usize::try_from(wanted).unwrap_or(usize::MAX), session.out());
     Ok(Response::Written)
 }
 
 pub(super) fn slowlog_len(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(server.slow.len().into())
+    Ok(server.slow_log.len().into())
 }
 
 pub(super) fn slowlog_reset(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server.slow.clear();
+    server.slow_log.clear();
     OK
 }
 

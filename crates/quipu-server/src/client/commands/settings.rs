@@ -6,7 +6,7 @@ use quipu_site::{EvictionSettings, LfuSettings, Role, Site};
 use quipu_store::{DATABASES, parse_integer};
 
 use crate::cluster::{HoldError, Ranges};
-use crate::config::holding::listed;
+use crate::config::holding::format_ranges;
 use crate::config::network::ParseTlsRuleError;
 use crate::config::size;
 use crate::logging::Level;
@@ -160,7 +160,7 @@ const SETTINGS: &[Setting] = &[
         server.command_stats.durations.shown = percentiles.ok_or(SettingError::InvalidPercentiles)?;
         Ok(())
     }),
-    setting("hold", |server| listed(server.ranges.iter().flat_map(Ranges::wanted)), |server, value| {
+    setting("hold", |server| format_ranges(server.ranges.iter().flat_map(Ranges::wanted)), |server, value| {
         let wanted = numbers(value).ok_or(SettingError::InvalidRanges)?;
         let ranges = server.ranges.as_mut().ok_or(SettingError::NotSharded)?;
         ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some()).map_err(SettingError::Hold)
@@ -253,7 +253,7 @@ const SETTINGS: &[Setting] = &[
         }
         server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
         server.global.config.legacy.password = None;
-        server.read_users();
+        server.reload_users();
         Ok(())
     }),
     setting("sentinel-master-name", |server| server.tunables.master_name.clone(), |server, value| {

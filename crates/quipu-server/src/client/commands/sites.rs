@@ -223,7 +223,7 @@ pub(crate) fn move_home_unlogged(
         let directory = shard.directory().to_owned();
         shard
             .home_health
-            .keep_mark(&mut shard.site, &shard.wal, &directory, true);
+            .update_behind_mark(&mut shard.site, &shard.wal, &directory, true);
 
         let is_unsafe =
             shard.wal.disk().has_error() && !shard.site.can_hand_over_without_wal(&shard.wal);

@@ -141,7 +141,11 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
         match connect(&server, &address).await {
             Ok((reader, writer)) => {
                 link.is_down.set(false);
-                server.borrow_mut().global.logger.forget(&log_name);
+                server
+                    .borrow_mut()
+                    .global
+                    .logger
+                    .forget_link_state(&log_name);
                 // The next attempt to connect finds the reason, if it lasts.
                 tokio::select! {
                     _ = link.queue.write_all(writer, &|| {}) => {}
@@ -154,7 +158,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
                     .borrow_mut()
                     .global
                     .logger
-                    .link_state(&log_name, &error.to_string());
+                    .log_link_state(&log_name, &error.to_string());
                 abandon(&server, &link, || ProxyOutcome::NotRun);
             }
         }
@@ -164,7 +168,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
     abandon(&server, &link, || ProxyOutcome::NotRun);
     let mut server = server.borrow_mut();
     server.proxies.links.remove(&address);
-    server.global.logger.forget(&log_name);
+    server.global.logger.forget_link_state(&log_name);
 }
 
 async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {

@@ -97,7 +97,7 @@ impl Session {
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.record_error(error);
             if let Some(command) = commands::named(self.client.command().as_bytes()) {
-                server.command_stats.fail(command);
+                server.command_stats.record_failed(command);
             }
         }
 

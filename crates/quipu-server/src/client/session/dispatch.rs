@@ -140,7 +140,7 @@ impl Session {
     /// Replies with an error, which also ends the transaction or makes it fail.
     #[cold]
     fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
-        server.command_stats.refuse(command);
+        server.command_stats.record_rejected(command);
 
         if command.has(flag::RUNS_QUEUE) {
             self.end_transaction(&mut server.shards);
@@ -171,8 +171,10 @@ impl Session {
     pub(in crate::client) fn run(&mut self, server: &mut Server, call: Routed<'_>) {
         let command = call.command;
         let start = self.out.bytes.len();
-        let is_timed = server.command_stats.count(command)
-            || server.slow.measures(command.is_quick_with(call.args.len()))
+        let is_timed = server.command_stats.record_call(command)
+            || server
+                .slow_log
+                .measures(command.is_quick_with(call.args.len()))
             || server.global.latency.is_on();
         if is_timed || server.global.tracking.is_on() || !server.monitors.is_empty() {
             self.run_observed(server, call, is_timed);
@@ -181,7 +183,7 @@ impl Session {
         }
 
         if let Some(error) = self.out.error_at(start) {
-            server.command_stats.fail(command);
+            server.command_stats.record_failed(command);
             if self.transaction.is_running() {
                 // The reply to EXEC itself is a list.
                 server.command_stats.record_error(error);
@@ -291,7 +293,7 @@ impl Session {
 
         if let Some(started) = started {
             let elapsed = started.elapsed();
-            server.command_stats.time(command, elapsed);
+            server.command_stats.record_duration(command, elapsed);
             let event = if command.is_quick() {
                 "fast-command"
             } else {
@@ -302,7 +304,7 @@ impl Session {
             let Client {
                 address, profile, ..
             } = &*self.client;
-            server.slow.record(
+            server.slow_log.record(
                 elapsed,
                 now,
                 address,

@@ -153,7 +153,7 @@ impl Session {
         server: &mut Server,
         call: Routed<'_>,
     ) -> Result<bool> {
-        if server.shard(call.range)?.decides_about_all() {
+        if server.shard(call.range)?.is_home_of_all_keys() {
             return Ok(false);
         }
         if self.transaction.is_running() {
@@ -406,7 +406,7 @@ impl Session {
             && let Some(error) = self.out.error_at(start)
         {
             server.command_stats.record_error(error);
-            server.command_stats.fail(command);
+            server.command_stats.record_failed(command);
         }
         if is_muted {
             self.out.bytes.truncate(start);

@@ -47,7 +47,7 @@ impl ScriptClient<'_> {
     fn step(&mut self, script: &mut Script, out: &mut dyn Output) -> bool {
         let is_done = self.resume(script, out);
         self.shard.invalidate(self.global, Some(self.id));
-        self.shard.sync_scripts(&self.global.config);
+        self.shard.update_script_limit_and_log(&self.global.config);
         is_done
     }
 
