@@ -14,25 +14,25 @@ static ALLOCATOR: PeakAlloc = PeakAlloc;
 
 /// Maximum number of bytes that may be held at once: per byte of input, and in addition for a store with its index.
 const PER_BYTE: usize = 1024;
-const ON_TOP: usize = 512 * 1024;
+const FIXED_OVERHEAD: usize = 512 * 1024;
 
 fn replay(source: FuzzSource, input: &[u8]) -> usize {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
     feed(source, input);
-    let taken = ALLOCATOR.peak_usage().saturating_sub(before);
-    let allowed = ON_TOP + PER_BYTE * input.len();
+    let peak = ALLOCATOR.peak_usage().saturating_sub(before);
+    let allowed = FIXED_OVERHEAD + PER_BYTE * input.len();
     assert!(
-        taken <= allowed,
-        "{source:?}: {taken} bytes for {} of input: {input:02x?}",
+        peak <= allowed,
+        "{source:?}: {peak} bytes for {} of input: {input:02x?}",
         input.len()
     );
-    taken
+    peak
 }
 
 /// Makes one to three random changes.
-fn damage(honest: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
-    let mut bytes = honest.to_vec();
+fn corrupt(valid: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
+    let mut bytes = valid.to_vec();
     for _ in 0..rng.usize(1..=3) {
         if bytes.is_empty() {
             break;
@@ -64,7 +64,7 @@ fn no_bytes_make_the_server_panic_or_take_much_memory() {
         let inputs = [corpus::inputs(name), examples(source)].concat();
         let mut max = inputs.iter().map(|input| replay(source, input)).max();
         for _ in 0..500 {
-            let input = damage(rng.choice(&inputs).expect("not empty"), &mut rng);
+            let input = corrupt(rng.choice(&inputs).expect("not empty"), &mut rng);
             max = max.max(Some(replay(source, &input)));
         }
         println!(

@@ -25,12 +25,12 @@ impl Holding {
     /// Returns the ranges with which a process begins.
     pub(crate) fn initial_ranges(&self, data: &Path, process: usize) -> Vec<u16> {
         let given = || self.processes.get(process).cloned().unwrap_or_default();
-        self.saved(data, process).unwrap_or_else(given)
+        self.read_saved(data, process).unwrap_or_else(given)
     }
 
     /// Removes what this process has saved with other flags. It would become valid again if those flags returned.
     pub(crate) fn remove_stale(&self, data: &Path) {
-        if self.saved(data, self.index).is_none() {
+        if self.read_saved(data, self.index).is_none() {
             // Usually there is no file.
             let _ = fs::remove_file(path(data, self.index));
         }
@@ -42,7 +42,12 @@ impl Holding {
         let new = path.with_extension("new");
 
         let mut file = File::create(&new)?;
-        writeln!(file, "{}\n{}", self.given(), format_ranges(held))?;
+        writeln!(
+            file,
+            "{}\n{}",
+            self.ranges_from_flags(),
+            format_ranges(held)
+        )?;
         file.sync_all()?;
 
         fs::rename(new, path)?;
@@ -50,10 +55,10 @@ impl Holding {
     }
 
     /// Returns the ranges that a process has saved under the current flags.
-    fn saved(&self, data: &Path, process: usize) -> Option<Vec<u16>> {
+    fn read_saved(&self, data: &Path, process: usize) -> Option<Vec<u16>> {
         let text = fs::read_to_string(path(data, process)).ok()?;
         let (given, held) = text.split_once('\n')?;
-        if given.trim() != self.given() {
+        if given.trim() != self.ranges_from_flags() {
             return None;
         }
 
@@ -62,7 +67,7 @@ impl Holding {
     }
 
     /// Returns the ranges that the flags give to all processes, as the file's first line.
-    fn given(&self) -> String {
+    fn ranges_from_flags(&self) -> String {
         self.processes
             .iter()
             .map(format_ranges)

@@ -164,7 +164,7 @@ impl SharedLog {
     }
 
     /// Returns an address as messages show it: only the name if the site uses a shared log.
-    pub(crate) fn shown(address: &str) -> &str {
+    pub(crate) fn display_name(address: &str) -> &str {
         Self::parse(address).map_or(address, |(site, _)| site)
     }
 

@@ -14,7 +14,7 @@ use super::start::OpenedShard;
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, shared_log};
-use crate::server::eviction::{enforce_maxmemory, holds_eviction};
+use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::Shard;
 use crate::shard::saves::write_rdb;
@@ -137,7 +137,7 @@ async fn evict_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let wake = Rc::clone(shard.get()?.eviction_waker());
     loop {
         wake.notified().await;
-        if holds_eviction(&shard.server().borrow()) {
+        if is_eviction_blocked(&shard.server().borrow()) {
             sleep(RETRY_INTERVAL).await;
         } else {
             yield_now().await;

@@ -85,7 +85,11 @@ async fn merge_all(server: ServerHandle) {
 /// Removes the members that have given up a range, so that its WAL is no longer kept for them.
 fn remove_departed_members(server: &mut Server) {
     let Some(ranges) = &server.ranges else { return };
-    for shard in server.shards.iter_mut().filter(|shard| shard.is_current()) {
+    for shard in server
+        .shards
+        .iter_mut()
+        .filter(|shard| shard.has_caught_up())
+    {
         for (name, address) in shard.site.members() {
             let is_gone = name != shard.site.name().as_str()
                 && ranges.has_left(SharedLog::direct(&address), shard.range());
@@ -156,7 +160,7 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
 /// Waits until a new shard has its data, or is no longer wanted. Clients come after that.
 async fn catch_up(shard: &ShardHandle) {
     let server = shard.server();
-    while shard.get().is_ok_and(|shard| !shard.is_current()) {
+    while shard.get().is_ok_and(|shard| !shard.has_caught_up()) {
         let is_wanted = server
             .borrow()
             .ranges

@@ -76,10 +76,10 @@ pub(crate) fn open(
         lock,
         has_open_metrics,
         is_behind,
-        notes: found,
+        notes: recovery_notes,
     } = recover(config, &directory, fastrand::u64(..))?;
 
-    notes.extend(found);
+    notes.extend(recovery_notes);
     notes.extend(foreign_dump(&directory).map(|dump| dump.to_string()));
     let failed = |error| StartError::Data(directory.clone(), error);
     let starts = content.store.check_starts().map_err(std::io::Error::other);

@@ -59,12 +59,12 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     shard.get()?.site.recall_requests();
     shard.get()?.notify_progress();
 
-    let mut linked = clock::instant();
+    let mut last_linked = clock::instant();
     let mut is_done = |shard: &Shard, _: &Global| {
         if shard.site.undrained_requests().any(|is_linked| is_linked) {
-            linked = clock::instant();
+            last_linked = clock::instant();
         }
-        shard.site.undrained_requests().next().is_none() || linked.elapsed() >= RELINK_TIMEOUT
+        shard.site.undrained_requests().next().is_none() || last_linked.elapsed() >= RELINK_TIMEOUT
     };
     shard.poll_until(DRAIN_TIMEOUT, &mut is_done).await;
     let undrained = shard.get()?.site.undrained_requests().count();
@@ -89,7 +89,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     shard.with(Shard::commit)?;
     let end = shard.get()?.wal.end();
 
-    let behind = |site: &Site| {
+    let lagging_peers = |site: &Site| {
         let peers = site
             .peers()
             .filter(|(_, peer)| peer.is_linked() && peer.confirmed_offset() < end);
@@ -100,11 +100,13 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
             .collect::<Vec<_>>()
     };
     let mut is_done = |shard: &Shard, _: &Global| {
-        behind(&shard.site).is_empty() || shard.wal.disk().has_error() || shard.site.is_loading()
+        lagging_peers(&shard.site).is_empty()
+            || shard.wal.disk().has_error()
+            || shard.site.is_loading()
     };
     if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_done).await {
         let shard = shard.get()?;
-        let names = behind(&shard.site).join(", ");
+        let names = lagging_peers(&shard.site).join(", ");
         shard.logger.warn(format!(
             "the latest changes of this site have not reached {names}"
         ));

@@ -68,7 +68,7 @@ impl Chunks {
     }
 
     /// Returns the request to continue the interrupted frame, if there is one.
-    pub(crate) fn resume(&self) -> Option<Signal<'_>> {
+    pub(crate) fn resume_signal(&self) -> Option<Signal<'_>> {
         let prefix = Bytes::new(self.interrupted.get(..PREFIX)?);
         Some(Signal::Resume {
             prefix,

@@ -19,7 +19,7 @@ use crate::metrics::process::cpu_times;
 use crate::tasks::{TICK, lock, spawn_thread};
 
 /// The longest stall for which the thread sends keepalives. Requests time out after that.
-const MAX_WORK: Duration = Duration::from_secs(10);
+const MAX_STALL: Duration = Duration::from_secs(10);
 
 /// The minimum CPU time per tick of a process that computes, in seconds. A busy machine gives it little.
 const MIN_CPU_TIME: f64 = 0.005;
@@ -57,7 +57,7 @@ impl Keepalives {
         self.watched.ticks.fetch_add(1, Ordering::Relaxed);
         if !std::mem::replace(&mut self.is_started, true) {
             let watched = Arc::downgrade(&self.watched);
-            spawn_thread(move || watch(&watched));
+            spawn_thread(move || watch_main_thread(&watched));
         }
     }
 
@@ -83,7 +83,7 @@ impl Keepalives {
     clippy::disallowed_methods,
     reason = "the thread has nothing else to do"
 )]
-fn watch(watched: &Weak<WatchedLinks>) {
+fn watch_main_thread(watched: &Weak<WatchedLinks>) {
     let mut ticks = 0;
     let mut blocked = Duration::ZERO;
     let mut cpu_time = 0.0;
@@ -100,7 +100,7 @@ fn watch(watched: &Weak<WatchedLinks>) {
         } else {
             Duration::ZERO
         };
-        if blocked.is_zero() || blocked > MAX_WORK {
+        if blocked.is_zero() || blocked > MAX_STALL {
             continue;
         }
 

@@ -52,7 +52,7 @@ impl Links {
     }
 
     /// Begins to remember what a member misses, unless it has had a link.
-    pub(crate) fn expect(&mut self, name: NodeName) {
+    pub(crate) fn track_unlinked(&mut self, name: NodeName) {
         if !self.active.contains_key(&name) {
             self.ended
                 .entry(name)
@@ -62,7 +62,7 @@ impl Links {
 
     /// Returns true if a site has reconnected with a new directory id. It then cannot know which messages it failed
     /// to deliver.
-    pub(crate) fn is_replaced(&self, theirs: &Hello) -> bool {
+    pub(crate) fn has_new_directory(&self, theirs: &Hello) -> bool {
         self.directories
             .get(&NodeName::new(&theirs.site))
             .is_some_and(|known| *known != theirs.directory)
@@ -104,7 +104,7 @@ impl Links {
     }
 
     /// Returns a token that counts as a connection until it is dropped.
-    pub(crate) fn connection(&self) -> Rc<()> {
+    pub(crate) fn connection_token(&self) -> Rc<()> {
         Rc::clone(&self.connections)
     }
 
@@ -201,7 +201,7 @@ impl Links {
         }
 
         for (name, ended) in &mut self.ended {
-            ended.miss(message.channel);
+            ended.record_missed(message.channel);
             let has_receiver = audience.has_receiver(*name, message.kind, message.channel);
             channels.count_dropped(u64::from(has_receiver));
         }

@@ -18,7 +18,7 @@ const OVERHEAD: usize = 48;
 
 /// The classes that share the window, in round-robin order. Unless the link is saturated, a published message
 /// therefore precedes any later request of its publisher, and the result of the request that published it.
-const SHARING: [Class; 3] = [Class::PubSub, Class::Request, Class::Data];
+const ROUND_ROBIN: [Class; 3] = [Class::PubSub, Class::Request, Class::Data];
 
 #[derive(Default)]
 struct SendQueue {
@@ -34,7 +34,7 @@ struct SendQueue {
 #[derive(Default)]
 pub(crate) struct SendQueues {
     by_class: [SendQueue; Class::COUNT],
-    /// The index in [`SHARING`] of the class whose turn is next.
+    /// The index in [`ROUND_ROBIN`] of the class whose turn is next.
     turn: usize,
     /// True if the other end does not know chunks.
     sends_whole: bool,
@@ -112,7 +112,7 @@ impl SendQueues {
     }
 
     /// Skips the first `received` bytes of the frame that begins with `prefix`, when its turn comes.
-    pub(crate) fn resume(&mut self, prefix: &[u8], received: u64) {
+    pub(crate) fn set_resume_point(&mut self, prefix: &[u8], received: u64) {
         self.resume = usize::try_from(received)
             .ok()
             .map(|received| (prefix.to_vec(), received));
@@ -133,9 +133,9 @@ impl SendQueues {
 
         let end = batch.len().saturating_add(room);
         while batch.len() < end && !self.is_empty() {
-            let class = SHARING[self.turn];
+            let class = ROUND_ROBIN[self.turn];
             let end_of_turn = batch.len() + CHUNK;
-            self.turn = (self.turn + 1) % SHARING.len();
+            self.turn = (self.turn + 1) % ROUND_ROBIN.len();
             while batch.len() < end_of_turn && self.has(class) {
                 batch = self.append(class, batch, position)?;
             }
@@ -175,12 +175,12 @@ impl SendQueues {
         let batch = if self.sends_whole || message.len() <= CHUNK {
             frame(batch, message)?
         } else {
-            let is_known = |(prefix, received): &mut (Vec<u8>, usize)| {
+            let matches_prefix = |(prefix, received): &mut (Vec<u8>, usize)| {
                 queue.offset == 0 && message.starts_with(prefix) && *received < message.len()
             };
             let offset = self
                 .resume
-                .take_if(is_known)
+                .take_if(matches_prefix)
                 .map_or(queue.offset, |(_, received)| received);
 
             let piece = message.piece_at(offset);

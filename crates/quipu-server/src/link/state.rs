@@ -135,7 +135,7 @@ impl Link {
         };
 
         let mut queues = SendQueues::new(has_signals);
-        if let Some(resume) = chunks.resume() {
+        if let Some(resume) = chunks.resume_signal() {
             queues.push(Class::Heartbeat, resume.encode());
         }
 
@@ -222,7 +222,7 @@ impl Link {
             .saturating_add(self.held_there)
     }
 
-    /// Makes the link end. Its tasks find the reason with [`Link::check`].
+    /// Makes the link end. Its tasks find the reason with [`Link::take_error`].
     pub(crate) fn close(&mut self, reason: Reason) {
         self.end = Some(reason);
     }
@@ -232,7 +232,7 @@ impl Link {
     }
 
     /// Fails with the reason why the link ends, if there is one.
-    pub(crate) fn check(&mut self) -> io::Result<()> {
+    pub(crate) fn take_error(&mut self) -> io::Result<()> {
         self.end
             .take()
             .map_or(Ok(()), |reason| Err(link_error(reason)))
@@ -413,7 +413,7 @@ impl Link {
             bytes = frame(bytes, &ack.encode())?;
         }
 
-        self.window.send(bytes.len(), now);
+        self.window.record_sent(bytes.len(), now);
         self.writing = bytes.capacity();
 
         let next = if bytes.len() >= room {
@@ -451,7 +451,7 @@ impl Link {
     /// Counts the bytes of [keepalives](Self::keepalive), which the other site acknowledges like any others.
     pub(crate) fn record_keepalives(&mut self, bytes: usize, now: u64) {
         if bytes > 0 {
-            self.window.send(bytes, now);
+            self.window.record_sent(bytes, now);
         }
     }
 
@@ -526,7 +526,7 @@ impl Link {
                 }
                 return Ok(Some(Received::Ack { is_busy }));
             }
-            Signal::Resume { prefix, received } => self.queues.resume(prefix, received),
+            Signal::Resume { prefix, received } => self.queues.set_resume_point(prefix, received),
             Signal::Closing => {
                 self.is_closing = true;
                 self.wake.notify_one();
@@ -560,7 +560,7 @@ impl EndedLink {
     }
 
     /// Remembers a channel on which the site has missed a message.
-    pub(super) fn miss(&mut self, channel: &[u8]) {
+    pub(super) fn record_missed(&mut self, channel: &[u8]) {
         self.missed.record(channel, monotonic());
     }
 

@@ -92,8 +92,8 @@ fn a_frame_crosses_links_that_each_carry_only_a_part() {
 
     let arrived = (0..10).find_map(|_| {
         let mut queues = SendQueues::new(true);
-        if let Some(Signal::Resume { prefix, received }) = chunks.resume() {
-            queues.resume(prefix, received);
+        if let Some(Signal::Resume { prefix, received }) = chunks.resume_signal() {
+            queues.set_resume_point(prefix, received);
         }
         queues.push(Class::Data, frame(CHUNK + 1));
         queues.push(Class::Data, message.clone());

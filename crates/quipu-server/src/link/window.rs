@@ -56,7 +56,7 @@ impl Window {
         usize::try_from(room).unwrap_or(usize::MAX)
     }
 
-    pub(crate) fn send(&mut self, bytes: usize, now: u64) {
+    pub(crate) fn record_sent(&mut self, bytes: usize, now: u64) {
         self.sent += bytes as u64;
         self.probe.get_or_insert((self.sent, now));
     }
@@ -99,7 +99,7 @@ mod tests {
         let mut delivered = vec![0];
         for now in 1..=10_000 {
             let room = window.room(now as u64);
-            window.send(room, now as u64);
+            window.record_sent(room, now as u64);
             delivered.push(window.sent().min(delivered[now - 1] + bytes_per_ms));
             window.acknowledge(delivered[now.saturating_sub(round_trip)], now as u64);
         }

@@ -75,8 +75,8 @@ impl CommandStats {
     #[inline]
     pub(crate) fn record_call(&mut self, command: &'static CommandSpec) -> bool {
         self.calls += 1;
-        let is_next = self.calls.is_multiple_of(SAMPLE_INTERVAL);
-        if !is_next
+        let is_sampled = self.calls.is_multiple_of(SAMPLE_INTERVAL);
+        if !is_sampled
             && self
                 .latest
                 .is_some_and(|latest| std::ptr::eq(latest, command))
@@ -84,13 +84,13 @@ impl CommandStats {
             self.repeated += 1;
             return false;
         }
-        self.count_other(command) || is_next
+        self.count_other(command) || is_sampled
     }
 
     /// Counts a call that does not repeat the latest command. Returns true if it is among its first calls.
     fn count_other(&mut self, command: &'static CommandSpec) -> bool {
         self.flush_repeated();
-        let calls = self.of(command);
+        let calls = self.entry_mut(command);
         calls.count += 1;
         let is_early = calls.count <= WARM_UP_CALLS;
         self.latest = (!is_early).then_some(command);
@@ -102,22 +102,22 @@ impl CommandStats {
     pub(crate) fn flush_repeated(&mut self) {
         let repeated = std::mem::take(&mut self.repeated);
         if let Some(latest) = self.latest {
-            self.of(latest).count += repeated;
+            self.entry_mut(latest).count += repeated;
         }
     }
 
     /// Counts a call that was refused before it began.
     pub(crate) fn record_rejected(&mut self, command: &'static CommandSpec) {
-        self.of(command).refused += 1;
+        self.entry_mut(command).refused += 1;
     }
 
     /// Counts a call that was answered with an error.
     pub(crate) fn record_failed(&mut self, command: &'static CommandSpec) {
-        self.of(command).failed += 1;
+        self.entry_mut(command).failed += 1;
     }
 
     #[inline]
-    fn of(&mut self, command: &'static CommandSpec) -> &mut Calls {
+    fn entry_mut(&mut self, command: &'static CommandSpec) -> &mut Calls {
         let number = command.id;
         if number >= self.commands.len() {
             self.commands.resize_with(number + 1, || None);
@@ -130,7 +130,7 @@ impl CommandStats {
         let are_kept = self.durations.are_kept;
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
 
-        let calls = self.of(command);
+        let calls = self.entry_mut(command);
         // The call may have reset the counts.
         calls.count = calls.count.max(1);
         calls.timed += 1;
@@ -193,7 +193,7 @@ impl CommandStats {
             if calls.durations == [0; BUCKETS] {
                 continue;
             }
-            let show = |percent: &f64| format!("p{percent}={:.3}", calls.duration(percent / 100.0));
+            let show = |percent: &f64| format!("p{percent}={:.3}", calls.quantile(percent / 100.0));
             let shown: Vec<_> = self.durations.shown.iter().map(show).collect();
             write!(
                 text,
@@ -254,7 +254,7 @@ impl Calls {
             .durations
             .iter()
             .enumerate()
-            .filter(|(at, _)| end(*at) <= 1000.0 * micros);
+            .filter(|(at, _)| bucket_end(*at) <= 1000.0 * micros);
         buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
@@ -276,14 +276,14 @@ impl Calls {
     }
 
     /// Returns the duration in microseconds within which a share of the timed calls ended.
-    fn duration(&self, share: f64) -> f64 {
+    fn quantile(&self, share: f64) -> f64 {
         let all: u64 = self.durations.iter().map(|count| u64::from(*count)).sum();
-        let mut left = share * all as f64;
+        let mut remaining = share * all as f64;
         let last = self.durations.iter().position(|count| {
-            left -= f64::from(*count);
-            left <= 0.0
+            remaining -= f64::from(*count);
+            remaining <= 0.0
         });
-        end(last.unwrap_or(0)) / 1000.0
+        bucket_end(last.unwrap_or(0)) / 1000.0
     }
 }
 
@@ -297,7 +297,7 @@ fn bucket(nanos: u64) -> usize {
 }
 
 /// Returns the end of a bucket in nanoseconds.
-fn end(bucket: usize) -> f64 {
+fn bucket_end(bucket: usize) -> f64 {
     let doublings = bucket / 4;
     let quarter = bucket % 4;
     if bucket < 4 {
@@ -314,7 +314,7 @@ mod tests {
     #[test]
     fn a_duration_is_at_most_a_quarter_below_the_end_of_its_bucket() {
         for nanos in (0..5000).chain((0..60).map(|doublings| 1 << doublings)) {
-            let end = end(bucket(nanos));
+            let end = bucket_end(bucket(nanos));
             assert!(
                 nanos as f64 <= end && end <= 1.25 * nanos as f64,
                 "{nanos} ends at {end}"
@@ -338,9 +338,9 @@ mod tests {
         let get = stats.commands().next().unwrap();
         assert!((get.micros() - 500_500.0).abs() < 1.0);
         assert!(
-            (495.0..640.0).contains(&get.duration(0.5)),
+            (495.0..640.0).contains(&get.quantile(0.5)),
             "{}",
-            get.duration(0.5)
+            get.quantile(0.5)
         );
         assert_eq!(get.cumulative_histogram().last(), Some(&(2048, 1000)));
 

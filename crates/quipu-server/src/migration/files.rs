@@ -39,7 +39,8 @@ pub fn import_files(
 ) -> Result<(), ImportError> {
     let mut datasets: Vec<Vec<PathBuf>> = Vec::new();
     for path in paths {
-        let files = files(path).map_err(|error| ImportError::File(path.clone(), error.into()))?;
+        let files =
+            expand_path(path).map_err(|error| ImportError::File(path.clone(), error.into()))?;
         match datasets.last_mut() {
             Some(dataset) if has_only_commands(path) => dataset.extend(files),
             _ => datasets.push(files),
@@ -65,7 +66,7 @@ pub fn import_files(
         // The held TTLs must also be released after a failed or interrupted import.
         let ended = import
             .end_replay()
-            .and_then(|()| import.count_last_evicted());
+            .and_then(|()| import.count_final_evictions());
         match result {
             Ok(()) => ended?,
             Err(ImportStop::Interrupted) => return ended,
@@ -86,7 +87,7 @@ fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
 }
 
 /// Returns the files that a path stands for, in order.
-fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
+fn expand_path(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
     }
@@ -102,7 +103,7 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     }
 
     let listed = match &manifests[..] {
-        [manifest] => listed(&fs::read_to_string(manifest)?)?,
+        [manifest] => parse_manifest(&fs::read_to_string(manifest)?)?,
         [] => return Err(io::Error::other("the directory has no `*.manifest` file")),
         _ => {
             return Err(io::Error::other(
@@ -114,7 +115,7 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Returns the files of a manifest, the base first. A line reads `file NAME seq 1 type i`.
-fn listed(manifest: &str) -> io::Result<Vec<String>> {
+fn parse_manifest(manifest: &str) -> io::Result<Vec<String>> {
     let mut listed = Vec::new();
     for line in manifest
         .lines()
@@ -240,7 +241,7 @@ impl Dataset<'_, '_> {
         };
 
         for (is_incomplete, what) in [(is_truncated, "command"), (batch.is_open(), "transaction")] {
-            if is_incomplete && self.import.takes(b"") {
+            if is_incomplete && self.import.owns_key(b"") {
                 let reason = format!("the last {what} is incomplete, as after a crash");
                 self.import
                     .leave_out(&reason, path.as_os_str().as_encoded_bytes());
@@ -267,7 +268,7 @@ impl Dataset<'_, '_> {
 
     /// Sends the content of the scratch store to the server.
     fn send_result(&mut self, scratch: Import) -> ImportStep {
-        let Some(file) = self.import.absorb(scratch)? else {
+        let Some(file) = self.import.finish_scratch(scratch)? else {
             return Ok(());
         };
         self.read_snapshot(Path::new("the result of the commands"), Input::new(file))
@@ -282,11 +283,11 @@ mod tests {
     #[test]
     fn the_files_of_a_manifest_can_have_any_name() {
         let manifest = "file \"a b.incr\" seq 1 type i\nfile old seq 1 type h\n# note\nfile type seq 2 type b\n";
-        assert_eq!(listed(manifest).unwrap(), ["type", "a b.incr"]);
+        assert_eq!(parse_manifest(manifest).unwrap(), ["type", "a b.incr"]);
         assert!(
             ["", "file a seq 1", "file a seq 1 type x"]
                 .iter()
-                .all(|manifest| listed(manifest).is_err())
+                .all(|manifest| parse_manifest(manifest).is_err())
         );
     }
 }

@@ -36,7 +36,7 @@ const INTERVAL: u64 = 1000;
 const MAX_DELAY: u64 = 100;
 
 /// Time after which a silent link is lost, in milliseconds, as in Redis.
-const SILENCE: u64 = 60_000;
+const SILENCE_TIMEOUT: u64 = 60_000;
 
 /// Time for which `REPLICAOF NO ONE` waits for a lost link, in milliseconds.
 const RESUME_TIMEOUT: u64 = 5000;
@@ -124,7 +124,7 @@ impl FollowProgress {
     }
 
     /// Writes the lines of `INFO` about the link.
-    pub(crate) fn write(&self, text: &mut String) -> fmt::Result {
+    pub(crate) fn write_info(&self, text: &mut String) -> fmt::Result {
         let FollowState {
             stage,
             offset,
@@ -175,7 +175,7 @@ impl FollowProgress {
     }
 
     /// Returns the message of the link's error, if it has one, and the result so far.
-    pub(super) fn report(&self) -> (Option<String>, Summary) {
+    pub(super) fn error_and_summary(&self) -> (Option<String>, Summary) {
         let state = self.state();
         let error = state.error.as_ref().map(ToString::to_string);
         (error, state.summary.clone())
@@ -244,7 +244,9 @@ impl FollowProgress {
     fn catch_up(&self, source: &Source) -> Result<bool, FollowError> {
         // A full sync can give the Redis a new replication ID after it has answered.
         for _ in 0..2 {
-            let Some(end) = source.end()? else { break };
+            let Some(end) = source.fetch_end()? else {
+                break;
+            };
             match self.wait_for(&end) {
                 CatchUp::Reached => return Ok(true),
                 CatchUp::LinkLost => break,
@@ -398,7 +400,7 @@ impl RedisLink {
 
 impl Read for RedisLink {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let deadline = monotonic() + SILENCE;
+        let deadline = monotonic() + SILENCE_TIMEOUT;
         loop {
             let stage = self.progress.stage();
             if stage != SyncStage::Connecting && monotonic() >= self.last_heartbeat + INTERVAL {
@@ -437,7 +439,7 @@ pub(super) struct Follower {
     target: Loopback,
     progress: Arc<FollowProgress>,
     /// The offset up to which commands are sent to this server. It may not have executed them yet.
-    arrived: u64,
+    sent_offset: u64,
 }
 
 impl Follower {
@@ -450,7 +452,7 @@ impl Follower {
             source,
             target,
             progress,
-            arrived: 0,
+            sent_offset: 0,
         }
     }
 
@@ -464,7 +466,7 @@ impl Follower {
 
     /// Follows the Redis, and reconnects, until the thread is stopped or must give up.
     fn follow_to_end(&mut self) -> Result<(), FollowError> {
-        let mut import = self.connect_here()?;
+        let mut import = self.begin_import()?;
         let result = loop {
             let error = match self.follow(&mut import) {
                 Err(error) if error.is_fatal() => break Err(error),
@@ -476,7 +478,7 @@ impl Follower {
             self.progress.disconnect();
             self.progress.state().error = Some(error);
             self.progress.state().stage = SyncStage::Connecting;
-            self.finish(&mut import)?;
+            self.apply_pending(&mut import)?;
             import.count_evicted()?;
             park_timeout(Duration::from_millis(INTERVAL));
         };
@@ -484,16 +486,16 @@ impl Follower {
         // If this fails, the server releases the TTLs when the connection ends.
         let ended = import
             .end_replay()
-            .and_then(|()| import.count_last_evicted());
-        let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
+            .and_then(|()| import.count_final_evictions());
+        let ended = ended.and_then(|()| self.report_unreplicated_servers(&mut import));
 
         self.publish_summary(&import);
         result.and(ended.map_err(FollowError::from))?;
-        Ok(self.finish(&mut import)?)
+        Ok(self.apply_pending(&mut import)?)
     }
 
     /// Begins the import into this server.
-    fn connect_here(&self) -> Result<Import, FollowError> {
+    fn begin_import(&self) -> Result<Import, FollowError> {
         let stream = BlockingStream::Unix(self.target.socket.try_clone()?);
         let mut import = Import::new(RemoteConnection::new(stream), true)?;
         import.begin_replay()?;
@@ -504,15 +506,15 @@ impl Follower {
     }
 
     /// Counts the other servers of a sharded cluster that have not replicated their slots.
-    fn find_idle_servers(&self, import: &mut Import) -> Result<(), ImportError> {
+    fn report_unreplicated_servers(&self, import: &mut Import) -> Result<(), ImportError> {
         let Some(own) = &self.target.slots else {
             return Ok(());
         };
 
-        let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
+        let nodes = import.call_for_text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(parse_cluster_node) {
             let open = || Import::new(self.target.open_other(&address)?, false);
-            let info = || open()?.text(&[b"INFO", b"replication"]);
+            let info = || open()?.call_for_text(&[b"INFO", b"replication"]);
             let has_followed =
                 |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
             let is_own =
@@ -563,7 +565,7 @@ impl Follower {
         let known = self.progress.state().replication_id.clone();
         let is_resumed = known.is_some();
         let from = if is_resumed {
-            (self.arrived + 1).to_string()
+            (self.sent_offset + 1).to_string()
         } else {
             "-1".to_owned()
         };
@@ -576,7 +578,7 @@ impl Follower {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
                 input = self.full_sync(import, input)?;
-                self.arrived = u64::try_from(offset).map_err(|_| unknown())?;
+                self.sent_offset = u64::try_from(offset).map_err(|_| unknown())?;
                 name.to_owned()
             }
             ["CONTINUE"] if is_resumed => name,
@@ -602,7 +604,7 @@ impl Follower {
         self.progress.state().has_snapshot = false;
         self.progress.state().replication_id = None;
         if is_again {
-            import.start_again()?;
+            import.flush_imported()?;
         }
         self.progress.state().stage = SyncStage::Syncing;
 
@@ -635,19 +637,19 @@ impl Follower {
             input.take(mark.len())?;
         }
 
-        import.finish()?;
+        import.wait_for_replies()?;
         self.progress.state().has_snapshot = true;
         Ok(input)
     }
 
     /// Executes the commands of the Redis. After a lost link, the Redis repeats an incomplete transaction.
     fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), FollowError> {
-        self.finish(import)?;
+        self.apply_pending(import)?;
         self.progress.state().error = None;
         self.progress.state().stage = SyncStage::Streaming;
         input.source().heartbeat()?;
 
-        let begin = self.arrived.wrapping_sub(input.offset());
+        let begin = self.sent_offset.wrapping_sub(input.offset());
         let mut batch = Batch::default();
         let mut finished = monotonic();
         let mut counted = monotonic();
@@ -659,13 +661,13 @@ impl Follower {
                     wants_ack = is_named(&command, "replconf");
                     if let Some(commands) = batch.add(command) {
                         import.run(&commands)?;
-                        self.arrived = begin.wrapping_add(input.offset());
+                        self.sent_offset = begin.wrapping_add(input.offset());
                     }
                 }
                 Ok(None) => break,
                 Err(Error::Source(error)) if is_timeout(&error) => {
                     input.rewind();
-                    if monotonic() > self.progress.state().last_io + SILENCE {
+                    if monotonic() > self.progress.state().last_io + SILENCE_TIMEOUT {
                         return Err(FollowError::Timeout);
                     }
                 }
@@ -678,7 +680,7 @@ impl Follower {
                 counted = monotonic();
             }
             if wants_ack || !input.has_more() || monotonic() >= finished + MAX_DELAY {
-                self.finish(import)?;
+                self.apply_pending(import)?;
                 finished = monotonic();
             }
             if wants_ack {
@@ -689,10 +691,10 @@ impl Follower {
     }
 
     /// Waits until everything that has arrived is executed here.
-    fn finish(&self, import: &mut Import) -> Result<(), ImportError> {
-        import.finish()?;
+    fn apply_pending(&self, import: &mut Import) -> Result<(), ImportError> {
+        import.wait_for_replies()?;
         self.publish_summary(import);
-        self.progress.state().offset = self.arrived;
+        self.progress.state().offset = self.sent_offset;
         Ok(())
     }
 

@@ -87,7 +87,7 @@ struct Evicted {
 }
 
 /// Returns a number in the text of `INFO`, or 0 if the server's release lacks it.
-fn field(info: &str, name: &str) -> u64 {
+fn info_field(info: &str, name: &str) -> u64 {
     info.lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
         .unwrap_or(0)
@@ -127,7 +127,7 @@ pub struct Import {
     bytes: usize,
     /// The commands that the server has queued for `EXEC`.
     queued: Vec<Awaited>,
-    latest: Reply,
+    latest_reply: Reply,
     /// True if keys that exist are replaced.
     replaces: bool,
     /// True if commands that remove or swap whole databases are left out.
@@ -140,7 +140,7 @@ pub struct Import {
     /// True while the server holds the TTLs that it receives.
     is_replaying: bool,
     /// True if the server has the first chunk of the current key.
-    has_begun: bool,
+    has_first_chunk: bool,
     /// The numbers of keys that were evicted before.
     evicted: Evicted,
     summary: Summary,
@@ -149,31 +149,31 @@ pub struct Import {
 impl Import {
     /// Begins an import over a connection that is logged in.
     pub fn new(server: RemoteConnection, replaces: bool) -> Result<Self, ImportError> {
-        let mut import = Self::to(Receiver::Server(server), replaces);
+        let mut import = Self::with_receiver(Receiver::Server(server), replaces);
         import.call(&[b"PING"])?;
-        import.evicted = import.evictions()?;
+        import.evicted = import.fetch_evictions()?;
         Ok(import)
     }
 
     /// Begins an import into a store in this process.
     pub(super) fn to_scratch() -> Self {
-        Self::to(Receiver::Scratch(Box::new(Scratch::new())), true)
+        Self::with_receiver(Receiver::Scratch(Box::new(Scratch::new())), true)
     }
 
-    fn to(receiver: Receiver, replaces: bool) -> Self {
+    fn with_receiver(receiver: Receiver, replaces: bool) -> Self {
         Self {
             receiver,
             pending: VecDeque::new(),
             bytes: 0,
             queued: Vec::new(),
-            latest: Reply::Null,
+            latest_reply: Reply::Null,
             replaces,
             keeps_databases: false,
             slots: None,
             selected: 0,
             database: 0,
             is_replaying: false,
-            has_begun: false,
+            has_first_chunk: false,
             evicted: Evicted::default(),
             summary: Summary::default(),
         }
@@ -186,7 +186,9 @@ impl Import {
         path: &Path,
         is_incremental: bool,
     ) -> Result<bool, ImportError> {
-        let has_keys = self.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
+        let has_keys = self
+            .call_for_text(&[b"INFO", b"keyspace"])?
+            .contains(":keys=");
         if has_keys && !self.replaces {
             return Err(ImportError::NotEmpty(path.to_path_buf()));
         }
@@ -197,12 +199,12 @@ impl Import {
     }
 
     /// Ends an import begun by [`Import::to_scratch`], and adds its summary. Returns its keys as an RDB file.
-    pub(super) fn absorb(
+    pub(super) fn finish_scratch(
         &mut self,
         mut other: Self,
     ) -> Result<Option<impl Read + use<>>, ImportError> {
-        other.finish()?;
-        if self.takes(b"") {
+        other.wait_for_replies()?;
+        if self.owns_key(b"") {
             self.summary.add(&Summary {
                 keys: 0,
                 libraries: 0,
@@ -223,7 +225,7 @@ impl Import {
 
     /// Returns true if a key belongs to this server. Callers pass the empty key for commands without a key, so that
     /// only one server of a cluster counts them.
-    pub(super) fn takes(&self, key: &[u8]) -> bool {
+    pub(super) fn owns_key(&self, key: &[u8]) -> bool {
         self.slots
             .as_ref()
             .is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
@@ -235,7 +237,7 @@ impl Import {
     }
 
     /// Waits for all replies.
-    pub(super) fn finish(&mut self) -> Result<(), ImportError> {
+    pub(super) fn wait_for_replies(&mut self) -> Result<(), ImportError> {
         while self.receive()? {}
         Ok(())
     }
@@ -243,12 +245,12 @@ impl Import {
     /// Sends a command, and waits for its reply.
     fn call(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
         self.send(args, Awaited::Query)?;
-        self.finish()?;
-        Ok(std::mem::replace(&mut self.latest, Reply::Null))
+        self.wait_for_replies()?;
+        Ok(std::mem::replace(&mut self.latest_reply, Reply::Null))
     }
 
     /// Sends a command, and waits for its bulk string. Any other reply ends the import.
-    pub(super) fn text(&mut self, args: &[&[u8]]) -> Result<String, ImportError> {
+    pub(super) fn call_for_text(&mut self, args: &[&[u8]]) -> Result<String, ImportError> {
         match self.call(args)? {
             Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
             Reply::Error(error) => Err(ImportError::Refused(error)),
@@ -261,37 +263,37 @@ impl Import {
         self.is_replaying = true;
         self.database = 0;
         self.send(&[REPLAY, b"BEGIN"], Awaited::Required)?;
-        self.finish()
+        self.wait_for_replies()
     }
 
     /// Waits until the server has released the TTLs.
     pub(super) fn end_replay(&mut self) -> Result<(), ImportError> {
         while self.is_replaying {
             self.send(&[REPLAY, b"END"], Awaited::Required)?;
-            self.finish()?;
-            self.is_replaying = self.latest == Reply::Integer(1);
+            self.wait_for_replies()?;
+            self.is_replaying = self.latest_reply == Reply::Integer(1);
         }
-        self.finish()
+        self.wait_for_replies()
     }
 
     /// Removes all keys and libraries, and resets the summary.
-    pub(super) fn start_again(&mut self) -> Result<(), ImportError> {
+    pub(super) fn flush_imported(&mut self) -> Result<(), ImportError> {
         self.send(&[REPLAY, b"0", b"FLUSHALL"], Awaited::Required)?;
-        self.finish()?;
+        self.wait_for_replies()?;
         if self.summary.libraries > 0 {
             self.send(&[b"FUNCTION", b"FLUSH"], Awaited::Required)?;
         }
 
-        self.evicted = self.evictions()?;
+        self.evicted = self.fetch_evictions()?;
         self.summary = Summary::default();
         Ok(())
     }
 
     /// Reads the server's counts of evicted keys.
-    fn evictions(&mut self) -> Result<Evicted, ImportError> {
-        let here = field(&self.text(&[b"INFO", b"stats"])?, "evicted_keys");
-        let elsewhere = field(
-            &self.text(&[b"INFO", b"replication"])?,
+    fn fetch_evictions(&mut self) -> Result<Evicted, ImportError> {
+        let here = info_field(&self.call_for_text(&[b"INFO", b"stats"])?, "evicted_keys");
+        let elsewhere = info_field(
+            &self.call_for_text(&[b"INFO", b"replication"])?,
             "evicting_peers_removed_keys",
         );
         Ok(Evicted { here, elsewhere })
@@ -299,7 +301,7 @@ impl Import {
 
     /// Counts the keys that were evicted since the last call.
     pub(super) fn count_evicted(&mut self) -> Result<(), ImportError> {
-        let now = self.evictions()?;
+        let now = self.fetch_evictions()?;
         let before = std::mem::replace(&mut self.evicted, now);
         self.summary
             .leave_out(EVICTED_HERE, b"", now.here.saturating_sub(before.here));
@@ -313,8 +315,8 @@ impl Import {
 
     /// Counts evictions after the last write. A linked site that can evict first gets time to make room. A site
     /// without a link is reported, because it may evict when it returns.
-    pub(super) fn count_last_evicted(&mut self) -> Result<(), ImportError> {
-        let info = self.text(&[b"INFO", b"replication"])?;
+    pub(super) fn count_final_evictions(&mut self) -> Result<(), ImportError> {
+        let info = self.call_for_text(&[b"INFO", b"replication"])?;
         let peers = |link| {
             info.lines()
                 .filter(move |line| line.starts_with("peer") && line.contains(link))
@@ -328,7 +330,7 @@ impl Import {
                 .leave_out(UNSYNCED_SITES, name.unwrap_or_default().as_bytes(), 1);
         }
 
-        if field(&info, "evicting_peers") == 0 {
+        if info_field(&info, "evicting_peers") == 0 {
             return self.count_evicted();
         }
 
@@ -359,7 +361,7 @@ impl Import {
     /// Imports a part of an RDB file of a version.
     pub(super) fn add(&mut self, item: Item, version: u32) -> Result<(), ImportError> {
         match item {
-            Item::Value(chunk) if !self.takes(&chunk.key) => Ok(()),
+            Item::Value(chunk) if !self.owns_key(&chunk.key) => Ok(()),
             Item::Value(chunk) if chunk.continues => self.add_more(&chunk, version),
             Item::Value(chunk) => self.add_key(chunk, version),
             Item::Library(code) => {
@@ -367,7 +369,7 @@ impl Import {
             }
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
-                if self.takes(&name) {
+                if self.owns_key(&name) {
                     self.leave_out(&format!("not supported: {kind}"), &name);
                 }
                 Ok(())
@@ -377,12 +379,12 @@ impl Import {
 
     /// Restores a key, or the first chunk of a large one.
     fn add_key(&mut self, chunk: Piece, version: u32) -> Result<(), ImportError> {
-        self.has_begun = false;
+        self.has_first_chunk = false;
         if !self.is_replaying && chunk.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
             self.summary.expired += 1;
             return Ok(());
         }
-        if !self.has_database(chunk.database, &chunk.key) {
+        if !self.check_database(chunk.database, &chunk.key) {
             return Ok(());
         }
         if chunk.has_producers {
@@ -404,15 +406,15 @@ impl Import {
         self.send_to(chunk.database, args, Awaited::Key(chunk.key.clone()))?;
 
         if chunk.has_more {
-            self.finish()?;
-            self.has_begun = !matches!(self.latest, Reply::Error(_));
+            self.wait_for_replies()?;
+            self.has_first_chunk = !matches!(self.latest_reply, Reply::Error(_));
         }
         Ok(())
     }
 
     /// Adds elements to a collection.
     fn add_more(&mut self, chunk: &Piece, version: u32) -> Result<(), ImportError> {
-        if !self.has_begun {
+        if !self.has_first_chunk {
             return Ok(());
         }
 
@@ -539,7 +541,7 @@ impl Import {
             Some(Treatment::ChangesDatabase | Treatment::ChangesAllDatabases)
                 if self.keeps_databases =>
             {
-                if self.takes(b"") {
+                if self.owns_key(b"") {
                     self.leave_out("it would change the server's other keys", &label());
                 }
                 Ok(())
@@ -551,21 +553,21 @@ impl Import {
             }
             Some(Treatment::LoadsCode) => self.send(args, Awaited::Command(label())),
             // Every server of a cluster receives the message, and one passes it on.
-            Some(Treatment::Publishes) if args.len() == 3 && self.takes(args[1]) => {
+            Some(Treatment::Publishes) if args.len() == 3 && self.owns_key(args[1]) => {
                 self.send(args, Awaited::Command(label()))
             }
             // These change no data.
             Some(Treatment::Publishes | Treatment::Ignored) => Ok(()),
-            _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
-            _ if !self.has_database(self.database, key) => Ok(()),
-            _ if is_eval && !self.takes(key) => Ok(()),
+            _ if self.database >= DATABASES as u64 && !self.owns_key(key) => Ok(()),
+            _ if !self.check_database(self.database, key) => Ok(()),
+            _ if is_eval && !self.owns_key(key) => Ok(()),
             _ if is_eval => self.send_plain(self.database, args, Awaited::Command(label())),
             _ => self.send_to(self.database, args, Awaited::Command(label())),
         }
     }
 
     /// Counts a key as left out, and returns false, if there is no database with this number.
-    fn has_database(&mut self, database: u64, key: &[u8]) -> bool {
+    fn check_database(&mut self, database: u64, key: &[u8]) -> bool {
         let exists = database < DATABASES as u64;
         if !exists {
             self.leave_out(&format!("there is no database {database}"), key);
@@ -670,7 +672,7 @@ impl Import {
             (Awaited::More(_) | Awaited::Required | Awaited::Query, _) => {}
         }
 
-        self.latest = reply;
+        self.latest_reply = reply;
         Ok(())
     }
 }

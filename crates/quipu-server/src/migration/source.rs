@@ -55,7 +55,7 @@ impl Source {
 
     /// Asks the Redis for its latest position. Returns `None` if it cannot be reached, or does not report one.
     /// Fails if the login fails, or `INFO` is refused.
-    pub(super) fn end(&self) -> Result<Option<SourceEnd>, FollowError> {
+    pub(super) fn fetch_end(&self) -> Result<Option<SourceEnd>, FollowError> {
         let Ok(stream) = self.connect(TIMEOUT) else {
             return Ok(None);
         };

@@ -103,7 +103,7 @@ impl Migration {
         }
 
         let stage = progress.stage();
-        let (error, summary) = progress.report();
+        let (error, summary) = progress.error_and_summary();
         if let Some(error) = error {
             logger.log_link_state(&source, &error);
         } else if stage == SyncStage::Streaming {

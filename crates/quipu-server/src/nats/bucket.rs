@@ -133,8 +133,8 @@ impl Bucket {
     pub(crate) async fn check(&self) -> Result<(), NatsError> {
         // The listing may be older than a snapshot that this site completes meanwhile.
         let had_snapshot = self.had_snapshot.get();
-        let content = self.content().await?;
-        if content.is_complete {
+        let listing = self.fetch_listing().await?;
+        if listing.is_complete {
             self.had_snapshot.set(true);
         } else if had_snapshot {
             return Err(NatsError::new("the snapshot was removed from NATS"));
@@ -142,26 +142,26 @@ impl Bucket {
 
         let is_abandoned = {
             let mut unfinished = self.unfinished.borrow_mut();
-            if unfinished.0 != content.unfinished {
-                *unfinished = (content.unfinished.clone(), instant());
+            if unfinished.0 != listing.unfinished {
+                *unfinished = (listing.unfinished.clone(), instant());
             }
             !unfinished.0.is_empty() && unfinished.1.elapsed() >= ABANDON_TIMEOUT
         };
 
         // Older releases cannot start from a snapshot that lacks chunks.
-        let is_corrupt = !content.is_complete
-            && content.meta["chunks"]
+        let is_corrupt = !listing.is_complete
+            && listing.meta["chunks"]
                 .as_u64()
                 .is_some_and(|chunks| chunks > 0);
         if self.author.is_some() && (is_abandoned || is_corrupt) {
-            self.clean(content).await?;
+            self.remove_unfinished(listing).await?;
         }
         Ok(())
     }
 
     /// Opens the snapshot, and returns its first part. One that lacks chunks counts as none.
     pub(crate) async fn load(&self) -> Result<Option<Vec<u8>>, NatsError> {
-        if !self.content().await?.is_complete {
+        if !self.fetch_listing().await?.is_complete {
             return Ok(None);
         }
 
@@ -216,18 +216,20 @@ impl Bucket {
     }
 
     async fn begin(&self) -> Result<Upload, NatsError> {
-        let content = self.content().await?;
+        let listing = self.fetch_listing().await?;
         let author = self.author.as_deref().unwrap_or_default();
 
         // Otherwise a site that is interrupted again and again would fill the bucket.
-        let has_own = content
+        let has_own = listing
             .unfinished
             .iter()
             .any(|(id, _)| id.starts_with(author));
         let replaces = if has_own {
-            self.clean(content).await?.ok_or_else(overtaken)?
+            self.remove_unfinished(listing)
+                .await?
+                .ok_or_else(superseded_error)?
         } else {
-            content.sequence
+            listing.sequence
         };
 
         let id = format!("{author}{:016x}", fastrand::u64(..));
@@ -253,7 +255,7 @@ impl Bucket {
         });
 
         let has_all = self
-            .chunks()
+            .fetch_chunk_counts()
             .await?
             .contains(&(saving.id.clone(), saving.chunks));
         if has_all && self.commit(&meta, saving.replaces).await?.is_some() {
@@ -262,17 +264,17 @@ impl Bucket {
         }
 
         self.purge(&saving.id, None).await?;
-        Err(overtaken())
+        Err(superseded_error())
     }
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
-    async fn clean(&self, content: Listing) -> Result<Option<u64>, NatsError> {
-        let meta = if content.is_complete {
-            content.meta
+    async fn remove_unfinished(&self, listing: Listing) -> Result<Option<u64>, NatsError> {
+        let meta = if listing.is_complete {
+            listing.meta
         } else {
             json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true })
         };
-        self.commit(&meta, content.sequence).await
+        self.commit(&meta, listing.sequence).await
     }
 
     /// Stores a meta message, and removes older chunks. Returns its sequence, or `None` if it lost a race.
@@ -293,7 +295,7 @@ impl Bucket {
             .await?;
 
         if sequence.is_some() {
-            for (id, _) in self.chunks().await? {
+            for (id, _) in self.fetch_chunk_counts().await? {
                 if meta["nuid"] != *id {
                     self.purge(&id, sequence).await?;
                 }
@@ -316,16 +318,16 @@ impl Bucket {
     }
 
     /// Lists the meta message and the chunks, consistently with each other.
-    async fn content(&self) -> Result<Listing, NatsError> {
-        let (mut sequence, mut meta) = self.meta().await?;
+    async fn fetch_listing(&self) -> Result<Listing, NatsError> {
+        let (mut sequence, mut meta) = self.fetch_meta().await?;
         loop {
-            let mut chunks = self.chunks().await?;
+            let mut chunks = self.fetch_chunk_counts().await?;
             let is_complete = chunks
                 .iter()
                 .any(|(id, count)| meta["nuid"] == **id && meta["chunks"] == *count);
             if !is_complete && sequence != 0 {
                 // Another snapshot may have replaced this one meanwhile.
-                let after = self.meta().await?;
+                let after = self.fetch_meta().await?;
                 if after.0 != sequence {
                     (sequence, meta) = after;
                     continue;
@@ -342,7 +344,7 @@ impl Bucket {
         }
     }
 
-    async fn meta(&self) -> Result<(u64, Value), NatsError> {
+    async fn fetch_meta(&self) -> Result<(u64, Value), NatsError> {
         let message = self
             .traffic
             .last_message(&self.stream, &self.meta_subject(), CANNOT_READ)
@@ -355,7 +357,7 @@ impl Bucket {
     }
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
-    async fn chunks(&self) -> Result<ChunkCounts, NatsError> {
+    async fn fetch_chunk_counts(&self) -> Result<ChunkCounts, NatsError> {
         let list = async {
             let prefix = self.subject("");
             let subjects = self
@@ -393,7 +395,7 @@ impl Bucket {
     }
 }
 
-fn overtaken() -> NatsError {
+fn superseded_error() -> NatsError {
     NatsError::new(format!(
         "{CANNOT_WRITE}: another site has replaced or removed it"
     ))

@@ -44,8 +44,9 @@ pub(crate) struct Consumer {
     /// The position of the last message.
     position: u64,
     delivered: u64,
-    /// The messages and bytes that the pull request can still bring.
-    pending: (usize, usize),
+    /// The messages and bytes that the current pull request can still deliver.
+    pending_messages: usize,
+    pending_bytes: usize,
 }
 
 impl Consumer {
@@ -93,7 +94,8 @@ impl Consumer {
             messages,
             position,
             delivered: 0,
-            pending: (0, 0),
+            pending_messages: 0,
+            pending_bytes: 0,
         })
     }
 
@@ -110,7 +112,7 @@ impl Consumer {
         while batch.is_empty() {
             let mut next = traffic.wait(self.next()).await?;
             while let Some(message) = next {
-                batch.extend(self.take(message)?);
+                batch.extend(self.process(message)?);
                 // Messages that have arrived already are passed on together.
                 if batch.len() >= MAX_BATCH {
                     break;
@@ -123,7 +125,7 @@ impl Consumer {
 
     /// Waits for a message or a status. Sends a new pull request if the previous one is used up.
     async fn next(&mut self) -> Result<Option<Message>, NatsError> {
-        if self.pending.0 == 0 || self.pending.1 == 0 {
+        if self.pending_messages == 0 || self.pending_bytes == 0 {
             let expires = EXPIRES.as_nanos();
             let heartbeat = HEARTBEAT.as_nanos();
             let request = format!(
@@ -135,7 +137,8 @@ impl Consumer {
                 request.into(),
             );
             sent.await.map_err(failed(CANNOT_READ))?;
-            self.pending = (MAX_MESSAGES, MAX_BYTES);
+            self.pending_messages = MAX_MESSAGES;
+            self.pending_bytes = MAX_BYTES;
         }
 
         self.messages
@@ -146,7 +149,7 @@ impl Consumer {
     }
 
     /// Returns the message of the shared log, or `None` for a status.
-    fn take(&mut self, message: Message) -> Result<Option<StoredMessage>, NatsError> {
+    fn process(&mut self, message: Message) -> Result<Option<StoredMessage>, NatsError> {
         let description = message.description.as_deref().unwrap_or_default();
         match message.status.unwrap_or(StatusCode::OK) {
             StatusCode::OK => {}
@@ -165,7 +168,8 @@ impl Consumer {
                 };
             }
             status if status == StatusCode::TIMEOUT || LIMIT_REACHED.contains(&description) => {
-                self.pending = (0, 0);
+                self.pending_messages = 0;
+                self.pending_bytes = 0;
                 return Ok(None);
             }
             status => {
@@ -175,10 +179,8 @@ impl Consumer {
             }
         }
 
-        self.pending = (
-            self.pending.0.saturating_sub(1),
-            self.pending.1.saturating_sub(message.length),
-        );
+        self.pending_messages = self.pending_messages.saturating_sub(1);
+        self.pending_bytes = self.pending_bytes.saturating_sub(message.length);
         let message = jetstream::Message {
             message,
             context: self.context.clone(),

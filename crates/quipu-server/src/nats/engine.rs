@@ -86,9 +86,9 @@ const NO_THREAD: &str = "cannot run the client of NATS";
 pub(crate) struct Engine {
     client: Client,
     runtime: &'static Handle,
-    progress: Cell<Backlog>,
+    backlog: Cell<Backlog>,
     name: String,
-    directory: Option<String>,
+    discovery_subject: Option<String>,
     /// The prefix of JetStream's subjects, which depends on the domain.
     api: String,
     context: Context,
@@ -98,7 +98,7 @@ pub(crate) struct Engine {
     subject: String,
     /// Becomes true when the connection is lost.
     is_lost: watch::Receiver<bool>,
-    reading: Mutex<Option<Consumer>>,
+    current_consumer: Mutex<Option<Consumer>>,
     /// The number of messages that are missing after the first one, and the position of the last of them.
     deleted: Cell<(u64, u64)>,
 }
@@ -304,8 +304,8 @@ impl Engine {
         range: Option<Range>,
     ) -> Result<Self, NatsError> {
         let (mut name, servers) = parse_address(&settings.address);
-        let family = name.clone();
-        let directory = range.map(|_| format!("{name}.directory"));
+        let base_name = name.clone();
+        let discovery_subject = range.map(|_| format!("{name}.directory"));
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
@@ -330,7 +330,7 @@ impl Engine {
         let traffic = Rc::new(Traffic::new(client.statistics()));
 
         let stream = format!("{name}-0");
-        check_ranges(&setup, &family, &stream, range).await?;
+        check_ranges(&setup, &base_name, &stream, range).await?;
         let server_info = client.server_info();
         // Each range has a stream and a bucket.
         let streams = 2 * i64::from(range.map_or(1, |range| range.count));
@@ -357,16 +357,16 @@ impl Engine {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
             runtime,
-            progress: Cell::new(Backlog::new(monotonic())),
+            backlog: Cell::new(Backlog::new(monotonic())),
             name,
-            directory,
+            discovery_subject,
             api,
             context,
             stream,
             bucket,
             traffic,
             is_lost,
-            reading: Mutex::default(),
+            current_consumer: Mutex::default(),
             deleted: Cell::default(),
         })
     }
@@ -390,21 +390,21 @@ impl Engine {
     }
 
     /// Returns the subject on which servers announce their ranges, if the keys are sharded.
-    pub(crate) const fn directory(&self) -> Option<&String> {
-        self.directory.as_ref()
+    pub(crate) const fn discovery_subject(&self) -> Option<&String> {
+        self.discovery_subject.as_ref()
     }
 
     /// Waits until the connection is lost.
-    pub(crate) async fn lost(&self) -> NatsError {
+    pub(crate) async fn wait_until_lost(&self) -> NatsError {
         // A sender that is gone also means that the connection has ended.
         let _ = self.is_lost.clone().wait_for(|is_lost| *is_lost).await;
         NatsError::new("the connection was lost").with_kind(FailureKind::Transient)
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
-    pub(crate) async fn state(&self) -> Result<(u64, u64, u64), NatsError> {
+    pub(crate) async fn positions(&self) -> Result<(u64, u64, u64), NatsError> {
         let info = self.info(false).await?;
-        let own = self.own().await?;
+        let own = self.own_last_position().await?;
         Ok((
             info.state.first_sequence.max(1),
             info.state.last_sequence.max(own),
@@ -415,14 +415,14 @@ impl Engine {
     /// Fails if NATS is silent, or could lose messages. Returns the highest removed position.
     pub(crate) async fn check(&self) -> Result<u64, NatsError> {
         self.bucket.check().await?;
-        self.removed().await
+        self.highest_removed().await
     }
 
     /// Returns the highest position that the stream no longer has. Fails if the stream could lose messages.
-    pub(crate) async fn removed(&self) -> Result<u64, NatsError> {
+    pub(crate) async fn highest_removed(&self) -> Result<u64, NatsError> {
         let requested_at = monotonic();
         let state = self.info(false).await?.state;
-        self.update_progress(|progress| progress.record_end(state.last_sequence, requested_at));
+        self.update_backlog(|backlog| backlog.record_end(state.last_sequence, requested_at));
 
         let first = state.first_sequence.max(1);
         let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
@@ -448,7 +448,7 @@ impl Engine {
     }
 
     /// Returns the position of this site's last message, or 0.
-    async fn own(&self) -> Result<u64, NatsError> {
+    async fn own_last_position(&self) -> Result<u64, NatsError> {
         let message = self
             .traffic
             .last_message(&self.stream, &self.subject, "NATS")
@@ -489,7 +489,7 @@ impl Engine {
             .await?
         {
             Some(position) => Ok(position),
-            None if self.own().await? != 0 => {
+            None if self.own_last_position().await? != 0 => {
                 Err(NatsError::new(DUPLICATE_SITE).with_kind(FailureKind::DuplicateSite))
             }
             // Usually another site has removed it, because a snapshot covers it.
@@ -502,32 +502,34 @@ impl Engine {
 
     /// Waits for the messages after a position. The consumer is reused if it stands there.
     async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
-        let mut reading = self.reading.lock().await;
-        let consumer =
-            if let Some(consumer) = reading.take().filter(|reader| reader.position() == after) {
-                consumer
-            } else {
-                self.bucket.end_loading().await;
-                self.traffic
-                    .wait(Consumer::new(&self.context, &self.api, &self.stream, after))
-                    .await?
-            };
+        let mut current_consumer = self.current_consumer.lock().await;
+        let consumer = if let Some(consumer) = current_consumer
+            .take()
+            .filter(|reader| reader.position() == after)
+        {
+            consumer
+        } else {
+            self.bucket.end_loading().await;
+            self.traffic
+                .wait(Consumer::new(&self.context, &self.api, &self.stream, after))
+                .await?
+        };
 
-        let consumer = reading.insert(consumer);
+        let consumer = current_consumer.insert(consumer);
         let messages = consumer.read(&self.traffic).await?;
-        self.update_progress(|progress| progress.record_read(consumer.position(), monotonic()));
+        self.update_backlog(|backlog| backlog.record_read(consumer.position(), monotonic()));
         Ok(messages)
     }
 
-    fn update_progress(&self, change: impl FnOnce(&mut Backlog)) {
-        let mut progress = self.progress.get();
-        change(&mut progress);
-        self.progress.set(progress);
+    fn update_backlog(&self, change: impl FnOnce(&mut Backlog)) {
+        let mut backlog = self.backlog.get();
+        change(&mut backlog);
+        self.backlog.set(backlog);
     }
 
     /// Returns true while the messages that arrive are several seconds old.
     pub(crate) fn is_behind(&self) -> bool {
-        self.progress.get().is_behind(monotonic())
+        self.backlog.get().is_behind(monotonic())
     }
 }
 

@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::clock::instant;
-use crate::net::framing::SILENCE;
+use crate::net::framing::SILENCE_TIMEOUT;
 use crate::tasks::spawn;
 use engine::{Engine, token};
 
@@ -62,7 +62,7 @@ impl NatsSession {
 
     /// Returns true if the connection has been up for long enough that the other sites have noticed it.
     pub(crate) fn is_established(&self) -> bool {
-        !self.is_over() && self.since.elapsed() >= SILENCE
+        !self.is_over() && self.since.elapsed() >= SILENCE_TIMEOUT
     }
 
     pub(crate) const fn backs_off(&self) -> bool {
@@ -107,21 +107,21 @@ impl NatsSession {
         });
     }
 
-    pub(crate) fn add_tunnel(&self, there: Subject) {
-        self.tunnels.borrow_mut().push(there);
+    pub(crate) fn add_tunnel(&self, remote: Subject) {
+        self.tunnels.borrow_mut().push(remote);
     }
 
-    pub(crate) fn remove_tunnel(&self, there: &Subject) {
-        self.tunnels.borrow_mut().retain(|other| other != there);
+    pub(crate) fn remove_tunnel(&self, remote: &Subject) {
+        self.tunnels.borrow_mut().retain(|other| other != remote);
     }
 
     /// Ends all tunnels and the session, so that the other sites notice at once that this one stops.
     pub(crate) async fn leave(&self) {
         let close_tunnels = async {
-            for there in self.tunnels.take() {
+            for remote in self.tunnels.take() {
                 self.engine
                     .client()
-                    .publish(there, Vec::new().into())
+                    .publish(remote, Vec::new().into())
                     .await
                     .ok()?;
             }

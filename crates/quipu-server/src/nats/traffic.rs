@@ -15,7 +15,7 @@ use futures_util::FutureExt;
 use tokio::time::sleep;
 
 use super::error::{FailureKind, NatsError, failed};
-use crate::net::framing::SILENCE;
+use crate::net::framing::SILENCE_TIMEOUT;
 use crate::tasks::Boxed;
 
 /// The maximum wait for a reply on a busy connection.
@@ -39,16 +39,16 @@ impl Traffic {
         }
     }
 
-    pub(crate) fn confirm(&self, bytes: usize) {
+    pub(crate) fn record_confirmed(&self, bytes: usize) {
         self.confirmed.update(|confirmed| confirmed + bytes as u64);
     }
 
-    /// Waits for a reply. Fails after [`SILENCE`], unless other traffic explains the delay.
+    /// Waits for a reply. Fails after [`SILENCE_TIMEOUT`], unless other traffic explains the delay.
     pub(crate) async fn wait<T>(
         &self,
         reply: impl Future<Output = Result<T, NatsError>>,
     ) -> Result<T, NatsError> {
-        let silence: Boxed<'_, NatsError> = Box::pin(self.silence());
+        let silence: Boxed<'_, NatsError> = Box::pin(self.wait_for_silence());
         tokio::select! {
             biased;
             reply = reply => reply,
@@ -98,7 +98,7 @@ impl Traffic {
                 .await
         };
         let stored: Result<_, PublishError> = self.wait(stored.map(Ok)).await?;
-        self.confirm(size);
+        self.record_confirmed(size);
 
         match stored {
             Ok(stored) => Ok(Some(stored.sequence)),
@@ -112,7 +112,7 @@ impl Traffic {
 
     /// Completes when a request has timed out. It counts one-second sleeps, so a suspension of this process counts as
     /// only one second.
-    async fn silence(&self) -> NatsError {
+    async fn wait_for_silence(&self) -> NatsError {
         let total = || self.statistics.in_bytes.load(Ordering::Relaxed) + self.confirmed.get();
         let mut idle = 0;
 
@@ -120,7 +120,7 @@ impl Traffic {
             let before = total();
             sleep(Duration::from_secs(1)).await;
             idle = if total() - before < BUSY { idle + 1 } else { 0 };
-            if idle == SILENCE.as_secs() {
+            if idle == SILENCE_TIMEOUT.as_secs() {
                 return NatsError::new(format!("no answer from NATS for {idle} seconds"));
             }
         }
@@ -140,7 +140,7 @@ mod tests {
         let traffic = Traffic::new(Arc::default());
         let reply = async {
             for _ in 0..2 * seconds {
-                traffic.confirm(bytes / 2);
+                traffic.record_confirmed(bytes / 2);
                 sleep(Duration::from_millis(500)).await;
             }
             Ok(())

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::resp::{Request, parse};
 
 /// Time without a single byte after which a site counts as disconnected. A message may take longer.
-pub(crate) const SILENCE: Duration = Duration::from_secs(5);
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Memory that is allocated before the content of a message arrives, in bytes.
 const INITIAL_CAPACITY: usize = 64 << 10;
@@ -93,8 +93,8 @@ async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
 
 /// Limits the time of one step, such as a connection attempt or the arrival of the next byte.
 pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    timeout(SILENCE, step).await.unwrap_or_else(|_| {
-        let message = format!("no answer for {} seconds", SILENCE.as_secs());
+    timeout(SILENCE_TIMEOUT, step).await.unwrap_or_else(|_| {
+        let message = format!("no answer for {} seconds", SILENCE_TIMEOUT.as_secs());
         Err(io::Error::new(io::ErrorKind::TimedOut, message))
     })
 }
@@ -154,7 +154,7 @@ mod tests {
         let (mut near, mut far) = duplex(1);
         let slow = async {
             for byte in [4, 0, 0, 0, 3, b'a', b'b', b'c'] {
-                sleep(SILENCE / 2).await;
+                sleep(SILENCE_TIMEOUT / 2).await;
                 near.write_all(&[byte]).await.unwrap();
             }
         };

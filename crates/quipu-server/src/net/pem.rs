@@ -54,8 +54,8 @@ pub fn explain_certificate_error(error: &dyn Debug) -> Option<&'static str> {
 }
 
 /// Reads a certificate chain with its key. A certificate of version 1 is accepted, as clients can verify it.
-pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
-    let identity = CertifiedKey::new(certificates(cert_file)?, private_key(key_file)?);
+pub(super) fn read_identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
+    let identity = CertifiedKey::new(read_certificates(cert_file)?, read_private_key(key_file)?);
     let matches = match identity.keys_match() {
         Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => true,
         Err(Error::InconsistentKeys(_)) => false,
@@ -76,16 +76,16 @@ pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey
 }
 
 /// Reads the certificates of authorities from files, and from the PEM files in directories.
-pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, TlsError> {
+pub(super) fn read_authorities(paths: &[&Path]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for path in paths {
         let found = match fs::read_dir(path) {
             Ok(files) => files
                 .flatten()
-                .flat_map(|file| certificates(&file.path()))
+                .flat_map(|file| read_certificates(&file.path()))
                 .flatten()
                 .collect(),
-            Err(_) => certificates(path)?,
+            Err(_) => read_certificates(path)?,
         };
         if roots.add_parsable_certificates(found).0 == 0 {
             return Err(TlsError::file(path, PemError::NoValidCertificate));
@@ -95,7 +95,7 @@ pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, TlsError> {
 }
 
 /// Reads a file with at least one certificate.
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read(file)?;
     let reason =
         match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
@@ -107,7 +107,7 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     Err(TlsError::file(file, reason))
 }
 
-fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, TlsError> {
+fn read_private_key(file: &Path) -> Result<Arc<dyn SigningKey>, TlsError> {
     let text = read(file)?;
     if text.contains("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(TlsError::file(file, PemError::EncryptedKey));

@@ -94,10 +94,10 @@ pub(crate) fn parse_array<'a>(
     is_authorized: bool,
     mut push: impl FnMut(&'a [u8]),
 ) -> Result<usize, Request<'a>> {
-    let (count, mut at) = match number(buffer, 0) {
-        ParsedNumber::Is(count, after) => (count, after),
+    let (count, mut at) = match parse_number(buffer, 0) {
+        ParsedNumber::Complete(count, after) => (count, after),
         ParsedNumber::Partial => return Err(Request::Partial(buffer.len() + 1)),
-        ParsedNumber::Long => return Err(ProtocolError::CountLineTooLong.into()),
+        ParsedNumber::TooLong => return Err(ProtocolError::CountLineTooLong.into()),
         ParsedNumber::Invalid => return Err(ProtocolError::InvalidCount.into()),
     };
 
@@ -110,21 +110,21 @@ pub(crate) fn parse_array<'a>(
         return Err(ProtocolError::UnauthenticatedCount.into());
     }
 
-    for left in (0..count).rev() {
+    for remaining in (0..count).rev() {
         match buffer.get(at) {
-            None => return Err(Request::Partial(at + MIN_ARG_SIZE * (left + 1))),
+            None => return Err(Request::Partial(at + MIN_ARG_SIZE * (remaining + 1))),
             Some(b'$') => {}
             Some(other) => return Err(ProtocolError::NotBulk(char::from(*other)).into()),
         }
 
-        let (length, after) = match number(buffer, at) {
-            ParsedNumber::Is(length, after) => (length, after),
+        let (length, after) = match parse_number(buffer, at) {
+            ParsedNumber::Complete(length, after) => (length, after),
             ParsedNumber::Partial => {
                 return Err(Request::Partial(
-                    (at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1),
+                    (at + MIN_ARG_SIZE * (remaining + 1)).max(buffer.len() + 1),
                 ));
             }
-            ParsedNumber::Long => return Err(ProtocolError::LengthLineTooLong.into()),
+            ParsedNumber::TooLong => return Err(ProtocolError::LengthLineTooLong.into()),
             ParsedNumber::Invalid => return Err(ProtocolError::InvalidLength.into()),
         };
         let Some(length) = usize::try_from(length)
@@ -139,7 +139,7 @@ pub(crate) fn parse_array<'a>(
 
         let end = after + length + 2;
         if buffer.len() < end {
-            return Err(Request::Partial(end + MIN_ARG_SIZE * left));
+            return Err(Request::Partial(end + MIN_ARG_SIZE * remaining));
         }
         push(&buffer[after..after + length]);
         at = end;
@@ -149,26 +149,26 @@ pub(crate) fn parse_array<'a>(
 
 enum ParsedNumber {
     /// The number, and the position of the next line.
-    Is(i64, usize),
+    Complete(i64, usize),
     Partial,
     /// The line is longer than any number, and has not ended.
-    Long,
+    TooLong,
     Invalid,
 }
 
 /// Reads the number between the mark at `at` and the end of its line.
 #[inline]
-fn number(buffer: &[u8], at: usize) -> ParsedNumber {
+fn parse_number(buffer: &[u8], at: usize) -> ParsedNumber {
     let line = &buffer[at + 1..];
-    short_number(line).map_or_else(
-        || long_number(line, at),
-        |(number, length)| ParsedNumber::Is(number, at + 1 + length),
+    parse_short_number(line).map_or_else(
+        || parse_long_number(line, at),
+        |(number, length)| ParsedNumber::Complete(number, at + 1 + length),
     )
 }
 
 /// Reads a line with a number of few digits, and returns its length. Returns `None` for any other line.
 #[inline]
-fn short_number(line: &[u8]) -> Option<(i64, usize)> {
+fn parse_short_number(line: &[u8]) -> Option<(i64, usize)> {
     if let [digit @ b'0'..=b'9', b'\r', _, ..] = line {
         return Some((i64::from(digit - b'0'), 3));
     }
@@ -187,11 +187,11 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     None
 }
 
-/// Reads any number that [`short_number`] does not. `at` is the position of the mark before `line`.
-fn long_number(line: &[u8], at: usize) -> ParsedNumber {
+/// Reads any number that [`parse_short_number`] does not. `at` is the position of the mark before `line`.
+fn parse_long_number(line: &[u8], at: usize) -> ParsedNumber {
     let Some(end) = line.iter().take(MAX_LINE).position(|byte| *byte == b'\r') else {
         return if line.len() > 32 {
-            ParsedNumber::Long
+            ParsedNumber::TooLong
         } else {
             ParsedNumber::Partial
         };
@@ -207,7 +207,7 @@ fn long_number(line: &[u8], at: usize) -> ParsedNumber {
         .ok()
         .and_then(|digits| digits.parse().ok())
     {
-        Some(number) => ParsedNumber::Is(number, at + end + 3),
+        Some(number) => ParsedNumber::Complete(number, at + end + 3),
         None => ParsedNumber::Invalid,
     }
 }

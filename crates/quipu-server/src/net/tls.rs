@@ -38,7 +38,7 @@ impl Certificates {
     /// Reads and checks all files that the settings name.
     pub(crate) fn load(tls: &Tls) -> Result<Self, TlsError> {
         match (&tls.client_cert_file, &tls.client_key_file) {
-            (Some(cert), Some(key)) => _ = pem::identity(cert, key)?,
+            (Some(cert), Some(key)) => _ = pem::read_identity(cert, key)?,
             (None, None) => {}
             _ => return Err(TlsError::IncompleteClientIdentity),
         }
@@ -88,7 +88,7 @@ fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerC
         (_, []) => return Err(TlsError::NoClientAuthority),
         (rule, paths) => {
             let verifier = WebPkiClientVerifier::builder_with_provider(
-                pem::authorities(paths)?.into(),
+                pem::read_authorities(paths)?.into(),
                 provider(),
             );
             let verifier = if rule == TlsRule::Yes {
@@ -103,7 +103,7 @@ fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerC
         }
     };
 
-    let identity = SingleCertAndKey::from(pem::identity(cert_file, key_file)?);
+    let identity = SingleCertAndKey::from(pem::read_identity(cert_file, key_file)?);
     Ok(builder.with_cert_resolver(Arc::new(identity)))
 }
 
@@ -159,7 +159,7 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
 
     let server_identity = tls.cert_file.as_deref().zip(tls.key_file.as_deref());
     for (cert_file, key_file) in server_identity.into_iter().chain(tls.client_identity()) {
-        let identity = pem::identity(cert_file, key_file)?;
+        let identity = pem::read_identity(cert_file, key_file)?;
         if let Err(error) = ParsedCertificate::try_from(&identity.cert[0]) {
             let reason =
                 explain_certificate_error(&error).unwrap_or("the certificate is malformed");
@@ -186,7 +186,7 @@ pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
 
     let mut config = named_config(tls, RootCertStore::empty())?;
     let verifier = AnyName {
-        authorities: pem::authorities(&paths)?,
+        authorities: pem::read_authorities(&paths)?,
         algorithms: provider().signature_verification_algorithms,
     };
     config
@@ -198,7 +198,7 @@ pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
 /// Returns the settings of connections to NATS, whose certificate must name it. The given authorities add to
 /// the system's, because they may be meant only for clients.
 pub(crate) fn nats_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
-    let mut roots = pem::authorities(&tls.authorities())?;
+    let mut roots = pem::read_authorities(&tls.authorities())?;
     roots.roots.extend(system_authorities().roots);
     named_config(tls, roots)
 }
@@ -212,7 +212,7 @@ fn named_config(tls: &Tls, roots: RootCertStore) -> Result<ClientConfig, TlsErro
         return Ok(builder.with_no_client_auth());
     };
 
-    let identity = SingleCertAndKey::from(pem::identity(cert_file, key_file)?);
+    let identity = SingleCertAndKey::from(pem::read_identity(cert_file, key_file)?);
     Ok(builder.with_client_cert_resolver(Arc::new(identity)))
 }
 

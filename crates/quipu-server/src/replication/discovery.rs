@@ -23,7 +23,7 @@ pub(crate) async fn exchange(
     shard: ShardHandle,
     session: Rc<NatsSession>,
 ) -> Result<(), NatsError> {
-    let Some(subject) = session.engine.directory() else {
+    let Some(subject) = session.engine.discovery_subject() else {
         return Ok(());
     };
 
@@ -74,7 +74,7 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
         let current = server
             .shards
             .iter()
-            .filter(|shard| shard.is_current())
+            .filter(|shard| shard.has_caught_up())
             .map(Shard::range)
             .collect();
         let held = server.shards.ranges();
@@ -84,7 +84,8 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
             .map(|ranges| ranges.announce(current, held))
     };
 
-    if let (Some(announcement), Some(subject)) = (announcement, session.engine.directory()) {
+    if let (Some(announcement), Some(subject)) = (announcement, session.engine.discovery_subject())
+    {
         let sent = session
             .engine
             .client()

@@ -24,7 +24,7 @@ use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
 use crate::logging::Logger;
 use crate::net::framing::{
-    COMMAND, SILENCE, frame, link_error, proof, receive, send, with_timeout,
+    COMMAND, SILENCE_TIMEOUT, frame, link_error, proof, receive, send, with_timeout,
 };
 use crate::net::pem::explain_certificate_error;
 use crate::net::resp::encode;
@@ -78,7 +78,7 @@ pub(crate) async fn accept(
     transport: Transport,
     hello: Vec<u8>,
 ) -> io::Result<()> {
-    let _connection = shard.get()?.links.connection();
+    let _connection = shard.get()?.links.connection_token();
     let theirs = match read_hello(&hello) {
         Ok(theirs) => theirs,
         Err(error) => {
@@ -167,7 +167,7 @@ async fn authenticate(
     ours: &Hello,
     sent_at: Now,
 ) -> io::Result<()> {
-    let _connection = shard.get()?.links.connection();
+    let _connection = shard.get()?.links.connection_token();
     let binding = transport.binding();
 
     let theirs: ByteBuf =
@@ -200,7 +200,7 @@ async fn authenticate(
     shard
         .get()?
         .logger
-        .forget_link_state(SharedLog::shown(address));
+        .forget_link_state(SharedLog::display_name(address));
     shard
         .get()?
         .site
@@ -334,7 +334,7 @@ async fn run(
 
 /// Logs the error that has ended the link to a site. `time` is how long the link lasted.
 fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
-    if time > SILENCE
+    if time > SILENCE_TIMEOUT
         || logger.has_link_state(site, IN_SYNC)
         || logger.has_link_state(site, CLOCKS_DIFFER)
     {
@@ -362,11 +362,11 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
             let is_tunnel =
                 shard.global().config.shared_log.is_some() && SharedLog::parse(&address).is_some();
             if let Ok(mut shard) = shard.get()
-                && !(is_tunnel && is_expected(&shard, &error))
+                && !(is_tunnel && is_expected_error(&shard, &error))
             {
                 shard
                     .logger
-                    .log_link_state(SharedLog::shown(&address), &error.to_string());
+                    .log_link_state(SharedLog::display_name(&address), &error.to_string());
             }
         });
     }
@@ -375,7 +375,7 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
 /// Returns true if the error of a link through the shared log need not be logged. That is so if the shared log is
 /// unreachable, which is already logged, if the peer may not have noticed this site's new connection yet, or if a
 /// retry will give a more specific error.
-fn is_expected(shard: &Shard, error: &io::Error) -> bool {
+fn is_expected_error(shard: &Shard, error: &io::Error) -> bool {
     matches!(
         error.kind(),
         ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe

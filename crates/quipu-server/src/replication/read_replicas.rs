@@ -163,9 +163,9 @@ impl BatchSender<'_> {
         let size: usize = messages.iter().map(Vec::len).sum();
         let has_receiver = engine
             .traffic()
-            .wait(self.confirm(engine.client(), messages))
+            .wait(self.publish_and_confirm(engine.client(), messages))
             .await?;
-        engine.traffic().confirm(size);
+        engine.traffic().record_confirmed(size);
 
         let time = monotonic() - begin;
         self.min_round_trip = self.min_round_trip.min(time);
@@ -180,7 +180,7 @@ impl BatchSender<'_> {
     /// Publishes messages, and waits until NATS has processed them. Returns false if none had a receiver.
     ///
     /// NATS handles a connection's messages in order, so one to this site's own inbox confirms the earlier ones.
-    async fn confirm(
+    async fn publish_and_confirm(
         &mut self,
         client: &Client,
         messages: Vec<Vec<u8>>,

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use super::handshake;
 use crate::clock::monotonic;
-use crate::net::framing::{SILENCE, with_timeout};
+use crate::net::framing::{SILENCE_TIMEOUT, with_timeout};
 use crate::net::resp::{encode, write_command};
 use crate::net::signal::Signal;
 use crate::net::stream::{ReadEnd, WriteEnd};
@@ -130,7 +130,7 @@ impl RelayConnection<'_> {
         tokio::select! {
             result = self.write_all(writer) => result,
             result = self.read_all(reader) => result,
-            () = self.silence() => Err(io::Error::other(format!("no answer for {} seconds", SILENCE.as_secs()))),
+            () = self.wait_for_silence() => Err(io::Error::other(format!("no answer for {} seconds", SILENCE_TIMEOUT.as_secs()))),
         }
     }
 
@@ -189,9 +189,9 @@ impl RelayConnection<'_> {
     }
 
     /// Waits until messages have been in flight without progress for too long.
-    async fn silence(&self) {
+    async fn wait_for_silence(&self) {
         let mut idle = 0;
-        while idle < SILENCE.as_secs() {
+        while idle < SILENCE_TIMEOUT.as_secs() {
             let before = self.progress.get();
             let was_waiting = self.feed.in_flight() > 0;
             sleep(Duration::from_secs(1)).await;

@@ -15,7 +15,7 @@ use crate::config::network::SharedLog;
 use crate::nats::NatsSession;
 use crate::nats::engine::Engine;
 use crate::nats::error::{FailureKind, NatsError};
-use crate::net::framing::SILENCE;
+use crate::net::framing::SILENCE_TIMEOUT;
 use crate::server::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
 use crate::tasks::{Boxed, TICK, spawn};
@@ -40,22 +40,22 @@ pub(crate) async fn serve(
 
     let mut session: Option<Rc<NatsSession>> = None;
     let mut was_down = false;
-    spawn(offer_room(shard.clone()));
+    spawn(notify_after_commits(shard.clone()));
     while let Some(request) = requests.recv().await {
         if request == EngineRequest::Begin {
             if let Some(session) = session.take() {
                 session.finish();
                 stall_read_replicas(&shard, false)?;
                 if session.backs_off() {
-                    sleep(SILENCE).await;
+                    sleep(SILENCE_TIMEOUT).await;
                 }
             }
-            session = Box::pin(begin(&shard, &shared_log, was_down)).await?;
+            session = Box::pin(begin_session(&shard, &shared_log, was_down)).await?;
             was_down = true;
         } else if let Some(session) = &session
             && !session.is_over()
         {
-            spawn_in(&shard, session, |shard, session| {
+            spawn_in_session(&shard, session, |shard, session| {
                 execute(shard, session, request)
             });
         }
@@ -66,7 +66,7 @@ pub(crate) async fn serve(
 /// Keeps a witness connected to NATS, for its links. It neither reads the shared log nor appends to it.
 async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<(), ShardMoved> {
     loop {
-        if let Some(session) = Box::pin(begin(shard, shared_log, false)).await? {
+        if let Some(session) = Box::pin(begin_session(shard, shared_log, false)).await? {
             shard.get()?.logger.log_link_state(SHARED_LOG, IN_SYNC);
             session.ended().await;
         }
@@ -85,16 +85,16 @@ fn stall_read_replicas(shard: &ShardHandle, has_failed: bool) -> Result<(), Shar
 }
 
 /// Notifies the site after each commit that there can be frames to append.
-async fn offer_room(shard: ShardHandle) -> Result<(), ShardMoved> {
+async fn notify_after_commits(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut progress = shard.get()?.watch_progress();
     while progress.changed().await.is_ok() {
-        reply(&shard, EngineReply::Writable).await?;
+        notify_site(&shard, EngineReply::Writable).await?;
     }
     Ok(())
 }
 
 /// Connects to NATS, and starts the tasks of the session. Returns `None` if that fails.
-async fn begin(
+async fn begin_session(
     shard: &ShardHandle,
     shared_log: &SharedLog,
     was_down: bool,
@@ -104,8 +104,8 @@ async fn begin(
     let tls = shard.global().config.tls.clone();
     let connect = async {
         let engine = Box::pin(Engine::connect(shared_log, &tls, site, range)).await?;
-        let state = engine.state().await?;
-        let removed = engine.removed().await?;
+        let state = engine.positions().await?;
+        let removed = engine.highest_removed().await?;
         Ok::<_, NatsError>((engine, state, removed))
     };
 
@@ -117,44 +117,44 @@ async fn begin(
                 .logger
                 .log_link_state(SHARED_LOG, &error.to_string());
             stall_read_replicas(shard, true)?;
-            reply(shard, EngineReply::Failed).await?;
+            notify_site(shard, EngineReply::Failed).await?;
             return Ok(None);
         }
     };
 
     let session = NatsSession::new(engine);
     shard.get()?.set_nats(&session);
-    spawn_in(shard, &session, watch);
+    spawn_in_session(shard, &session, monitor_session);
     if shared_log.only_reads {
-        spawn_in(shard, &session, |shard, session| {
+        spawn_in_session(shard, &session, |shard, session| {
             read_replicas::receive_all(shard, session, was_down)
         });
     } else if shard.global().config.is_witness() {
-        spawn_in(shard, &session, tunnel::accept_all);
-        spawn_in(shard, &session, witness::announce);
+        spawn_in_session(shard, &session, tunnel::accept_all);
+        spawn_in_session(shard, &session, witness::announce);
     } else {
-        spawn_in(shard, &session, tunnel::accept_all);
-        spawn_in(shard, &session, witness::link_all);
-        spawn_in(shard, &session, read_replicas::publish_all);
-        spawn_in(shard, &session, discovery::exchange);
+        spawn_in_session(shard, &session, tunnel::accept_all);
+        spawn_in_session(shard, &session, witness::link_all);
+        spawn_in_session(shard, &session, read_replicas::publish_all);
+        spawn_in_session(shard, &session, discovery::exchange);
     }
 
-    reply(shard, EngineReply::Began { first, last, own }).await?;
-    reply(shard, EngineReply::Removed(removed)).await?;
+    notify_site(shard, EngineReply::Began { first, last, own }).await?;
+    notify_site(shard, EngineReply::Removed(removed)).await?;
     Ok(Some(session))
 }
 
 /// Fails when the connection is lost or silent, or a stream could lose messages.
-async fn watch(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let check = async {
         loop {
             sleep(CHECK_INTERVAL).await;
             let removed = session.engine.check().await?;
-            reply(&shard, EngineReply::Removed(removed)).await?;
+            notify_site(&shard, EngineReply::Removed(removed)).await?;
         }
     };
     tokio::select! {
-        error = session.engine.lost() => Err(error),
+        error = session.engine.wait_until_lost() => Err(error),
         result = check => result,
     }
 }
@@ -170,11 +170,11 @@ async fn execute(
     while shard.get()?.wal.disk().has_error() && !is_append {
         sleep(TICK).await;
     }
-    Ok(reply(&shard, answer.as_reply()).await?)
+    Ok(notify_site(&shard, answer.as_reply()).await?)
 }
 
 /// Passes a reply of the engine to the site.
-async fn reply(shard: &ShardHandle, reply: EngineReply<'_>) -> Result<(), ShardMoved> {
+async fn notify_site(shard: &ShardHandle, reply: EngineReply<'_>) -> Result<(), ShardMoved> {
     if shard.global().config.is_witness() {
         return Ok(());
     }
@@ -182,7 +182,7 @@ async fn reply(shard: &ShardHandle, reply: EngineReply<'_>) -> Result<(), ShardM
 }
 
 /// Runs a task until the session is over. An error of the task ends the session.
-fn spawn_in<F>(
+fn spawn_in_session<F>(
     shard: &ShardHandle,
     session: &Rc<NatsSession>,
     task: impl FnOnce(ShardHandle, Rc<NatsSession>) -> F,
@@ -227,7 +227,7 @@ async fn supervise(
             shard.logger.log_link_state(SHARED_LOG, &error.to_string());
         }
     })?;
-    reply(&shard, EngineReply::Failed).await
+    notify_site(&shard, EngineReply::Failed).await
 }
 
 /// Ends a shard's session, so that the other sites notice at once that it stops.

@@ -142,14 +142,14 @@ pub(crate) async fn read_all(
                     .get()?
                     .links
                     .get_mut(name)
-                    .map_or(Ok(()), Link::check)?;
+                    .map_or(Ok(()), Link::take_error)?;
             }
             shard.step(Input::Received(name, &message)).await?;
         }
 
         if let Some(link) = shard.get()?.links.get_mut(name) {
             link.record_received(size);
-            link.check()?;
+            link.take_error()?;
         }
     }
 }
@@ -193,7 +193,7 @@ fn next_batch(
     let Some(link) = shard.links.get_mut(name) else {
         return Ok(EMPTY);
     };
-    link.check()?;
+    link.take_error()?;
 
     // The site's step can take long, so keepalives may flow until here.
     link.record_keepalives(writer.begin_batch(), now);

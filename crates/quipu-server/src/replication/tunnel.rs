@@ -61,7 +61,7 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
     let answer = with_timeout(answer).await?;
 
     let remote = String::from_utf8_lossy(&answer.payload).into_owned();
-    Ok(begin(session, messages, [local, remote.into()]))
+    Ok(spawn_tunnel(session, messages, [local, remote.into()]))
 }
 
 /// Accepts the links of other sites until the session ends.
@@ -106,7 +106,7 @@ pub(crate) async fn accept_all(
             .await
             .map_err(failed(CANNOT_LINK))?;
 
-        let (reader, writer) = begin(Rc::clone(&session), messages, [local, remote.into()]);
+        let (reader, writer) = spawn_tunnel(Rc::clone(&session), messages, [local, remote.into()]);
         // The other end logs any error.
         spawn(handshake::accept(
             shard.clone(),
@@ -120,7 +120,11 @@ pub(crate) async fn accept_all(
 }
 
 /// Spawns the tasks that move the bytes of a link between two subjects.
-fn begin(session: Rc<NatsSession>, messages: Subscriber, [local, remote]: [Subject; 2]) -> Tunnel {
+fn spawn_tunnel(
+    session: Rc<NatsSession>,
+    messages: Subscriber,
+    [local, remote]: [Subject; 2],
+) -> Tunnel {
     session.add_tunnel(remote.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
     let (outgoing, reader) = duplex(4 * MAX_MESSAGE);

@@ -24,7 +24,7 @@ pub(super) struct Pending {
 
 impl Pending {
     /// Returns true if the configured users must replace the stored ones.
-    fn replaces(&self, site: &Site) -> bool {
+    fn must_replace_stored(&self, site: &Site) -> bool {
         let source = &self.source;
         if site.is_read_replica() {
             return false;
@@ -45,8 +45,8 @@ impl Pending {
     }
 
     /// Returns the users that are in effect until the range is ready, or `None` if the stored ones are.
-    pub(super) fn provisional(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
-        (site.is_loading() || self.replaces(site)).then_some(&self.source.users)
+    pub(super) fn provisional_users(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
+        (site.is_loading() || self.must_replace_stored(site)).then_some(&self.source.users)
     }
 }
 
@@ -71,7 +71,7 @@ impl Server {
             source,
             is_new: shard.site.is_loading(),
         };
-        if !pending.is_new && pending.replaces(&shard.site) {
+        if !pending.is_new && pending.must_replace_stored(&shard.site) {
             Self::check_format(&shard.site)?;
         }
 
@@ -107,8 +107,8 @@ impl Server {
 
     /// Applies the pending users of a range, and disconnects the clients whose logins have changed.
     fn apply_pending(&mut self, range: u16, pending: &Pending) {
-        let provisional = Arc::clone(self.acl.users());
-        if let Err(error) = self.apply(range, pending) {
+        let provisional_users = Arc::clone(self.acl.users());
+        if let Err(error) = self.apply_to_store(range, pending) {
             self.global
                 .logger
                 .warn(format!("the configured users are not in effect: {error}"));
@@ -124,7 +124,8 @@ impl Server {
         let is_outdated = |client: &&Rc<Client>| {
             let name = client.user();
             !client.is_own()
-                && provisional.get(&name).map(User::logins) != users.get(&name).map(User::logins)
+                && provisional_users.get(&name).map(User::logins)
+                    != users.get(&name).map(User::logins)
         };
         let outdated: Vec<_> = self
             .global
@@ -148,7 +149,7 @@ impl Server {
         }
     }
 
-    fn apply(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
+    fn apply_to_store(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
         let site = &self.shards.get(range).ok_or(UserError::RangeMoved)?.site;
         let source = &pending.source;
 
@@ -156,7 +157,7 @@ impl Server {
             return Ok(());
         }
 
-        if pending.replaces(site) {
+        if pending.must_replace_stored(site) {
             self.replace_users(range, source)?;
         } else if Self::check_format(site).is_ok() {
             if pending.is_new && !source.users.is_empty() && !file::is_latest(site, source) {
@@ -168,7 +169,7 @@ impl Server {
             self.record_applied(range, source);
         }
 
-        self.follow_password(range)
+        self.propagate_password_change(range)
     }
 
     /// Replaces all users with those of the ACL file.
@@ -254,7 +255,7 @@ impl Server {
     }
 
     /// Passes a changed `requirepass` on to `default`, if that user has the site's former one among its passwords.
-    fn follow_password(&mut self, range: u16) -> Result<(), UserError> {
+    fn propagate_password_change(&mut self, range: u16) -> Result<(), UserError> {
         let Some(password) = &self.global.config.password else {
             return Ok(());
         };

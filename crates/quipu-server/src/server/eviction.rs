@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Server, Shards};
 use crate::clock;
 use crate::shard::Shard;
-use crate::shard::eviction::Room;
+use crate::shard::eviction::MemoryStatus;
 
 /// The time after which an eviction yields to clients.
 const TIME_SLICE: Duration = Duration::from_micros(500);
@@ -71,35 +71,35 @@ pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
         return;
     };
 
-    let room = match shard.measure_room(global) {
-        Some(Room::Lacking) => {
+    let status = match shard.check_memory(global) {
+        Some(MemoryStatus::MustEvict) => {
             let begin = server.global.latency.begin();
-            let room = evict(server);
+            let status = evict(server);
             let now = server.now();
             server.global.latency.end("eviction-cycle", begin, now);
-            room
+            status
         }
-        Some(room) => room,
+        Some(status) => status,
         None => return,
     };
 
     if let Ok((shard, global)) = server.shard_mut(range) {
-        shard.set_room(global, room);
+        shard.set_memory_status(global, status);
     }
 }
 
 /// Returns true while eviction must wait: memory is being freed, or clients are paused.
-pub(crate) fn holds_eviction(server: &Server) -> bool {
+pub(crate) fn is_eviction_blocked(server: &Server) -> bool {
     server
         .shards
         .iter()
-        .any(|shard| shard.holds_eviction(&server.global))
+        .any(|shard| shard.is_eviction_blocked(&server.global))
 }
 
 /// Evicts keys for one time slice, or until there is enough room.
-fn evict(server: &mut Server) -> Room {
+fn evict(server: &mut Server) -> MemoryStatus {
     let begin = clock::instant();
-    while begin.elapsed() < TIME_SLICE && !holds_eviction(server) {
+    while begin.elapsed() < TIME_SLICE && !is_eviction_blocked(server) {
         let Server {
             shards,
             global,
@@ -111,14 +111,14 @@ fn evict(server: &mut Server) -> Room {
             .choose(shards)
             .and_then(|range| shards.get_mut(range))
         else {
-            return Room::Full;
+            return MemoryStatus::Full;
         };
 
         match shard.evict(global) {
-            Room::Enough => return Room::Enough,
-            Room::Full if !has_several => return Room::Full,
+            MemoryStatus::WithinLimit => return MemoryStatus::WithinLimit,
+            MemoryStatus::Full if !has_several => return MemoryStatus::Full,
             _ => {}
         }
     }
-    Room::NotYet
+    MemoryStatus::Reclaiming
 }

@@ -19,15 +19,15 @@ impl Server {
         let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else {
             return;
         };
-        if self.global.script.is_paused() || self.merged == self.shared_state() {
+        if self.global.script.is_paused() || self.merged == self.metadata_versions() {
             return;
         }
 
-        let latest = self.revisions();
+        let latest = self.latest_revisions();
         for shard in self
             .shards
             .iter_mut()
-            .filter(|shard| has_content(shard) && Some(shard.range()) != releasing)
+            .filter(|shard| is_loaded_member(shard) && Some(shard.range()) != releasing)
         {
             shard.site.apply_revisions(&latest);
             shard.request_commit();
@@ -35,13 +35,13 @@ impl Server {
 
         self.reload_users();
         if releasing.is_none() {
-            self.merged = self.shared_state();
+            self.merged = self.metadata_versions();
         }
     }
 
     /// Copies the shared state to a shard that has loaded its data, including legacy entries without revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
-        let latest = self.revisions();
+        let latest = self.latest_revisions();
         let first = &self.shards.first().site;
         let entries = first.stream_node_entries();
         let fields = FIELDS
@@ -67,11 +67,11 @@ impl Server {
     fn loaded_sites(&self) -> impl Iterator<Item = &Site> {
         self.shards
             .iter()
-            .filter(|shard| has_content(shard))
+            .filter(|shard| is_loaded_member(shard))
             .map(|shard| &shard.site)
     }
 
-    fn revisions(&self) -> Revisions {
+    fn latest_revisions(&self) -> Revisions {
         let mut latest = Revisions::default();
         for site in self.loaded_sites() {
             site.collect_revisions(&mut latest);
@@ -79,7 +79,7 @@ impl Server {
         latest
     }
 
-    fn shared_state(&self) -> Merged {
+    fn metadata_versions(&self) -> Merged {
         let version = |site: &Site| (site.metadata_version(), site.format());
         let mut state: Merged = self.loaded_sites().map(version).collect();
         state.sort();
@@ -91,8 +91,8 @@ impl Server {
 /// unknown whether the other side has deleted them. A range without keys may be new, so no user counts as missing
 /// from it.
 fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisions) -> Vec<String> {
-    let theirs = range.metadata_with_prefix(FIELDS[0]);
-    let added = theirs
+    let range_users = range.metadata_with_prefix(FIELDS[0]);
+    let added = range_users
         .iter()
         .filter(|(field, _)| fields.iter().all(|(own, _)| own != field));
     let has_keys = range.keyspace_stats().keys > 0;
@@ -106,7 +106,7 @@ fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Site, latest: &Revisio
         .collect()
 }
 
-fn has_content(shard: &Shard) -> bool {
+fn is_loaded_member(shard: &Shard) -> bool {
     !shard.site.is_loading() && !shard.site.is_read_replica()
 }
 

@@ -51,17 +51,17 @@ impl Member {
 
     /// Returns true if a client that has connected to the address `reached` can use this member's host.
     fn has_usable_host(&self, reached: Option<IpAddr>) -> bool {
-        let is_near = reached.is_none_or(|reached| reached.is_loopback());
+        let is_local_client = reached.is_none_or(|reached| reached.is_loopback());
         match self.host.parse::<IpAddr>() {
-            Ok(host) => !host.is_unspecified() && (is_near || !host.is_loopback()),
-            Err(_) => is_near || self.host != "localhost",
+            Ok(host) => !host.is_unspecified() && (is_local_client || !host.is_loopback()),
+            Err(_) => is_local_client || self.host != "localhost",
         }
     }
 }
 
 /// Chooses the master. A change is published to the subscribers of this server only.
 pub(super) fn tick(server: &mut Server) {
-    let chosen = choose(server);
+    let chosen = choose_master(server);
     server.sentinel.has_master = chosen.is_some();
     let Some(new) = chosen else { return };
 
@@ -75,8 +75,8 @@ pub(super) fn tick(server: &mut Server) {
         .broker
         .channels()
         .publish_each(SWITCH_MASTER, &|client| {
-            let old = as_master(server, client, &old)?;
-            let new = as_master(server, client, &new)?;
+            let old = master_for_client(server, client, &old)?;
+            let new = master_for_client(server, client, &new)?;
             let name = &server.tunables.master_name;
             (old != new)
                 .then(|| format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port))
@@ -84,7 +84,7 @@ pub(super) fn tick(server: &mut Server) {
 }
 
 /// Chooses the master, and records whether it is down. After `None`, clients ask the next server on their list.
-fn choose(server: &mut Server) -> Option<Member> {
+fn choose_master(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
     let site = &shard.site;
     // A read replica has no links, so it would never notice that the home is lost.
@@ -93,11 +93,11 @@ fn choose(server: &mut Server) -> Option<Member> {
     }
 
     let is_elected = site.home_of(b"") == Some(ELECTED);
-    let deciding = shard.home_site();
+    let current_home = shard.home_site();
     let is_lost = if is_elected {
-        deciding.is_none()
+        current_home.is_none()
     } else {
-        deciding.is_some_and(|home| !site.is_reachable(home.as_str()))
+        current_home.is_some_and(|home| !site.is_reachable(home.as_str()))
     };
 
     let since = &mut server.sentinel.unreachable_since;
@@ -106,9 +106,9 @@ fn choose(server: &mut Server) -> Option<Member> {
     server.sentinel.is_down = is_lost && !has_timed_out;
 
     let home = if is_elected {
-        deciding.or(shard.election.latest_leader())
+        current_home.or(shard.election.latest_leader())
     } else {
-        deciding
+        current_home
     };
     let member = match home {
         Some(name) if !has_timed_out => site.members().remove_entry(name.as_str()),
@@ -148,7 +148,7 @@ pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
     if !server.sentinel.has_master {
         return None;
     }
-    as_master(server, client, server.sentinel.latest.as_ref()?)
+    master_for_client(server, client, server.sentinel.latest.as_ref()?)
 }
 
 /// Returns the master for a client, if that is another site.
@@ -159,7 +159,7 @@ pub(crate) fn other_master(server: &Server, client: &Client) -> Option<Member> {
 
 /// Returns the chosen site, with its address for a client. If the client cannot reach it, returns this site instead,
 /// provided that it can forward the client's commands.
-fn as_master(server: &Server, client: &Client, chosen: &Member) -> Option<Member> {
+fn master_for_client(server: &Server, client: &Client, chosen: &Member) -> Option<Member> {
     if let Some(master) = locate(server, client, chosen.clone()) {
         return Some(master);
     }
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_wildcard_is_useless_to_all_clients_and_loopback_to_those_on_other_machines() {
-        for (address, is_usable_near, is_usable_far) in [
+        for (address, is_usable_locally, is_usable_remotely) in [
             ("10.0.0.1:6379", true, true),
             ("[2001:db8::1]:6379", true, true),
             ("paris:6379", true, true),
@@ -242,7 +242,7 @@ mod tests {
                 .map(|reached| member.has_usable_host(reached.parse().ok()));
             assert_eq!(
                 (member.port, found),
-                (6379, [is_usable_near, is_usable_far]),
+                (6379, [is_usable_locally, is_usable_remotely]),
                 "{address}"
             );
         }

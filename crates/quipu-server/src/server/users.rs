@@ -132,7 +132,7 @@ impl Server {
         if self
             .pending_users
             .get(&range)
-            .is_some_and(|pending| pending.provisional(&shard.site).is_some())
+            .is_some_and(|pending| pending.provisional_users(&shard.site).is_some())
         {
             return Err(UserError::WritesRefused(AWAITS_MEMBERS.into()));
         }
@@ -171,10 +171,10 @@ impl Server {
             ..
         } = self;
         let first = shards.first();
-        let provisional = pending_users
+        let provisional_users = pending_users
             .get(&first.range())
-            .and_then(|pending| pending.provisional(&first.site));
-        acl.read(&first.site, &global.config, provisional);
+            .and_then(|pending| pending.provisional_users(&first.site));
+        acl.read(&first.site, &global.config, provisional_users);
 
         for shard in shards.iter_mut() {
             let guard = acl.guard(global.config.range(shard.range()), gauges(&global.config));

@@ -49,7 +49,7 @@ impl Backpressure {
         // A disk that fails makes the server refuse writes instead.
         let waits_for_disk = is_unsynced && !wal.disk().has_error();
         if waits_for_disk {
-            wal.disk().sync_once();
+            wal.disk().request_sync_once();
         }
 
         let is_on = waits_for_disk || site.pending_bytes() > MAX_UNCOMMITTED;

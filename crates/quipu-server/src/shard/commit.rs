@@ -39,20 +39,20 @@ impl Shard {
         self.invalidate(global, None);
         global.tracking.broadcast(&global.clients);
 
-        let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
+        let is_urgent = !self.held_replies.is_empty() || self.site.has_unwritten_results(&self.wal);
         let begin = global.latency.begin();
         self.wal.write(is_urgent);
         global.latency.end("aof-write", begin, self.site.now());
         if self.site.has_unsynced_escrow(&self.wal) {
-            self.wal.disk().sync();
+            self.wal.disk().request_sync();
         } else if self.site.syncs.is_due(&self.wal) {
-            self.wal.disk().sync_once();
+            self.wal.disk().request_sync_once();
         }
 
         if self.wal.end() != end {
             self.notify_progress();
         }
-        self.held.on_commit(self.wal.end());
+        self.held_replies.on_commit(self.wal.end());
         self.release_replies(&global.config);
         self.backpressure
             .update(&self.site, &self.wal, global.config.max_memory);
@@ -97,18 +97,18 @@ impl Shard {
         let waits_for_others = matches!(config.fsync, Fsync::Always | Fsync::SharedLog)
             || self.site.home_map().mode_of(b"") == Mode::Strong;
         if waits_for_others || wrote > self.wal.written() {
-            self.held.push(outgoing, wrote, decided);
+            self.held_replies.push(outgoing, wrote, decided);
             self.request_commit();
         }
     }
 
     pub(crate) const fn has_held_replies(&self) -> bool {
-        !self.held.is_empty()
+        !self.held_replies.is_empty()
     }
 
     /// Sends the replies that no longer have to wait. A sale from a stock is always on disk before its reply.
     fn release_replies(&mut self, config: &Config) {
-        if self.held.is_empty() {
+        if self.held_replies.is_empty() {
             return;
         }
 
@@ -125,7 +125,7 @@ impl Shard {
             done = done.min(known.unwrap_or(WalOffset::ZERO));
         }
 
-        self.held.release(done, is_stuck);
+        self.held_replies.release(done, is_stuck);
     }
 
     /// Resumes everything that waits for the disk. Call this after it has written or synced something.
@@ -197,14 +197,14 @@ impl Shard {
         }
 
         for effect in effects.drain(..) {
-            self.apply(global, effect);
+            self.apply_effect(global, effect);
         }
         self.effects = effects;
         self.share_excluded_memory(global);
         has_grown
     }
 
-    fn apply(&mut self, global: &mut Global, effect: Effect) {
+    fn apply_effect(&mut self, global: &mut Global, effect: Effect) {
         match effect {
             Effect::Send(name, message) => self.send(global, name, message),
             Effect::Unlink(name, reason) => {
@@ -312,13 +312,13 @@ impl Shard {
             return;
         }
         if !self.site.is_loading() {
-            self.is_current |= self.site.shared_log_confirmed_offset().is_some();
+            self.has_caught_up |= self.site.shared_log_confirmed_offset().is_some();
         }
 
         self.expire_messages(global);
-        self.expect_members();
+        self.track_unlinked_members();
         self.free_lazily();
-        self.release_for_others(global);
+        self.release_draft_for_other_ranges(global);
         let reply_limit = global
             .clients
             .ordinary_reply_limit(global.config.max_memory);
@@ -354,7 +354,7 @@ impl Shard {
             .tick(&mut self.site, &self.wal, &self.directory, &self.logger);
         self.invalidate_without_home(global);
         let reads_backlog =
-            !self.is_current && self.nats().is_some_and(|session| !session.is_over());
+            !self.has_caught_up && self.nats().is_some_and(|session| !session.is_over());
         self.lag
             .tick(&self.site, self.home_site(), reads_backlog, monotonic());
         self.free_frames();

@@ -151,7 +151,7 @@ impl ElectionWatch {
         } else if voters != self.voters {
             logger.notice(format!(
                 "the voters are {}",
-                names(&voters, |_| true).join(", ")
+                voter_names(&voters, |_| true).join(", ")
             ));
         }
         self.voters = voters;
@@ -182,7 +182,7 @@ impl ElectionWatch {
 }
 
 /// Returns the names of the voters that pass a test, in alphabetical order.
-pub(crate) fn names(voters: &[Voter], test: impl Fn(&Voter) -> bool) -> Vec<&str> {
+pub(crate) fn voter_names(voters: &[Voter], test: impl Fn(&Voter) -> bool) -> Vec<&str> {
     let mut names: Vec<&str> = voters
         .iter()
         .filter(|voter| test(voter))
@@ -226,7 +226,7 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         ),
     ];
     let causes = causes.into_iter().filter_map(|(presence, [one, several])| {
-        let names = names(&status.voters, |voter| site.presence_of(voter) == presence);
+        let names = voter_names(&status.voters, |voter| site.presence_of(voter) == presence);
         let cause = if names.len() == 1 { one } else { several };
         (!names.is_empty()).then(|| format!("{} {cause}", names.join(", ")))
     });
@@ -247,7 +247,7 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         return ("up", Some(problem));
     }
 
-    let is_away = |voter: &Voter| {
+    let is_down = |voter: &Voter| {
         matches!(
             site.presence_of(voter),
             Presence::Unreachable | Presence::Stalled
@@ -256,14 +256,14 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
     let force = "run `quipu home SITE --force`";
     let hint = if site.lacks_shared_log_session() {
         "votes travel through the shared log, which cannot be reached: restore NATS".to_owned()
-    } else if spare < 0 && status.voters.iter().any(is_away) {
+    } else if spare < 0 && status.voters.iter().any(is_down) {
         format!("{causes}: restart the voters, or if a majority is lost for good, {force}")
     } else if spare < 0 {
         format!("{causes}: the majority is lost, so {force}")
     } else if status
         .voters
         .iter()
-        .any(|voter| voter.is_witness && !is_away(voter))
+        .any(|voter| voter.is_witness && !is_down(voter))
         && !causes.is_empty()
     {
         // The witness does not elect a site that lacks decisions.

@@ -37,13 +37,13 @@ const RELEASE_INTERVAL: u64 = 50;
 const TWO_TICKS: u64 = 200;
 
 /// The time after full memory for which all ranges release their drafts at each tick, in milliseconds.
-const PRESSURE_LASTS: u64 = 10_000;
+const PRESSURE_DURATION: u64 = 10_000;
 
 /// Coordinates the release of drafts between a server's ranges, which share one limit. Times are monotonic.
 #[derive(Default)]
 pub(super) struct DraftReleases {
     /// The time until which each leader releases its draft at each tick.
-    wanted_until: u64,
+    pressure_until: u64,
     /// The time until which some draft may have old copies.
     pending_until: u64,
 }
@@ -74,27 +74,27 @@ impl Drop for ExcludedShare {
 #[derive(Default)]
 pub(super) struct Eviction {
     /// True while too much memory is used, and more will soon be free.
-    is_behind: bool,
+    is_evicting: bool,
     /// Wakes the task that continues the eviction.
     wake: Rc<Notify>,
     /// The time at which the latest warning about full memory was logged.
-    warned: Option<u64>,
+    last_warning: Option<u64>,
     /// Other threads hold clones of this while they free large removed values.
     freeing: Arc<()>,
     /// The monotonic time until which the draft is not released again.
-    measured_until: u64,
+    next_release: u64,
     /// This range's share of the excluded memory, as last published to the server's other ranges.
     share: Option<ExcludedShare>,
 }
 
 /// The state of the memory, before or after removing keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Room {
-    Enough,
+pub(crate) enum MemoryStatus {
+    WithinLimit,
     /// Keys must be removed now.
-    Lacking,
+    MustEvict,
     /// More keys can be removed, or removed ones are being freed.
-    NotYet,
+    Reclaiming,
     /// No key may be removed.
     Full,
 }
@@ -103,8 +103,8 @@ impl Shard {
     /// Returns the memory that counts against `maxmemory`, in bytes. It excludes spare capacity for keys, and changes
     /// on their way to a commit, the WAL or other sites, because eviction would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
-        let of_others =
-            global.excluded.get() - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
+        let of_others = global.excluded_total.get()
+            - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
         allocated(global.config.allocated).saturating_sub(self.excluded_memory(global) + of_others)
     }
 
@@ -120,7 +120,7 @@ impl Shard {
             let bytes = self
                 .excluded_memory(global)
                 .saturating_sub(SharedBytes::memory_in_transit() as u64);
-            self.eviction.share = Some(ExcludedShare::new(bytes, &global.excluded));
+            self.eviction.share = Some(ExcludedShare::new(bytes, &global.excluded_total));
         }
     }
 
@@ -136,7 +136,7 @@ impl Shard {
     }
 
     /// Compares the memory with the limit. Returns `None` while nothing may change.
-    pub(crate) fn measure_room(&mut self, global: &mut Global) -> Option<Room> {
+    pub(crate) fn check_memory(&mut self, global: &mut Global) -> Option<MemoryStatus> {
         global.counters.peak = global.counters.peak.max(self.used_memory(global));
         if global.script.is_paused() || self.site.is_loading() {
             return None;
@@ -145,32 +145,32 @@ impl Shard {
         self.free_lazily();
         // Another thread can end between the two checks, so their order matters.
         let is_freeing = self.is_freeing();
-        if !(self.is_over(global) && self.is_over_without_draft(global)) {
-            return Some(Room::Enough);
+        if !(self.exceeds_limit(global) && self.release_draft_and_recheck(global)) {
+            return Some(MemoryStatus::WithinLimit);
         }
 
         // The range that evicts measures the memory again.
         self.share_excluded_memory(global);
-        Some(if is_freeing || awaits_releases(global) {
-            Room::NotYet
-        } else if !self.has_eviction() {
-            Room::Full
+        Some(if is_freeing || awaits_draft_release(global) {
+            MemoryStatus::Reclaiming
+        } else if !self.policy_allows_eviction() {
+            MemoryStatus::Full
         } else if self.wal.disk().has_error() {
             // The WAL could not take the removals. Writes are refused for that reason.
-            Room::Enough
+            MemoryStatus::WithinLimit
         } else {
-            Room::Lacking
+            MemoryStatus::MustEvict
         })
     }
 
     /// Applies a measurement: commands that need memory then run, wait or fail.
-    pub(crate) fn set_room(&mut self, global: &mut Global, room: Room) {
-        self.eviction.is_behind = room == Room::NotYet;
-        if self.eviction.is_behind {
+    pub(crate) fn set_memory_status(&mut self, global: &mut Global, status: MemoryStatus) {
+        self.eviction.is_evicting = status == MemoryStatus::Reclaiming;
+        if self.eviction.is_evicting {
             self.eviction.wake.notify_one();
         }
 
-        let is_full = room == Room::Full;
+        let is_full = status == MemoryStatus::Full;
         if is_full != self.is_full() {
             self.step(global, Input::Full(is_full));
             self.warn_if_full(is_full);
@@ -178,39 +178,39 @@ impl Shard {
     }
 
     /// Releases the draft if memory is full and that is due. Returns true if memory is still full.
-    fn is_over_without_draft(&mut self, global: &mut Global) -> bool {
+    fn release_draft_and_recheck(&mut self, global: &mut Global) -> bool {
         let now = clock::monotonic();
-        global.releases.wanted_until = now + PRESSURE_LASTS;
-        if self.site.copied_bytes().is_none() || now < self.eviction.measured_until {
+        global.draft_releases.pressure_until = now + PRESSURE_DURATION;
+        if self.site.copied_bytes().is_none() || now < self.eviction.next_release {
             return true;
         }
 
         self.site.release_copies();
-        let is_over = self.is_over(global);
-        if is_over {
-            self.eviction.measured_until = clock::monotonic() + RELEASE_INTERVAL;
+        let exceeds_limit = self.exceeds_limit(global);
+        if exceeds_limit {
+            self.eviction.next_release = clock::monotonic() + RELEASE_INTERVAL;
         }
-        is_over
+        exceeds_limit
     }
 
     /// Releases the draft if another range needs that. Call it at each tick.
-    pub(super) fn release_for_others(&mut self, global: &mut Global) {
+    pub(super) fn release_draft_for_other_ranges(&mut self, global: &mut Global) {
         if global.config.ranges.is_none() || self.site.copied_bytes().is_none() {
             return;
         }
 
         let now = clock::monotonic();
-        if now < global.releases.wanted_until {
+        if now < global.draft_releases.pressure_until {
             self.site.release_copies();
         } else {
-            global.releases.pending_until = now + TWO_TICKS;
+            global.draft_releases.pending_until = now + TWO_TICKS;
         }
     }
 
     /// Returns true while too much memory is used, and more will soon be free.
     #[inline]
     pub(crate) const fn is_evicting(&self) -> bool {
-        self.eviction.is_behind
+        self.eviction.is_evicting
     }
 
     /// Returns the notification for the task that continues to evict.
@@ -226,8 +226,8 @@ impl Shard {
     /// Counts the keys removed by other sites since the count was `before`, if that can be eviction.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
         let removed = self.site.remote_removals().saturating_sub(before);
-        let keeping = self.links.all().filter(|link| !link.may_evict());
-        if removed > 0 && keeping.count() + 1 < self.site.members().len() {
+        let non_evicting = self.links.all().filter(|link| !link.may_evict());
+        if removed > 0 && non_evicting.count() + 1 < self.site.members().len() {
             global.migration.count_removed(removed);
         }
     }
@@ -241,10 +241,10 @@ impl Shard {
         let now = clock::monotonic();
         let is_due = self
             .eviction
-            .warned
-            .is_none_or(|warned| warned + WARNING_INTERVAL < now);
+            .last_warning
+            .is_none_or(|last_warning| last_warning + WARNING_INTERVAL < now);
         if is_full && is_due {
-            self.eviction.warned = Some(now);
+            self.eviction.last_warning = Some(now);
             self.logger
                 .warn("memory is full: commands that need more memory are refused");
         }
@@ -252,7 +252,7 @@ impl Shard {
 
     /// Returns true if the limit is exceeded. A read replica never evicts. Client buffers have their own limit: if
     /// they counted here, one slow reader would cause evictions at all sites.
-    fn is_over(&self, global: &Global) -> bool {
+    fn exceeds_limit(&self, global: &Global) -> bool {
         let max = if self.site.is_read_replica() {
             0
         } else {
@@ -269,21 +269,22 @@ impl Shard {
 
         // Right after a release, the draft's new copies do not count.
         match self.site.copied_bytes() {
-            Some(copies) if clock::monotonic() < self.eviction.measured_until => excess > copies,
+            Some(copies) if clock::monotonic() < self.eviction.next_release => excess > copies,
             _ => true,
         }
     }
 
     /// Returns true if the policy may evict keys now. It may not while a snapshot is being received, because that
     /// memory is needed only briefly, and an evicted key is gone at all sites.
-    fn has_eviction(&self) -> bool {
+    fn policy_allows_eviction(&self) -> bool {
         self.site.has_eviction_policy() && !self.site.is_receiving_snapshot()
     }
 
     /// Returns the rank of the key that this range would remove next, or `None` if it can remove none.
     pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
-        let can_evict =
-            self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_error();
+        let can_evict = self.policy_allows_eviction()
+            && !self.site.is_loading()
+            && !self.wal.disk().has_error();
         if can_evict {
             self.site.eviction_rank()
         } else {
@@ -292,31 +293,31 @@ impl Shard {
     }
 
     /// Removes a few keys, or fewer if that suffices.
-    pub(crate) fn evict(&mut self, global: &Global) -> Room {
+    pub(crate) fn evict(&mut self, global: &Global) -> MemoryStatus {
         // The commit writes the removals.
         self.request_commit();
-        let room = (0..KEYS_PER_CHECK).find_map(|_| self.evict_one(global));
+        let status = (0..KEYS_PER_CHECK).find_map(|_| self.evict_one(global));
         self.share_excluded_memory(global);
-        room.unwrap_or(Room::NotYet)
+        status.unwrap_or(MemoryStatus::Reclaiming)
     }
 
     /// Evicts a key. Returns `None` if the caller should evict another one.
-    fn evict_one(&mut self, global: &Global) -> Option<Room> {
+    fn evict_one(&mut self, global: &Global) -> Option<MemoryStatus> {
         match self.site.evict() {
             EvictionResult::Evicted(_) => {}
-            EvictionResult::Searching => return Some(Room::NotYet),
-            EvictionResult::Exhausted => return Some(Room::Full),
+            EvictionResult::Searching => return Some(MemoryStatus::Reclaiming),
+            EvictionResult::Exhausted => return Some(MemoryStatus::Full),
         }
 
         self.publish_events(global);
         self.free_lazily();
 
-        (!self.is_over(global)).then_some(Room::Enough)
+        (!self.exceeds_limit(global)).then_some(MemoryStatus::WithinLimit)
     }
 
     /// Returns true while eviction must wait: memory is being freed, or clients are paused.
-    pub(crate) fn holds_eviction(&self, global: &Global) -> bool {
-        self.is_freeing() || awaits_releases(global) || global.pause.is_active()
+    pub(crate) fn is_eviction_blocked(&self, global: &Global) -> bool {
+        self.is_freeing() || awaits_draft_release(global) || global.pause.is_active()
     }
 
     /// Returns true while other threads free large removed values.
@@ -338,6 +339,7 @@ impl Shard {
 }
 
 /// Returns true while the draft of some range may have copies that it will release at its next tick.
-fn awaits_releases(global: &Global) -> bool {
-    global.releases.pending_until > 0 && clock::monotonic() < global.releases.pending_until
+fn awaits_draft_release(global: &Global) -> bool {
+    global.draft_releases.pending_until > 0
+        && clock::monotonic() < global.draft_releases.pending_until
 }

@@ -32,12 +32,12 @@ impl Shard {
     #[inline]
     pub(crate) fn publish_events(&mut self, global: &Global) {
         if self.site.has_events() {
-            self.publish_raised(global);
+            self.publish_pending_events(global);
         }
     }
 
     #[cold]
-    fn publish_raised(&mut self, global: &Global) {
+    fn publish_pending_events(&mut self, global: &Global) {
         for event in self.site.take_events() {
             global
                 .broker
@@ -242,7 +242,7 @@ impl Shard {
         if rejection.is_none() && !(writes && refuses_writes()) {
             return Ok(());
         }
-        self.diagnose(config, rejection)
+        self.explain_unavailability(config, rejection)
     }
 
     /// Fails if the shard cannot run a read now.
@@ -290,7 +290,11 @@ impl Shard {
 
     /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
     #[cold]
-    fn diagnose(&self, config: &Config, rejection: Option<Rejection>) -> Result<(), Unavailable> {
+    fn explain_unavailability(
+        &self,
+        config: &Config,
+        rejection: Option<Rejection>,
+    ) -> Result<(), Unavailable> {
         let error = match rejection {
             _ if self.site.is_witness() => Unavailable::Witness,
             Some(Rejection::Loading) if self.site.is_bootstrapping() => Unavailable::Bootstrapping,

@@ -30,9 +30,9 @@ pub(crate) struct Global {
     pub(crate) counters: Counters,
     pub(crate) latency: Latency,
     pub(crate) keepalives: Keepalives,
-    pub(super) releases: DraftReleases,
+    pub(super) draft_releases: DraftReleases,
     /// The memory that all ranges exclude from `maxmemory`, in bytes.
-    pub(super) excluded: Rc<Cell<u64>>,
+    pub(super) excluded_total: Rc<Cell<u64>>,
     /// True once the log needs no advice about a fixed home. One message covers all ranges.
     pub(crate) has_advised: bool,
 }
@@ -51,8 +51,8 @@ impl Global {
             counters: Counters::default(),
             latency: Latency::default(),
             keepalives: Keepalives::default(),
-            releases: DraftReleases::default(),
-            excluded: Rc::default(),
+            draft_releases: DraftReleases::default(),
+            excluded_total: Rc::default(),
             has_advised: false,
         }
     }

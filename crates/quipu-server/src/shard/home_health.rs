@@ -30,7 +30,7 @@ pub(crate) struct HomeHealth {
     /// True if a home is fixed only because too few voters are left.
     is_suspended: bool,
     /// The time since which there are problems.
-    since: Option<u64>,
+    problems_since: Option<u64>,
     /// The problems that were logged last.
     logged: Vec<String>,
     /// True once the modes were compared with those of a new cluster.
@@ -133,11 +133,12 @@ impl HomeHealth {
     /// Logs new problems once they have lasted for a while, and the end of all problems.
     fn log_problems(&mut self, logger: &Logger) {
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
-        self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(monotonic));
+        self.problems_since =
+            (!problems.is_empty()).then(|| self.problems_since.unwrap_or_else(monotonic));
 
-        let is_due = self
-            .since
-            .is_none_or(|since| self.is_missing || monotonic() - since >= LOG_AFTER);
+        let is_due = self.problems_since.is_none_or(|problems_since| {
+            self.is_missing || monotonic() - problems_since >= LOG_AFTER
+        });
         if !is_due || problems == self.logged {
             return;
         }
@@ -189,7 +190,7 @@ impl HomeHealth {
             BehindMark::Set if has_error => BehindMark::Set,
             _ if has_error && has_others && mark(true) => BehindMark::Set,
             BehindMark::Inherited | BehindMark::Set if !has_error && !site.is_behind() => {
-                wal.disk().sync();
+                wal.disk().request_sync();
                 BehindMark::Until(wal.end())
             }
             BehindMark::Until(end) if wal.synced() >= end && mark(false) => BehindMark::Removed,

@@ -38,12 +38,12 @@ impl LagSource {
     fn update(
         &mut self,
         reported: &VersionVector,
-        knows: impl Fn(&VersionVector) -> bool,
+        is_received: impl Fn(&VersionVector) -> bool,
         now: u64,
     ) {
         let (awaited, since) = self.awaited.get_or_insert_with(|| (reported.clone(), now));
         let is_late = now - *since > MAX_LAG;
-        if knows(awaited) {
+        if is_received(awaited) {
             self.awaited = None;
             self.is_late = Some(is_late);
         } else if is_late {

@@ -73,7 +73,7 @@ pub(crate) struct Shard {
     directory: PathBuf,
     /// The lock that keeps other servers out of the directory.
     _lock: File,
-    held: HeldReplies,
+    held_replies: HeldReplies,
     eviction: Eviction,
     /// The buffer for effects of the site.
     effects: Vec<Effect>,
@@ -89,7 +89,7 @@ pub(crate) struct Shard {
     /// The homes of strong keys whose loss was reported to tracking clients.
     lost_homes: BTreeSet<NodeName>,
     /// True once the site had everything in the shared log. Before that, clients could find an older state.
-    is_current: bool,
+    has_caught_up: bool,
     /// The latest snapshot whose completion or failure was reported to the site.
     last_snapshot: Option<u64>,
     commit_requested: Rc<Notify>,
@@ -134,7 +134,7 @@ impl Shard {
             range,
             directory,
             _lock: lock,
-            held: HeldReplies::default(),
+            held_replies: HeldReplies::default(),
             eviction: Eviction::default(),
             effects: Vec::new(),
             dials,
@@ -145,13 +145,13 @@ impl Shard {
             stamp: None,
             expired_until: 0,
             lost_homes: BTreeSet::new(),
-            is_current: false,
+            has_caught_up: false,
             last_snapshot: None,
             commit_requested: Rc::default(),
             progress: watch::Sender::new(()),
             confirmed: watch::Sender::new(()),
         };
-        shard.expect_members();
+        shard.track_unlinked_members();
 
         let effects = NetworkEffects {
             dials: dial_receiver,
@@ -264,8 +264,8 @@ impl Shard {
     }
 
     /// Returns true once the site had everything in the shared log.
-    pub(crate) const fn is_current(&self) -> bool {
-        self.is_current
+    pub(crate) const fn has_caught_up(&self) -> bool {
+        self.has_caught_up
     }
 
     /// Returns true if the shared log can be reached, and has lost no messages.

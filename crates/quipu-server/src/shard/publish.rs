@@ -76,7 +76,7 @@ impl Shard {
     }
 
     /// Starts tracking the messages that members without a link miss.
-    pub(super) fn expect_members(&mut self) {
+    pub(super) fn track_unlinked_members(&mut self) {
         if self.site.is_read_replica() {
             return;
         }
@@ -84,7 +84,7 @@ impl Shard {
         for name in self.site.members().into_keys() {
             let name = NodeName::new(&name);
             if name != self.site.name() {
-                self.links.expect(name);
+                self.links.track_unlinked(name);
             }
         }
     }
@@ -217,7 +217,7 @@ impl Shard {
         theirs: &Hello,
         is_encrypted: bool,
     ) -> Rc<Notify> {
-        if self.links.is_replaced(theirs) {
+        if self.links.has_new_directory(theirs) {
             let from = NodeName::new(&theirs.site);
             global
                 .broker

@@ -120,14 +120,14 @@ impl WaitingClients {
 
     /// Registers a client that waits for an element.
     pub(crate) fn block(&mut self, number: u64, client: &Rc<Client>, task: Task) {
-        self.count(&task, 1);
+        self.adjust_waiting(&task, 1);
         self.blocked.insert(number, (Rc::clone(client), task));
     }
 
     /// Forgets a request. Returns its outcome, if it has one.
     pub(crate) fn remove(&mut self, number: u64) -> Option<Outcome> {
         if let Some((_, task)) = self.blocked.remove(&number) {
-            self.count(&task, -1);
+            self.adjust_waiting(&task, -1);
         }
 
         let outcome = self.answers.remove(&number);
@@ -179,7 +179,7 @@ impl WaitingClients {
     }
 
     /// Adds to the number of blocked clients for each key of a task.
-    fn count(&mut self, task: &Task, clients: isize) {
+    fn adjust_waiting(&mut self, task: &Task, clients: isize) {
         let keys: BTreeSet<&[u8]> = task.sources().into_iter().collect();
         for key in keys {
             let queue = (task.database, key.to_vec());

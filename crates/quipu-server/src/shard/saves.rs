@@ -23,11 +23,11 @@ const SYNC_AFTER: usize = 4 << 20;
 pub(crate) struct Saves {
     /// The numbers of the latest save that was requested, that has begun, and that has ended.
     last_requested: u64,
-    begun: u64,
-    ended: u64,
+    last_begun: u64,
+    last_ended: u64,
 
     /// The time of the last successful save, in seconds since 1970.
-    last: u64,
+    last_success: u64,
     /// The error of the latest save, if it has failed.
     error: Option<io::Error>,
     wake: Rc<Notify>,
@@ -36,27 +36,27 @@ pub(crate) struct Saves {
 impl Saves {
     pub(super) fn new() -> Self {
         Self {
-            last: clock::wall() / 1000,
+            last_success: clock::wall() / 1000,
             ..Self::default()
         }
     }
 
     pub(crate) const fn is_running(&self) -> bool {
-        self.last_requested > self.ended
+        self.last_requested > self.last_ended
     }
 
     pub(crate) const fn has_ended(&self, number: u64) -> bool {
-        self.ended >= number
+        self.last_ended >= number
     }
 
     /// Returns the time of the last successful save, or that of the start, in seconds since 1970.
     pub(crate) const fn last(&self) -> u64 {
-        self.last
+        self.last_success
     }
 
     /// Returns the number of saves that have begun.
     pub(crate) const fn count(&self) -> u64 {
-        self.begun
+        self.last_begun
     }
 
     /// Returns the error of the latest save, if it has failed.
@@ -71,7 +71,7 @@ impl Saves {
 
     /// Requests a save, and returns its number. It begins at once, unless another one is running.
     pub(crate) fn request(&mut self, site: &mut Site) -> u64 {
-        self.last_requested = self.begun + 1;
+        self.last_requested = self.last_begun + 1;
         self.begin(site);
         self.wake.notify_one();
         self.last_requested
@@ -79,16 +79,16 @@ impl Saves {
 
     /// Begins the next save, unless one has begun.
     pub(crate) fn begin(&mut self, site: &mut Site) {
-        if self.begun == self.ended {
-            self.begun += 1;
+        if self.last_begun == self.last_ended {
+            self.last_begun += 1;
             site.begin_export();
         }
     }
 
     pub(crate) fn end(&mut self, result: io::Result<()>) {
-        self.ended = self.begun;
+        self.last_ended = self.last_begun;
         if result.is_ok() {
-            self.last = clock::wall() / 1000;
+            self.last_success = clock::wall() / 1000;
         }
         self.error = result.err();
     }

@@ -4,7 +4,7 @@ use quipu_site::{ElectionStatus, Role};
 
 use crate::server::Server;
 use crate::shard::Shard;
-use crate::shard::election::{names, spare_voters};
+use crate::shard::election::{spare_voters, voter_names};
 
 /// The elected home of one shard.
 pub(super) struct ShardElection<'a> {
@@ -24,11 +24,11 @@ impl ShardElection<'_> {
     }
 
     pub(super) fn voters(&self) -> Vec<&str> {
-        names(&self.status.voters, |_| true)
+        voter_names(&self.status.voters, |_| true)
     }
 
     pub(super) fn witnesses(&self) -> Vec<&str> {
-        names(&self.status.voters, |voter| voter.is_witness)
+        voter_names(&self.status.voters, |voter| voter.is_witness)
     }
 
     pub(super) fn spare_voters(&self) -> isize {

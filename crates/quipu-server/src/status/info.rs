@@ -492,7 +492,7 @@ fn replication(server: &Server, info: &mut Info) {
     {
         info.add("master_host", &source.host);
         info.add("master_port", source.port);
-        let _ = progress.write(&mut info.0);
+        let _ = progress.write_info(&mut info.0);
     } else if site.is_read_replica() {
         let (host, port) = shards.first().upstream();
         info.add("master_host", host);

@@ -105,12 +105,12 @@ struct DiskState {
     /// The memory of the writer in bytes.
     memory: AtomicU64,
     status: Mutex<DiskStatus>,
-    /// True from [`Disk::sync_once`] until the thread begins that sync.
+    /// True from [`Disk::request_sync_once`] until the thread begins that sync.
     has_sync_request: AtomicBool,
     /// True while the status has an error. Every write command checks this, so it takes no lock.
     has_error: AtomicBool,
     /// Number of jobs that are not done, and of syncs that are running.
-    busy: AtomicU64,
+    busy_count: AtomicU64,
 }
 
 /// The part of the shared state that commands do not read. Its lock is never held during I/O.
@@ -131,10 +131,10 @@ struct DiskStatus {
 
 impl DiskState {
     /// Calls a function with the writer, and publishes the writer's progress.
-    fn with_writer<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
+    fn with_writer<T>(&self, operation: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
         let synced = writer.synced();
-        let result = work(&mut writer);
+        let result = operation(&mut writer);
 
         if writer.synced() != synced {
             self.watermark.set(writer.synced());
@@ -190,7 +190,7 @@ impl Disk {
             status: Mutex::default(),
             has_sync_request: AtomicBool::default(),
             has_error: AtomicBool::default(),
-            busy: AtomicU64::default(),
+            busy_count: AtomicU64::default(),
             writer: Mutex::new(writer),
         });
 
@@ -225,7 +225,7 @@ impl Disk {
             .fetch_add(records.len() as u64, Ordering::Relaxed);
 
         // A write would wait for a running sync. The WAL thread also retries an inline write that fails.
-        let is_idle = self.fsync != Fsync::Always && state.busy.load(Ordering::Acquire) == 0;
+        let is_idle = self.fsync != Fsync::Always && state.busy_count.load(Ordering::Acquire) == 0;
         let is_written = is_idle
             && records.len() <= MAX_INLINE_WRITE
             && state.with_writer(|writer| {
@@ -242,15 +242,15 @@ impl Disk {
     }
 
     /// Syncs everything soon, regardless of the configuration.
-    pub(crate) fn sync(&self) {
+    pub(crate) fn request_sync(&self) {
         // Nobody waits for the confirmation.
         self.send(DiskJob::Sync(channel().0));
     }
 
     /// Syncs everything soon, unless a request of this method is still waiting.
-    pub(crate) fn sync_once(&self) {
+    pub(crate) fn request_sync_once(&self) {
         if !self.state.has_sync_request.swap(true, Ordering::Relaxed) {
-            self.sync();
+            self.request_sync();
         }
     }
 
@@ -278,7 +278,7 @@ impl Disk {
     }
 
     fn send(&self, job: DiskJob) {
-        self.state.busy.fetch_add(1, Ordering::Relaxed);
+        self.state.busy_count.fetch_add(1, Ordering::Relaxed);
         // The thread ends only with the process.
         let _ = self.jobs.send(job);
     }
@@ -433,17 +433,17 @@ impl WalThread {
                 }
             }
 
-            self.work(!waiting.is_empty());
+            self.write_and_sync(!waiting.is_empty());
             // The receiver is gone if the server was stopped a second time.
             for done in waiting {
                 let _ = done.send(());
             }
-            self.state.busy.fetch_sub(jobs, Ordering::Release);
+            self.state.busy_count.fetch_sub(jobs, Ordering::Release);
         }
     }
 
     /// Writes what was added, and syncs it if that is due or `is_requested`.
-    fn work(&mut self, is_requested: bool) {
+    fn write_and_sync(&mut self, is_requested: bool) {
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
         self.retry(|worker| worker.state.with_writer(WalWriter::write));
@@ -524,10 +524,10 @@ impl WalThread {
 
         self.last_sync = instant();
         let state = Arc::clone(&self.state);
-        state.busy.fetch_add(1, Ordering::Relaxed);
+        state.busy_count.fetch_add(1, Ordering::Relaxed);
         self.syncing = Some(spawn(move || {
             let synced = sync.run();
-            state.busy.fetch_sub(1, Ordering::Relaxed);
+            state.busy_count.fetch_sub(1, Ordering::Relaxed);
             synced
         }));
     }
@@ -558,8 +558,8 @@ impl WalThread {
         clippy::disallowed_methods,
         reason = "the disk's thread has nothing else to do"
     )]
-    fn retry(&mut self, mut work: impl FnMut(&mut Self) -> io::Result<()>) {
-        while let Err(error) = work(self) {
+    fn retry(&mut self, mut operation: impl FnMut(&mut Self) -> io::Result<()>) {
+        while let Err(error) = operation(self) {
             lock(&self.state.status).errors += 1;
             self.state.set_error(Some(error));
             self.state

@@ -55,7 +55,7 @@ pub(crate) fn recover(
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
 
     let files = Directory(dir.to_path_buf());
-    let (site, previous_name) = site_name(config, &files)?;
+    let (site, previous_name) = resolve_site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), incarnation);
     let unreadable = |error| StartError::Directory(dir.to_path_buf(), error);
 
@@ -80,7 +80,7 @@ pub(crate) fn recover(
     if is_torn {
         // Opening the writer truncates the torn tail, so the mark must come first.
         if let Err(error) = data_dir::mark_behind(&files, true)
-            && !is_full(&error)
+            && !is_disk_full(&error)
         {
             return Err(unusable(dir)(error));
         }
@@ -91,7 +91,7 @@ pub(crate) fn recover(
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the
     // disk's thread tries this again, and until then writes are refused.
     let write_error = match writer.write() {
-        Err(error) if !is_full(&error) => return Err(unusable(dir)(error)),
+        Err(error) if !is_disk_full(&error) => return Err(unusable(dir)(error)),
         written => written.err(),
     };
 
@@ -99,7 +99,7 @@ pub(crate) fn recover(
     match identify(&writer, snapshot, new, config) {
         Ok(numbers) => content.set_directory_numbers(numbers),
         // Without a directory id, the site cannot add to any bounded counter.
-        Err(error) if is_full(&error) => content.set_directory_numbers(Vec::new()),
+        Err(error) if is_disk_full(&error) => content.set_directory_numbers(Vec::new()),
         Err(error) => return Err(unusable(dir)(error)),
     }
 
@@ -162,7 +162,7 @@ fn has_open_metrics(dir: &Path) -> bool {
 }
 
 /// Returns true for an error that freeing disk space can fix.
-fn is_full(error: &io::Error) -> bool {
+fn is_disk_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
 }
@@ -275,22 +275,26 @@ pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also
 /// returns the directory's previous name, if it is another one.
-fn site_name(
+fn resolve_site_name(
     config: &Config,
     directory: &Directory,
 ) -> Result<(String, Option<String>), StartError> {
-    let known = match (read_name(directory), &config.site) {
+    let stored_name = match (read_name(directory), &config.site) {
         (Err(_), Some(_)) => None,
-        (known, _) => known.map_err(|error| StartError::Directory(directory.0.clone(), error))?,
+        (stored_name, _) => {
+            stored_name.map_err(|error| StartError::Directory(directory.0.clone(), error))?
+        }
     };
 
-    let name = config.site.clone().or_else(|| known.clone());
+    let name = config.site.clone().or_else(|| stored_name.clone());
     let name = name.unwrap_or_else(|| format!("site-{:04x}", fastrand::u16(..)));
-    let previous_name = known.clone().filter(|known| *known != name);
+    let previous_name = stored_name
+        .clone()
+        .filter(|stored_name| *stored_name != name);
 
     // If the previous site leaves the cluster, that must be durable before its name is overwritten.
     let is_leaving = previous_name.is_some() && config.previous_site == PreviousSite::Leaves;
-    if known.as_ref() != Some(&name) && !is_leaving {
+    if stored_name.as_ref() != Some(&name) && !is_leaving {
         save_name(&directory.0, &name)?;
     }
     Ok((name, previous_name))

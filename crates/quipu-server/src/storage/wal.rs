@@ -37,8 +37,8 @@ pub(crate) struct FileWal {
     /// The sum of these lengths.
     shared_bytes: usize,
     /// The latest frame that was read from a file, and that file.
-    read: Option<CachedFrame>,
-    open: Option<(u64, OpenFile)>,
+    last_read: Option<CachedFrame>,
+    open_segment: Option<(u64, OpenFile)>,
 }
 
 /// A frame in memory.
@@ -71,8 +71,8 @@ impl FileWal {
             recent_bytes: 0,
             shared: VecDeque::new(),
             shared_bytes: 0,
-            read: None,
-            open: None,
+            last_read: None,
+            open_segment: None,
         }
     }
 
@@ -107,7 +107,7 @@ impl FileWal {
             self.recent.pop_front();
         }
 
-        self.read.take_if(|cached| cached.next <= needed);
+        self.last_read.take_if(|cached| cached.next <= needed);
         if self.recent.is_empty() {
             self.recent = VecDeque::new();
         }
@@ -120,7 +120,7 @@ impl FileWal {
         let unsynced = usize::try_from(unsynced.max(self.disk.memory())).unwrap_or(0);
         let frames = self.recent_bytes
             + self
-                .read
+                .last_read
                 .as_ref()
                 .map_or(0, |read| read.frame.bytes.memory());
 
@@ -184,17 +184,17 @@ impl FileWal {
             .binary_search_by_key(&position, |cached| cached.position);
         if at.is_err() {
             // The previous frame can be large too, so it is freed before the read.
-            self.read
+            self.last_read
                 .take_if(|cached| cached.position != position || cached.extent < extent);
-            if self.read.is_none() {
-                self.read = Some(self.read_file(position, extent).ok()?);
+            if self.last_read.is_none() {
+                self.last_read = Some(self.read_file(position, extent).ok()?);
             }
         }
 
         let cached = if let Ok(at) = at {
             self.recent.get(at)
         } else {
-            self.read.as_ref()
+            self.last_read.as_ref()
         };
         cached.map(|cached| Entry {
             frame: &cached.frame,
@@ -205,21 +205,27 @@ impl FileWal {
 
     /// Reads the frame at an offset from its file.
     fn read_file(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
-        if let Ok(frame) = self.read_from_known(position, extent) {
+        if let Ok(frame) = self.read_from_known_segments(position, extent) {
             return Ok(frame);
         }
 
         // The position may be in a file that is newer than the known segments.
         self.refresh_segments();
-        self.open = None;
-        match self.read_from_known(position, extent) {
+        self.open_segment = None;
+        match self.read_from_known_segments(position, extent) {
             // The beginning of a frame with very many changes is not a valid frame.
-            Err(_) if extent == Extent::Header => self.read_from_known(position, Extent::Whole),
+            Err(_) if extent == Extent::Header => {
+                self.read_from_known_segments(position, Extent::Whole)
+            }
             result => result,
         }
     }
 
-    fn read_from_known(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
+    fn read_from_known_segments(
+        &mut self,
+        position: WalOffset,
+        extent: Extent,
+    ) -> io::Result<CachedFrame> {
         let base = self
             .segments
             .iter()
@@ -227,7 +233,7 @@ impl FileWal {
             .find(|base| **base <= position.0)
             .copied()
             .unwrap_or(0);
-        let (_, file) = match &mut self.open {
+        let (_, file) = match &mut self.open_segment {
             Some(open) if open.0 == base => open,
             other => other.insert((base, self.directory.open(&file_name("log", base))?)),
         };

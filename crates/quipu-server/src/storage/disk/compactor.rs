@@ -118,7 +118,7 @@ impl Compactor {
     fn sync_wal(&self) {
         let (done, wait) = channel();
         // The WAL thread decrements this when the job is done.
-        self.state.busy.fetch_add(1, Ordering::Relaxed);
+        self.state.busy_count.fetch_add(1, Ordering::Relaxed);
         if self.wal_jobs.send(DiskJob::Sync(done)).is_ok() {
             let _ = wait.recv();
         }
@@ -143,9 +143,9 @@ impl Compactor {
     /// Runs work that calls fsync. Meanwhile the main thread hands its WAL writes to the WAL thread, because they
     /// could block.
     fn while_busy<T>(&mut self, work: impl FnOnce(&mut DataDirWriter<Directory>) -> T) -> T {
-        self.state.busy.fetch_add(1, Ordering::Relaxed);
+        self.state.busy_count.fetch_add(1, Ordering::Relaxed);
         let result = work(&mut self.dir_writer);
-        self.state.busy.fetch_sub(1, Ordering::Release);
+        self.state.busy_count.fetch_sub(1, Ordering::Release);
         result
     }
 }
