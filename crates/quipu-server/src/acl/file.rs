@@ -40,7 +40,7 @@ pub(crate) enum UserSourceKind {
 }
 
 /// The source that a site had when it last started, or saved its users.
-pub(crate) struct Applied {
+pub(crate) struct AppliedSource {
     pub(crate) kind: UserSourceKind,
     hash: String,
 }
@@ -95,9 +95,9 @@ impl UserSource {
     }
 }
 
-impl Applied {
+impl AppliedSource {
     /// Returns true if the source still has the text that was applied.
-    pub(crate) fn is_of(&self, source: &UserSource) -> bool {
+    pub(crate) fn matches(&self, source: &UserSource) -> bool {
         self.hash == source.hash()
     }
 }
@@ -176,7 +176,7 @@ pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
 
 /// Returns true if the cluster has users, or has had some from a file.
 pub(crate) fn has_users(site: &Site) -> bool {
-    site.metadata(LATEST).is_some() || !site.metadata_with_prefix(super::FIELD).is_empty()
+    site.metadata(LATEST).is_some() || !site.metadata_with_prefix(super::USER_PREFIX).is_empty()
 }
 
 /// Returns true if the cluster has read or written this text last.
@@ -191,7 +191,7 @@ pub(crate) fn record_latest(site: &mut Site, source: &UserSource) {
 }
 
 /// Returns the source that a site has last applied, if one is recorded.
-pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
+pub(crate) fn applied_at(site: &Site) -> Option<AppliedSource> {
     let value = read_field(site, &own_field(site, APPLIED))?;
     let (kind, hash) = value.split_once(' ')?;
     let kind = if kind == "lines" {
@@ -199,7 +199,7 @@ pub(crate) fn applied_at(site: &Site) -> Option<Applied> {
     } else {
         UserSourceKind::File
     };
-    Some(Applied {
+    Some(AppliedSource {
         kind,
         hash: hash.to_owned(),
     })

@@ -33,7 +33,7 @@ pub(crate) use selector::Denial;
 pub(crate) use user::User;
 
 /// The fields of the reserved key that have users begin with this.
-const FIELD: &[u8] = b"\0user ";
+const USER_PREFIX: &[u8] = b"\0user ";
 
 /// The user of clients that have not named one.
 pub(crate) const DEFAULT: &str = "default";
@@ -61,7 +61,7 @@ pub(crate) struct Acl {
     pub(crate) log: DenialLog,
     pub(crate) renames: Arc<Renames>,
     /// The incarnation of the store and its number of changes when the users were read.
-    read: Option<MetadataVersion>,
+    read_version: Option<MetadataVersion>,
 }
 
 impl Acl {
@@ -76,7 +76,7 @@ impl Acl {
             is_on: false,
             log: DenialLog::default(),
             renames: Arc::default(),
-            read: None,
+            read_version: None,
         }
     }
 
@@ -92,7 +92,7 @@ impl Acl {
 
     /// Returns true if the users of a store may have changed since they were read.
     pub(crate) fn is_outdated(&self, site: &Site) -> bool {
-        self.read != Some(site.metadata_version())
+        self.read_version != Some(site.metadata_version())
     }
 
     /// Reads the users of a store, or uses the `provisional` ones instead.
@@ -109,7 +109,7 @@ impl Acl {
 
         self.users = Arc::new(Users::new(catalog, users, config));
         self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
-        self.read = Some(site.metadata_version());
+        self.read_version = Some(site.metadata_version());
     }
 
     /// Returns the rules for the scripts that the home of a range runs for clients of other sites.
@@ -147,7 +147,7 @@ impl Users {
         let passwords = [&config.password, &config.legacy.password]
             .into_iter()
             .flatten();
-        default.require_any_of(passwords, config.is_local());
+        default.apply_site_passwords(passwords, config.is_local());
 
         Self {
             catalog,
@@ -174,7 +174,7 @@ impl Users {
     }
 
     /// Returns true if a user exists, is enabled, and accepts this password.
-    pub(crate) fn accept(&self, name: &[u8], password: &[u8]) -> bool {
+    pub(crate) fn accepts_login(&self, name: &[u8], password: &[u8]) -> bool {
         let user = std::str::from_utf8(name)
             .ok()
             .and_then(|name| self.get(name));
@@ -273,7 +273,7 @@ impl Guard for ScriptGuard {
 /// Returns the users of a store, without the additions of this site to `default`.
 pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<String, User> {
     let parse = |name: &[u8], rules: &[u8]| {
-        let name = str::from_utf8(name.strip_prefix(FIELD)?).ok()?;
+        let name = str::from_utf8(name.strip_prefix(USER_PREFIX)?).ok()?;
         let rules: Vec<&str> = str::from_utf8(rules).ok()?.split(' ').collect();
 
         let mut user = User::new(catalog);
@@ -282,7 +282,7 @@ pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<S
         Some((name.to_owned(), user))
     };
 
-    let fields = site.metadata_with_prefix(FIELD).into_iter();
+    let fields = site.metadata_with_prefix(USER_PREFIX).into_iter();
     fields
         .filter_map(|(field, rules)| parse(&field, &rules))
         .collect()
@@ -292,7 +292,7 @@ pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<S
 pub(crate) fn store_user(site: &mut Site, name: &str, user: Option<&User>) {
     let rules = user.map(User::to_rules);
     site.set_shared_metadata(
-        &[FIELD, name.as_bytes()].concat(),
+        &[USER_PREFIX, name.as_bytes()].concat(),
         rules.as_deref().map(str::as_bytes),
     );
 }

@@ -69,7 +69,7 @@ impl Renames {
     }
 
     /// Returns the meaning of a name that a client has sent. Case is ignored.
-    pub(crate) fn of(&self, name: &[u8]) -> Renaming {
+    pub(crate) fn lookup(&self, name: &[u8]) -> Renaming {
         match self
             .changed
             .iter()
@@ -83,7 +83,7 @@ impl Renames {
 
     /// Returns true if a name no longer calls the command that usually has it.
     pub(crate) fn hides(&self, name: &[u8]) -> bool {
-        match self.of(name) {
+        match self.lookup(name) {
             Renaming::Unchanged => false,
             Renaming::Removed => true,
             Renaming::To(usual) => !usual.as_bytes().eq_ignore_ascii_case(name),
@@ -92,7 +92,7 @@ impl Renames {
 
     /// Returns the usual name of the command that a name calls.
     fn command(&self, catalog: &Catalog, name: &str) -> Option<&'static str> {
-        match self.of(name.as_bytes()) {
+        match self.lookup(name.as_bytes()) {
             Renaming::Unchanged => catalog.find(&[name.as_bytes()]).map(|command| command.name),
             Renaming::Removed => None,
             Renaming::To(usual) => Some(usual),
@@ -121,7 +121,7 @@ mod tests {
 
         assert!(notes.concat().ends_with("lacks: config, no"));
         assert_eq!(
-            ["get", "SET", "tmp", "CONFIG", "del"].map(|name| renames.of(name.as_bytes())),
+            ["get", "SET", "tmp", "CONFIG", "del"].map(|name| renames.lookup(name.as_bytes())),
             [
                 Renaming::To("set"),
                 Renaming::To("get"),

@@ -217,7 +217,7 @@ impl Selector {
                     self.add_key(pattern, access)?;
                 }
                 Some(("&", pattern)) => self.add_channel(pattern)?,
-                Some((sign @ ("+" | "-"), name)) => self.change(catalog, name, sign == "+")?,
+                Some((sign @ ("+" | "-"), name)) => self.set_allowed(catalog, name, sign == "+")?,
                 _ => return Err(RuleError::Syntax),
             },
         }
@@ -254,7 +254,12 @@ impl Selector {
     }
 
     /// Allows or forbids a command, a subcommand, or a category after `@`.
-    fn change(&mut self, catalog: &Catalog, name: &str, is_allowed: bool) -> Result<(), RuleError> {
+    fn set_allowed(
+        &mut self,
+        catalog: &Catalog,
+        name: &str,
+        is_allowed: bool,
+    ) -> Result<(), RuleError> {
         if let Some(name) = name.strip_prefix('@') {
             let category = category::find(name).ok_or(RuleError::UnknownName)?;
             self.commands.set_category(catalog, category, is_allowed);
@@ -314,9 +319,9 @@ impl Selector {
 
         // Greedily name the category that covers the remaining commands with the fewest exceptions.
         let mut rest = self.commands.clone();
-        let mut left: Vec<usize> = (0..category::NAMES.len()).collect();
-        let best = |rest: &CommandSet, left: &[usize]| {
-            let fitting = left.iter().filter_map(|category| {
+        let mut unused: Vec<usize> = (0..category::NAMES.len()).collect();
+        let best = |rest: &CommandSet, unused: &[usize]| {
+            let fitting = unused.iter().filter_map(|category| {
                 let (present, missing) = rest.count(catalog, 1 << category);
                 let (same, other) = if has_future {
                     (missing, present)
@@ -327,10 +332,10 @@ impl Selector {
             });
             fitting.min().map(|(.., category)| category)
         };
-        while let Some(category) = best(&rest, &left) {
+        while let Some(category) = best(&rest, &unused) {
             shown.set_category(catalog, 1 << category, !has_future);
             rest.set_category(catalog, 1 << category, has_future);
-            left.retain(|other| *other != category);
+            unused.retain(|other| *other != category);
             rules.push(format!("{sign}@{}", category::NAMES[category]));
         }
 

@@ -63,7 +63,7 @@ impl User {
 
     /// Replaces `nopass` by the site's passwords. If the site has none, the user stays enabled only on a
     /// server that other machines cannot reach.
-    pub(super) fn require_any_of<'a>(
+    pub(super) fn apply_site_passwords<'a>(
         &mut self,
         passwords: impl Iterator<Item = &'a String>,
         is_local: bool,
@@ -95,12 +95,12 @@ impl User {
     }
 
     /// Returns true if the user has passwords, but not this one.
-    pub(crate) fn ignores(&self, password: &str) -> bool {
+    pub(crate) fn has_only_other_passwords(&self, password: &str) -> bool {
         !self.passwords.is_empty() && !self.has_password(password)
     }
 
     /// Returns everything that decides whether a login succeeds, for comparisons.
-    pub(crate) fn logins(&self) -> (bool, bool, &[String]) {
+    pub(crate) fn login_state(&self) -> (bool, bool, &[String]) {
         (self.is_on, self.needs_no_password, &self.passwords)
     }
 

@@ -77,7 +77,9 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         || shard.site.is_clock_unverified();
     Ok(if may_pause && is_paused(shard, global, session, command) {
         Admission::Wait
-    } else if global.broker.congestion().is_any() && is_throttled(shard, global, session, call) {
+    } else if global.broker.congestion().is_congested()
+        && is_throttled(shard, global, session, call)
+    {
         Admission::Throttle
     } else {
         Admission::Run
@@ -169,7 +171,7 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
     } else if session.transaction().is_open() {
         false
     } else if let Some(message) = Publication::of_call(args) {
-        let bypasses = !shard.feeds(global).any(Feed::holds_publishers)
+        let bypasses = !shard.feeds(global).any(Feed::blocks_publishers)
             && shard
                 .links
                 .bypasses_full_queues(message, shard.site.audience());
@@ -203,8 +205,8 @@ pub(super) async fn wait_for_room(server: &ServerHandle) {
         return sleep(2 * POLL_INTERVAL).await;
     }
 
-    let (line, room) = server.borrow().global.broker.congestion().line();
-    let _first = line.lock().await;
+    let (queue, room) = server.borrow().global.broker.congestion().publisher_queue();
+    let _first = queue.lock().await;
     while pressure().is_full {
         room.notified().await;
     }

@@ -1,4 +1,6 @@
-//! The connection of one client.
+//! The task of one client's connection: it reads input, executes commands, waits where they must, and sends replies.
+//!
+//! Other sites and proxies connect to the same port. Their first bytes identify them, and the socket is then passed on.
 
 use std::fs::File;
 use std::future::pending;
@@ -44,7 +46,7 @@ const MAX_GROWTH: usize = 64;
 /// Longest command, and most input read while a client reads no replies. In bytes, as in Redis.
 const MAX_COMMAND: usize = 1 << 30;
 
-/// Time in which a connection beyond `maxclients` must turn out to be that of a site.
+/// The time within which a connection beyond `maxclients` must identify itself as a site or a proxy.
 const HELLO_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Time without input after which a closing connection is dropped. Input that arrives at a closed socket resets the
@@ -53,6 +55,7 @@ const LINGER: Duration = Duration::from_millis(50);
 
 /// The reason why a connection is no longer read.
 enum ConnectionEnd {
+    /// The client has disconnected, or the server closes the connection.
     Left,
     /// The other end is a site that requests a link.
     Link(Vec<u8>),
@@ -128,7 +131,7 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-/// Refuses a connection with an error because there are too many clients, unless another site has made it.
+/// Refuses a connection with an error because there are too many clients. Sites and proxies are served anyway.
 pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) -> io::Result<()> {
     let acceptor = server.borrow().certificates.acceptor();
     let (mut reader, mut writer) = socket.open(acceptor, 0).await?;
@@ -199,6 +202,7 @@ impl<'a> Connection<'a> {
 
     /// Executes commands and delivers messages until the connection ends.
     async fn read_loop(&mut self) -> io::Result<ConnectionEnd> {
+        // The input length below which the next command cannot be complete.
         let mut needed = 1;
         loop {
             self.session.client().set_idle(true);
@@ -222,7 +226,7 @@ impl<'a> Connection<'a> {
             if self.input.bytes.starts_with(b"GET /metrics ") {
                 let mut response =
                     prometheus::response(&mut self.server.borrow_mut(), self.session.client());
-                self.outgoing.take(&mut response);
+                self.outgoing.append(&mut response);
                 break;
             }
             if let Some(hello) = parse_link_command(&self.input.bytes) {
@@ -242,7 +246,8 @@ impl<'a> Connection<'a> {
         Ok(ConnectionEnd::Left)
     }
 
-    /// Hands over a message and those behind it. Returns false if they exceed the client's output limit.
+    /// Moves a push message and those queued behind it to the output buffer. Returns false if they exceed the client's
+    /// output limit.
     fn deliver(&mut self, message: &Push) -> bool {
         let session = &mut *self.session;
         let limit = session
@@ -255,15 +260,17 @@ impl<'a> Connection<'a> {
             session.client().buffers.set_over_output_limit(true);
             return false;
         }
-        self.outgoing.take(&mut session.out().bytes);
+        self.outgoing.append(&mut session.out().bytes);
         true
     }
 
-    /// Executes all complete commands. Returns the input length that the next needs, or `None` to close.
+    /// Executes all complete commands in the input, and waits wherever one of them must. Returns the minimum input
+    /// length for the next command, or `None` if the connection must close.
     pub(crate) async fn run_commands(&mut self) -> io::Result<Option<usize>> {
         let now = self.set_time()?;
         self.session.client().record_input(now);
 
+        // The number of bytes at the front of the input that are already executed.
         let mut done = 0;
         loop {
             self.session.client().buffers.wait_for_evictions().await;
@@ -275,7 +282,7 @@ impl<'a> Connection<'a> {
                     .reply_limit(server.global.config.max_memory);
                 self.session.out().set_limit(self.outgoing.room(limit));
                 self.session.collect_results(&mut server);
-                let (executed, stop) = self.input.lend(&mut done, &mut |input| {
+                let (executed, stop) = self.input.execute_from(&mut done, &mut |input| {
                     execute(&mut server, self.session, input)
                 });
                 self.session.send_forwarded(&mut server);
@@ -309,7 +316,7 @@ impl<'a> Connection<'a> {
                     yield_now().await;
                 }
                 Stop::Script(range, mut script) => loop {
-                    // Clients whose input has arrived get their turn.
+                    // Serve other clients between the steps of the script.
                     yield_now().await;
                     let mut server = self.server.borrow_mut();
                     if self
@@ -347,10 +354,11 @@ impl<'a> Connection<'a> {
         Ok(shard.site.now())
     }
 
-    /// Sends everything. Keeps reading if the client does not: it may write a whole pipeline first.
+    /// Sends all pending replies. It keeps reading meanwhile, because a client may write a whole pipeline before it
+    /// reads any reply.
     async fn send_all(&mut self) -> io::Result<()> {
         self.outgoing.released().await;
-        if self.outgoing.is_done() {
+        if self.outgoing.is_all_sent() {
             return Ok(());
         }
 
@@ -366,13 +374,14 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Waits for the result of a forwarded command, or for more input if there is not much more than `needed`.
+    /// Sends the pending replies, and then waits for the result of a forwarded command or for more input. It reads at
+    /// most about [`MAX_READ_AHEAD`] bytes beyond the length `needed`.
     async fn wait_for_home(&mut self, needed: usize) -> io::Result<()> {
         self.send_all().await?;
         if !self.session.can_collect(&self.server.borrow()) {
             let client = Rc::clone(self.session.client());
             let may_read =
-                !self.session.has_left() && self.input.bytes.len() < needed + MAX_READ_AHEAD;
+                !self.session.has_client_left() && self.input.bytes.len() < needed + MAX_READ_AHEAD;
             tokio::select! {
             biased;
             // The commands of a client that has left still run, as in Redis.
@@ -385,7 +394,8 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Waits while a script, the disk or `CLIENT PAUSE` holds up a command. Fails if the client disconnects.
+    /// Waits before a delayed command is retried: until `CLIENT PAUSE` ends, and otherwise until the disk catches up or
+    /// a poll interval has passed. Fails if the client disconnects during a pause.
     async fn wait_to_retry(&mut self, range: u16) -> io::Result<()> {
         let server = self.server;
         let shard = ShardHandle::new(server, range);
@@ -397,7 +407,7 @@ impl<'a> Connection<'a> {
         if was_backlogged && !is_backlogged() {
             // The disk has caught up meanwhile.
         } else if pause.is_active() && !server.borrow().global.script.is_paused() {
-            tokio::select! { () = pause.over() => {}, error = self.input.disconnected() => return Err(error) }
+            tokio::select! { () = pause.wait_until_over() => {}, error = self.input.disconnected() => return Err(error) }
         } else if let Ok(cleared) = shard.get().map(|shard| shard.backpressure.cleared()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         }
@@ -406,7 +416,8 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Waits for a condition, and writes the reply.
+    /// Waits for a condition for at most `millis` (0 means forever), and writes the reply. A blocking pop may wait
+    /// longer, for an answer that its home has already sent.
     async fn reply_after(&mut self, range: u16, wait_for: &WaitFor, millis: u64) -> io::Result<()> {
         self.send_all().await?;
         let shard = &ShardHandle::new(self.server, range);
@@ -420,7 +431,7 @@ impl<'a> Connection<'a> {
             self.wait(shard, wait_for, millis).await?;
         }
         self.session
-            .answer(&mut self.server.borrow_mut(), range, wait_for, block);
+            .finish_wait(&mut self.server.borrow_mut(), range, wait_for, block);
         Ok(())
     }
 
@@ -485,7 +496,8 @@ impl<'a> Connection<'a> {
         Ok(false)
     }
 
-    /// Waits for a condition, the timeout or `CLIENT UNBLOCK`. Fails if the client disconnects.
+    /// Waits for a condition, for `CLIENT UNBLOCK`, or for `millis` unless that is 0. Returns the client's last
+    /// blocking state, which shows whether it was unblocked. Fails if the client disconnects.
     async fn wait(
         &mut self,
         shard: &ShardHandle,
@@ -506,7 +518,7 @@ impl<'a> Connection<'a> {
             shard
                 .with(|shard, global| wait_for.is_reached(shard, global))
                 .unwrap_or(true)
-                || matches!(client.block(), Block::TimedOut | Block::Failed)
+                || matches!(client.block_state(), Block::TimedOut | Block::Failed)
         };
         let over = async {
             while !is_over() {
@@ -519,10 +531,10 @@ impl<'a> Connection<'a> {
             }
         };
 
-        client.set_block(Block::Waits);
+        client.set_block(Block::Waiting);
         tokio::select! {
             biased;
-            // A client that has gone takes no element.
+            // Check for a disconnect first, so that a client that has left pops no element.
             error = self.input.disconnected() => return Err(error),
             () = over => {},
             () = sleep(Duration::from_millis(millis)), if millis > 0 => {},
@@ -533,7 +545,7 @@ impl<'a> Connection<'a> {
     /// Sends a file after the pending replies.
     async fn send_file(&mut self, mut file: File) -> io::Result<()> {
         loop {
-            self.outgoing.take(&mut self.session.out().bytes);
+            self.outgoing.append(&mut self.session.out().bytes);
             self.send_all().await?;
             self.session.out().bytes.clear();
             let mut chunk = Read::by_ref(&mut file).take(MAX_OUTPUT as u64);
@@ -555,7 +567,7 @@ impl<'a> Connection<'a> {
             outgoing.finish().await?;
             session.deliver_waiting();
             if !session.out().is_full() {
-                outgoing.take(&mut session.out().bytes);
+                outgoing.append(&mut session.out().bytes);
             }
             outgoing.finish().await
         };
@@ -585,7 +597,7 @@ struct InputBuffer<'a> {
 }
 
 impl InputBuffer<'_> {
-    /// Reads once. A large buffer grows towards `needed`.
+    /// Reads once, and returns the number of bytes. A large, full buffer first grows towards the length `needed`.
     async fn read(&mut self, needed: usize) -> io::Result<usize> {
         let length = self.bytes.len();
         if length == self.bytes.capacity() && length >= MAX_READ_AHEAD {
@@ -603,7 +615,7 @@ impl InputBuffer<'_> {
         Ok(count)
     }
 
-    /// Charges the input to the client. A large buffer counts whole, because most of it can still be empty.
+    /// Charges the input to the client. A large buffer counts with its whole capacity, because most of it may be empty.
     fn update_size(&self) {
         let capacity = self.bytes.capacity();
         let size = if capacity > MAX_READ_AHEAD {
@@ -614,11 +626,12 @@ impl InputBuffer<'_> {
         self.client.buffers.set(Buffer::Input, size);
     }
 
-    /// Lets `execute` run the commands after the position `done`, and advances that position.
+    /// Calls `execute` on the input from the position `done`. Advances that position past the executed commands, or
+    /// removes them from the input.
     #[inline]
-    fn lend(&mut self, done: &mut usize, execute: &mut Execute<'_>) -> (usize, Stop) {
+    fn execute_from(&mut self, done: &mut usize, execute: &mut Execute<'_>) -> (usize, Stop) {
         if self.bytes.len() >= SharedBytes::MIN && *done == 0 && self.is_large_value() {
-            return self.share(execute);
+            return self.execute_shared(execute);
         }
         let (executed, stop) = execute(&self.bytes[*done..]);
         *done += executed;
@@ -634,9 +647,10 @@ impl InputBuffer<'_> {
         length > self.bytes.len() / 2 && args.iter().any(|arg| arg.len() >= SharedBytes::MIN)
     }
 
-    /// Lets the store and the frames keep the buffer, and removes the executed commands from the input.
+    /// Calls `execute` on the input as a shared buffer, so that the store and the frames can keep a large value without
+    /// copying it. Removes the executed commands from the input.
     #[cold]
-    fn share(&mut self, execute: &mut Execute<'_>) -> (usize, Stop) {
+    fn execute_shared(&mut self, execute: &mut Execute<'_>) -> (usize, Stop) {
         // Client buffers and shared values in transit are both excluded from `maxmemory`. Exclude this one only once.
         self.client.buffers.set(Buffer::Input, 0);
         let input = SharedBytes::new(std::mem::take(&mut self.bytes));
@@ -651,7 +665,7 @@ impl InputBuffer<'_> {
         (executed, stop)
     }
 
-    /// Keeps reading until the client sends no more. Waits forever once the input has the size `max`.
+    /// Reads until the end of the client's input. Once `max` bytes are buffered, it stops reading and never completes.
     async fn read_ahead(&mut self, max: usize) -> io::Result<()> {
         while self.bytes.len() < max {
             if self.read(max.min(2 * self.bytes.len())).await? == 0 {
@@ -661,7 +675,8 @@ impl InputBuffer<'_> {
         pending().await
     }
 
-    /// Reads ahead until the client disconnects.
+    /// Reads ahead, and returns an error when the client disconnects. It never completes once [`MAX_READ_AHEAD`] bytes
+    /// are buffered.
     async fn disconnected(&mut self) -> io::Error {
         self.read_ahead(MAX_READ_AHEAD)
             .await

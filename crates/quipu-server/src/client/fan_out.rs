@@ -57,7 +57,7 @@ pub(super) fn expected_range(server: &Server, session: &Session) -> u16 {
 }
 
 /// Calls a function that uses other shards, and then restores `range` as the range of the client's latest command.
-pub(super) fn returning_to<T>(
+pub(super) fn with_range_restored<T>(
     server: &mut Server,
     session: &mut Session,
     range: u16,
@@ -75,7 +75,7 @@ pub(super) fn in_each_shard<T>(
     range: u16,
     mut f: impl FnMut(&mut Shard, &mut Global) -> Result<T>,
 ) -> Result<Vec<T>> {
-    returning_to(server, session, range, |server, session| {
+    with_range_restored(server, session, range, |server, session| {
         let mut results = Vec::new();
         for range in server.shards.ranges() {
             let (shard, global) = session.use_shard(server, range)?;
@@ -141,7 +141,7 @@ fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>
 }
 
 /// Returns the reply to a command that reads the keys of all shards, or `None` for any other.
-pub(super) fn read_keys(
+pub(super) fn read_across_shards(
     server: &mut Server,
     session: &mut Session,
     call: Routed<'_>,
@@ -153,7 +153,7 @@ pub(super) fn read_keys(
     } = call;
     let database = session.database();
     Some(match command.routing {
-        Routing::ByCursor => returning_to(server, session, range, |server, session| {
+        Routing::ByCursor => with_range_restored(server, session, range, |server, session| {
             scan(server, session, &args[1..])
         }),
         Routing::CountKeys => {

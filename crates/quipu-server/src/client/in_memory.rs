@@ -27,7 +27,7 @@ pub(crate) struct EncodedReplies {
 
 impl EncodedReplies {
     /// Replaces the replies with an error if they have more than `max` bytes.
-    pub(super) fn within(self, max: usize) -> Self {
+    pub(super) fn limit_to(self, max: usize) -> Self {
         if self.bytes.len() <= max {
             self
         } else {

@@ -73,7 +73,7 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
         batch.read(&input[at..], session.is_authorized());
         if batch.ends.is_empty() {
             session.client().set_pending_input(input.len() - at);
-            let (length, result) = execute_other(server, session, &input[at..]);
+            let (length, result) = execute_unbatched(server, session, &input[at..]);
             if let Err(stop) = result {
                 return (at + stop.consumed(length), stop);
             }
@@ -204,7 +204,7 @@ impl<'a> CommandBatch<'a> {
 
 /// Executes a line of text, or stops at input that is not a complete command. Returns the length used.
 #[inline(never)]
-fn execute_other(
+fn execute_unbatched(
     server: &mut Server,
     session: &mut Session,
     input: &[u8],

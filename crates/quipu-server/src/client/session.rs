@@ -178,7 +178,7 @@ impl Session {
 
     /// Returns true if the client uses RESP2 and has subscriptions. It can then only receive messages.
     #[inline]
-    pub(super) fn is_only_subscriber(&self) -> bool {
+    pub(super) fn is_resp2_subscriber(&self) -> bool {
         !self.out.is_resp3 && !self.subscriptions.is_empty()
     }
 
@@ -189,8 +189,8 @@ impl Session {
     }
 
     /// Returns the WAL position that another site must reach to have the client's changes in this shard.
-    pub(super) fn written(&self, shard: &Shard) -> WalOffset {
-        self.dependencies.written(shard)
+    pub(super) fn written_offset(&self, shard: &Shard) -> WalOffset {
+        self.dependencies.written_offset(shard)
     }
 
     /// Fails if the session's state does not allow a command.
@@ -203,7 +203,7 @@ impl Session {
         if !self.is_authorized && !command.has(flag::NO_AUTH) {
             return Err(Rejection::NotAuthenticated);
         }
-        if self.is_only_subscriber() && !command.has(flag::ALLOW_SUBSCRIBED) {
+        if self.is_resp2_subscriber() && !command.has(flag::ALLOW_SUBSCRIBED) {
             return Err(Rejection::Subscribed(command.name));
         }
         if self.transaction.is_open() && command.has(flag::NO_MULTI) {
@@ -373,7 +373,7 @@ impl Session {
     /// Returns the command that `args` call. Most clients repeat the same command many times.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn find(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
+    fn resolve_command(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
         if self.last_command.is_some() && self.last_name == args[0] {
             return self.last_command;
         }
@@ -422,7 +422,7 @@ impl Session {
         let has_replies = !self.out.bytes.is_empty();
         if has_replies {
             server.global.counters.output += self.out.bytes.len() as u64;
-            outgoing.take(&mut self.out.bytes);
+            outgoing.append(&mut self.out.bytes);
             outgoing.hold();
         }
 
@@ -470,7 +470,7 @@ impl Session {
     /// Replies once a condition holds, or after some milliseconds. In a transaction, replies at once.
     pub(super) fn wait(&mut self, shard: &Shard, global: &Global, wait_for: WaitFor, millis: u64) {
         if self.transaction.is_running() || wait_for.is_reached(shard, global) {
-            wait_for.answer(shard, &mut self.out);
+            wait_for.write_reply(shard, &mut self.out);
         } else {
             self.stop = Some(Stop::Wait(shard.range(), wait_for, millis));
         }
@@ -528,10 +528,10 @@ impl Session {
 
     /// Updates the state that `CLIENT LIST` shows.
     fn report_state(&self) {
-        let [names, patterns, shard_channels] =
+        let [channels, patterns, shard_channels] =
             TopicKind::ALL.map(|kind| self.subscriptions.count(kind));
         let state = ClientState {
-            names,
+            channels,
             patterns,
             shard_channels,
             queued: self.transaction.queued(),
@@ -588,7 +588,7 @@ impl Session {
         self.client.buffers.remove_message(message.size());
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),
-            Push::Stale {
+            Push::Invalidation {
                 keys,
                 is_redirected,
             } => {
@@ -601,12 +601,12 @@ impl Session {
                     self.report_forwarded_bytes();
                 }
             }
-            Push::NoRedirect(client) if self.out.is_resp3 => {
+            Push::RedirectBroken(client) if self.out.is_resp3 => {
                 self.out.push(2);
                 self.out.bulk(b"tracking-redir-broken");
                 self.out.integer(i64::try_from(*client).unwrap_or(i64::MAX));
             }
-            Push::NoRedirect(_) | Push::Rest => {}
+            Push::RedirectBroken(_) | Push::SendRemaining => {}
             Push::Published {
                 is_sharded,
                 pattern,

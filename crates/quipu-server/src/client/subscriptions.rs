@@ -126,8 +126,8 @@ impl Subscriptions {
 
     /// Returns true if a command must wait for the deferred replies. `None` is an unknown command.
     #[cold]
-    pub(super) fn delays(&mut self, server: &Server, command: Option<&CommandSpec>) -> bool {
-        let deferred = server.global.broker.deferred(self.client.id);
+    pub(super) fn must_wait(&mut self, server: &Server, command: Option<&CommandSpec>) -> bool {
+        let deferred = server.global.broker.deferred_memory(self.client.id);
         self.has_deferred = deferred > 0;
         let is_change =
             command.is_some_and(|command| command.has(flag::PUBSUB) && command.has(flag::NO_REPLY));

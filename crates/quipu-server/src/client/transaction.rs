@@ -11,7 +11,7 @@ use crate::server::Shards;
 pub(super) struct Transaction {
     stage: TransactionStage,
     /// True if a command could not be queued.
-    is_broken: bool,
+    has_queue_error: bool,
     watched: Vec<WatchedKey>,
     /// The range of the watched keys.
     range: u16,
@@ -47,7 +47,7 @@ impl Transaction {
     /// Stops queueing, and returns the commands. Fails if one could not be queued.
     pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, TransactionError> {
         match std::mem::take(&mut self.stage) {
-            TransactionStage::Queueing(queue) if !self.is_broken => Ok(queue),
+            TransactionStage::Queueing(queue) if !self.has_queue_error => Ok(queue),
             _ => Err(TransactionError::Aborted),
         }
     }
@@ -82,7 +82,7 @@ impl Transaction {
 
     /// Makes `EXEC` fail, if a transaction is open.
     pub(super) const fn abort_at_exec(&mut self) {
-        self.is_broken = self.is_open();
+        self.has_queue_error = self.is_open();
     }
 
     /// Returns true if a queued command can change something.
@@ -149,7 +149,7 @@ impl Transaction {
     }
 
     /// Returns true if keys of another range are watched.
-    pub(super) const fn watches_beside(&self, range: u16) -> bool {
+    pub(super) const fn watches_other_range(&self, range: u16) -> bool {
         !self.watched.is_empty() && self.range != range
     }
 

@@ -87,7 +87,7 @@ impl WaitFor {
     }
 
     /// Writes the reply, once the condition holds or the time is over.
-    pub(super) fn answer(&self, shard: &Shard, out: &mut Writer) {
+    pub(super) fn write_reply(&self, shard: &Shard, out: &mut Writer) {
         match self {
             Self::Sites { position, .. } => out.integer(sites_with(shard, *position)),
             Self::Synced { position, .. } => {

@@ -90,7 +90,7 @@ fn notify(key: Vec<u8>, readers: &BTreeSet<u64>, clients: &Clients) {
     let keys: Rc<[Vec<u8>]> = [key].into();
     for client in readers.iter().filter_map(|reader| clients.get(*reader)) {
         // A client that reads too slowly is disconnected.
-        client.send(Push::Stale {
+        client.send(Push::Invalidation {
             keys: Some(Rc::clone(&keys)),
             is_redirected: false,
         });

@@ -55,7 +55,7 @@ impl CallerHandle {
     }
 
     /// Runs a job that can fail, and returns its result.
-    pub(super) fn perform<T: Send + 'static>(
+    pub(super) fn run_job<T: Send + 'static>(
         &self,
         job: impl AsyncFnOnce(&mut HttpClient) -> Result<T, Problem> + Send + 'static,
     ) -> impl Future<Output = Result<T, Problem>> + Send {
@@ -66,7 +66,10 @@ impl CallerHandle {
     }
 
     /// Calls a function with the server. Returns the default value if the client is gone.
-    pub(super) async fn ask<T: Default + Send + 'static>(&self, query: fn(&mut Server) -> T) -> T {
+    pub(super) async fn with_server<T: Default + Send + 'static>(
+        &self,
+        query: fn(&mut Server) -> T,
+    ) -> T {
         let result = self
             .submit(async move |caller| query(&mut caller.server.borrow_mut()))
             .await;

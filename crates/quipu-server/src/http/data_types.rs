@@ -119,7 +119,7 @@ async fn read_counter(call: HttpCall, _: Nothing) -> Result<Json<Total>, Problem
 
 async fn increment(call: HttpCall, input: Addition) -> Result<Json<Total>, Problem> {
     let by = input.by.unwrap_or_else(|| 1.into());
-    let Some(id) = call.id() else {
+    let Some(id) = call.idempotency_key() else {
         return add(&call, ["INCRBY", "INCRBYFLOAT"], &by).await;
     };
     if !by.is_integer() {
@@ -180,11 +180,11 @@ struct Shown {
 }
 
 async fn read_string(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem> {
-    shown(call.run(&[b"GET", call.key()]).await?, "key")
+    string_response(call.run(&[b"GET", call.key()]).await?, "key")
 }
 
 /// Returns the string in a reply. Fails with "no such `what`" if the reply is null.
-fn shown(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
+fn string_response(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
     reply
         .text()
         .map(|value| Json(Shown { value }))
@@ -239,7 +239,7 @@ async fn patch(call: HttpCall, Fields { fields }: Fields) -> Result<Done, Proble
 }
 
 async fn read_field(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem> {
-    shown(
+    string_response(
         call.run(&[b"HGET", call.key(), call.member()]).await?,
         "field",
     )
@@ -475,7 +475,7 @@ async fn change_stock(
 ) -> Result<Json<Left>, Problem> {
     let count = units.count.unwrap_or_else(|| 1.into());
     let mut args = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
-    if let Some(id) = call.id() {
+    if let Some(id) = call.idempotency_key() {
         args.extend([b"ID".as_slice(), id]);
     }
 

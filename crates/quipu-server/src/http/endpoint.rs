@@ -90,7 +90,7 @@ impl HttpCall {
     }
 
     /// Returns the value of the header `Idempotency-Key`.
-    pub(super) fn id(&self) -> Option<&[u8]> {
+    pub(super) fn idempotency_key(&self) -> Option<&[u8]> {
         self.id.as_deref()
     }
 
@@ -141,7 +141,7 @@ impl HttpCall {
     pub(super) async fn run(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
         if let Some(grant) = self.grant() {
             let owned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
-            let check = self.caller.perform(async move |caller| {
+            let check = self.caller.run_job(async move |caller| {
                 let args: Vec<&[u8]> = owned.iter().map(Vec::as_slice).collect();
                 Ok(Permits::new(&grant).check(caller, &args).await?)
             });

@@ -19,7 +19,7 @@ use super::json::Text;
 use super::permits::charge_requests;
 use super::prefixes::require_prefixes;
 use super::problem::Problem;
-use super::sources::random_name;
+use super::sources::parse_client_name;
 use super::unsent::Subject;
 use super::watch::{AnyEvent, Framing, Interest, MAX_KEYS, Watch, WatchUpdate};
 
@@ -87,7 +87,7 @@ impl Keys {
     }
 
     fn into_interest(mut self) -> Result<Interest, Problem> {
-        let name = |name: &Text| random_name(&name.0).map(str::to_owned);
+        let name = |name: &Text| parse_client_name(&name.0).map(str::to_owned);
         let client = if self.presence.is_empty() {
             String::new()
         } else {
@@ -242,7 +242,7 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
             charge_requests(&mut caller.server.borrow_mut(), &grant, requests);
             Ok(())
         };
-        call.caller.perform(charge).await?;
+        call.caller.run_job(charge).await?;
     }
 
     // A user may lack the permission. No token has it for a scan, which reads the names of all keys.
@@ -250,7 +250,7 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
         call.run(&[b"SCAN", b"0", b"COUNT", b"1"]).await?;
         let prefixes = prefix.clone();
         call.caller
-            .perform(async move |caller| require_prefixes(&caller.server.borrow(), &prefixes))
+            .run_job(async move |caller| require_prefixes(&caller.server.borrow(), &prefixes))
             .await?;
     }
 

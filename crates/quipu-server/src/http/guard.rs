@@ -107,7 +107,7 @@ impl Rules {
             let command = request
                 .headers()
                 .get(AUTHORIZATION)
-                .map(|header| login(header.as_bytes()))
+                .map(|header| auth_command(header.as_bytes()))
                 .transpose()?;
             let login = caller
                 .submit(async |caller| caller.log_in(command.unwrap_or_default()).await)
@@ -192,7 +192,7 @@ impl Rules {
         }
 
         let is_prepaid = request.extensions().get::<Prepaid>().is_some();
-        let clearance = caller.perform(async move |caller| {
+        let clearance = caller.run_job(async move |caller| {
             let server = &mut *caller.server.borrow_mut();
             if !is_prepaid {
                 admit_request(server, &grant)?;
@@ -266,7 +266,7 @@ fn is_safe_host(host: &str) -> bool {
 }
 
 /// Returns the login command for a header: `Bearer PASSWORD`, or `Basic` with a user and a password.
-fn login(header: &[u8]) -> Result<Vec<u8>, Problem> {
+fn auth_command(header: &[u8]) -> Result<Vec<u8>, Problem> {
     let invalid = || {
         let detail =
             "the header `Authorization` is neither `Bearer PASSWORD` nor Basic authentication";
@@ -341,10 +341,10 @@ mod tests {
             "Basic ZGVmYXVsdDpzZXNhbWU=",
             "basic OnNlc2FtZQ==",
         ] {
-            assert_eq!(login(header.as_bytes()).unwrap(), auth, "{header}");
+            assert_eq!(auth_command(header.as_bytes()).unwrap(), auth, "{header}");
         }
         for header in ["sesame", "Digest x", "Basic !", "Basic c2VzYW1l"] {
-            assert!(login(header.as_bytes()).is_err(), "{header}");
+            assert!(auth_command(header.as_bytes()).is_err(), "{header}");
         }
     }
 }

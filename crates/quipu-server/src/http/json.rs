@@ -236,7 +236,7 @@ pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
     let mut replies = Vec::new();
     while !bytes.is_empty() {
         let is_message = bytes[0] == b'>';
-        match next(&mut bytes, 0) {
+        match read_reply(&mut bytes, 0) {
             Some(_) if is_message => {}
             Some(reply) => replies.push(reply),
             None => {
@@ -251,7 +251,7 @@ pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
 }
 
 /// Reads one reply. Returns `None` if it is too deep.
-fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
+fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     if depth > MAX_DEPTH {
         return None;
     }
@@ -265,7 +265,7 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     let length = text.parse::<usize>().ok();
     let mut parts = |count: usize| {
         (0..count)
-            .map(|_| next(bytes, depth + 1))
+            .map(|_| read_reply(bytes, depth + 1))
             .collect::<Option<Vec<_>>>()
     };
 

@@ -16,7 +16,7 @@ use super::endpoint::{Done, Endpoint, HttpCall};
 use super::error::AccessError;
 use super::json::Text;
 use super::problem::Problem;
-use super::sources::random_name;
+use super::sources::parse_client_name;
 use super::token::{Grant, Right};
 use crate::server::quotas::Account;
 use crate::server::{Server, ServerHandle};
@@ -75,7 +75,7 @@ async fn publish(
     }: Announcement,
 ) -> Result<Done, Problem> {
     call.require(Right::Read, call.key())?;
-    random_name(client.as_bytes())?;
+    parse_client_name(client.as_bytes())?;
 
     let user = call.grant().and_then(|grant| grant.claims().user.clone());
     let change = PresenceChange::Value { number, value };

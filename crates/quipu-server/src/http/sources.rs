@@ -39,7 +39,7 @@ pub(super) fn endpoint() -> Endpoint {
 }
 
 /// Checks the name of a source or of a page. It is random, and long enough that nobody guesses it.
-pub(super) fn random_name(name: &[u8]) -> Result<&str, Problem> {
+pub(super) fn parse_client_name(name: &[u8]) -> Result<&str, Problem> {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
     let is_valid = (16..=64).contains(&name.len()) && name.iter().all(is_allowed);
     if is_valid && let Ok(name) = str::from_utf8(name) {
@@ -60,7 +60,7 @@ pub(super) fn key_of(source: &str) -> String {
 }
 
 /// Returns the end of a source's key for the commands on `key`. On a sharded server, it selects the key's slot.
-pub(super) fn suffix_beside(server: &Server, key: &[u8]) -> String {
+pub(super) fn slot_suffix(server: &Server, key: &[u8]) -> String {
     if server.ranges.is_some() {
         format!(":{{{}}}", tag_for(slot(key)))
     } else {
@@ -88,7 +88,7 @@ struct BatchResults {
 
 async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>, Problem> {
     call.reject_idempotency_key()?;
-    let source = key_of(random_name(call.key())?);
+    let source = key_of(parse_client_name(call.key())?);
     if !(1..=MAX_COMMANDS).contains(&batch.commands.len())
         || !(1..MAX_POSITION).contains(&batch.first)
     {
@@ -101,7 +101,7 @@ async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>
     }
 
     let grant = call.grant();
-    let results = call.caller.perform(async move |caller| {
+    let results = call.caller.run_job(async move |caller| {
         let rejections = batch.check(caller, grant.as_deref()).await?;
         batch.run(caller, source.as_bytes(), rejections).await
     });
@@ -219,7 +219,7 @@ impl SourceBatch {
                 .or_insert_with(|| {
                     // Most batches follow the previous one, which saves a round trip to the source's home.
                     SourcePart::new(
-                        [source, suffix_beside(server, key).as_bytes()].concat(),
+                        [source, slot_suffix(server, key).as_bytes()].concat(),
                         self.first - 1,
                     )
                 });

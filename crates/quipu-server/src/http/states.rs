@@ -101,7 +101,7 @@ async fn exchange(call: HttpCall, mut offer: Offer) -> Result<Json<Exchanged>, P
 
     let key = call.key().to_vec();
     let grant = call.grant();
-    let exchanged = call.caller.perform(async move |caller| {
+    let exchanged = call.caller.run_job(async move |caller| {
         if offer.delta.is_some()
             && let Some(grant) = grant
         {

@@ -63,7 +63,7 @@ pub(super) fn endpoints() -> [Endpoint; 3] {
 }
 
 async fn health(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
-    call.caller.ask(|_| ()).await;
+    call.caller.with_server(|_| ()).await;
     Ok(Json(State {
         status: "alive",
         warnings: Vec::new(),
@@ -75,11 +75,11 @@ async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem
         Some(ReadyNeed::Home) => |server| check_ready(server, true).err(),
         None => |server| check_ready(server, false).err(),
     };
-    if let Some(error) = call.caller.ask(check).await {
+    if let Some(error) = call.caller.with_server(check).await {
         return Err(Problem::of_reply(&error.to_string()));
     }
 
-    let warnings = call.caller.ask(|server| {
+    let warnings = call.caller.with_server(|server| {
         home_problems(&server.shards)
             .into_iter()
             .chain(shared_log_error(server).map(|error| error.to_string()))
@@ -92,5 +92,5 @@ async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem
 }
 
 async fn read_metrics(call: HttpCall, _: Nothing) -> Result<Metrics, Problem> {
-    Ok(Metrics(call.caller.ask(prometheus::text).await))
+    Ok(Metrics(call.caller.with_server(prometheus::text).await))
 }

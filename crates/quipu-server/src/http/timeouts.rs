@@ -141,7 +141,11 @@ impl<'a> TimedWriter<'a> {
     }
 
     /// Passes on the result of a write, or fails once writes have been pending for the whole timeout.
-    fn timed<T>(&mut self, cx: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn apply_timeout<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        poll: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
         if poll.is_ready() {
             self.stalled = None;
             return poll;
@@ -167,7 +171,7 @@ impl AsyncWrite for TimedWriter<'_> {
             let unsent = self.buffers.get(Buffer::Response).saturating_sub(sent);
             self.buffers.set(Buffer::Response, unsent);
         }
-        self.timed(cx, poll)
+        self.apply_timeout(cx, poll)
     }
 
     fn poll_write_vectored(
@@ -189,13 +193,13 @@ impl AsyncWrite for TimedWriter<'_> {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // A flush without pending bytes succeeds at once, and says nothing about the client.
         match Pin::new(&mut self.socket).poll_flush(cx) {
-            Poll::Pending => self.timed(cx, Poll::Pending),
+            Poll::Pending => self.apply_timeout(cx, Poll::Pending),
             done @ Poll::Ready(_) => done,
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.socket).poll_shutdown(cx);
-        self.timed(cx, poll)
+        self.apply_timeout(cx, poll)
     }
 }

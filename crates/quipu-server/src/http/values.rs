@@ -8,7 +8,7 @@ use super::caller::HttpClient;
 use super::data_types::entries;
 use super::json::{Object, Reply, Text, read_replies};
 use super::source_part::position_in;
-use super::sources::{key_of, suffix_beside};
+use super::sources::{key_of, slot_suffix};
 use super::states::value_of;
 use crate::net::resp::encode;
 
@@ -52,7 +52,7 @@ pub(super) async fn read_key(
     key: &[u8],
     sources: &[String],
 ) -> Result<Reading, KeyUnavailable> {
-    let suffix = suffix_beside(&caller.server.borrow(), key);
+    let suffix = slot_suffix(&caller.server.borrow(), key);
     let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
     let positions: Vec<u8> = sources.iter().flat_map(get).collect();
 

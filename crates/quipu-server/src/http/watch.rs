@@ -323,7 +323,7 @@ impl Watcher {
                     let chunk = self.next_chunk(caller).await;
                     // The response to `HEAD` drops its stream, and would never release the chunk's count.
                     if !chunk.is_empty() && !events.is_closed() {
-                        room.send(self.account(caller, chunk));
+                        room.send(self.charge_chunk(caller, chunk));
                     }
                 }
                 () = events.closed() => return,
@@ -438,7 +438,11 @@ impl Watcher {
     }
 
     /// Fails unless the reader may watch a key. For a presence, this also announces the reader.
-    fn begin(&mut self, caller: &mut HttpClient, subject: &Subject) -> Result<(), AccessError> {
+    fn admit_subject(
+        &mut self,
+        caller: &mut HttpClient,
+        subject: &Subject,
+    ) -> Result<(), AccessError> {
         let grant = self.watch.grant.as_deref();
         if let Some(grant) = grant {
             grant.require(Right::Read, subject.key())?;
@@ -453,7 +457,7 @@ impl Watcher {
 
     /// Begins to watch a key, or queues an event with the error.
     fn add(&mut self, caller: &mut HttpClient, subject: Subject) {
-        match self.begin(caller, &subject) {
+        match self.admit_subject(caller, &subject) {
             Ok(()) => {
                 self.unsent.add(subject.clone());
                 self.subjects.insert(subject);
@@ -511,15 +515,15 @@ impl Watcher {
                     self.unsent.add_data(data.to_owned());
                 }
             }
-            Push::Stale { keys: None, .. } if !self.watch.prefixes.is_empty() => {
+            Push::Invalidation { keys: None, .. } if !self.watch.prefixes.is_empty() => {
                 return ControlFlow::Break(());
             }
-            Push::Stale { keys: None, .. } => {
+            Push::Invalidation { keys: None, .. } => {
                 for subject in &self.subjects {
                     self.unsent.add(subject.clone());
                 }
             }
-            Push::Stale {
+            Push::Invalidation {
                 keys: Some(keys), ..
             } => {
                 for subject in keys
@@ -634,7 +638,7 @@ impl Watcher {
     }
 
     /// Counts a chunk as the response of the reader's connection, until it is written.
-    fn account(&self, caller: &HttpClient, chunk: String) -> Bytes {
+    fn charge_chunk(&self, caller: &HttpClient, chunk: String) -> Bytes {
         let own = caller.session.client();
         own.buffers.set(Buffer::Output, 0);
 

@@ -45,7 +45,7 @@ impl Broker {
     }
 
     /// Returns the memory of a client's deferred changes in bytes, or 0 if it has none.
-    pub(crate) fn deferred(&self, client: u64) -> usize {
+    pub(crate) fn deferred_memory(&self, client: u64) -> usize {
         self.confirmations.memory_of(client)
     }
 

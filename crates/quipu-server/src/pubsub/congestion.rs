@@ -57,7 +57,7 @@ pub(crate) struct Congestion {
     parts: BTreeMap<Option<u16>, Pressure>,
     total: Pressure,
     /// A fair queue: waiting publishers take this lock in turn, so that a fast publisher cannot starve the others.
-    line: Rc<Mutex<()>>,
+    publisher_queue: Rc<Mutex<()>>,
     /// Wakes the first in line.
     room: Rc<Notify>,
 }
@@ -69,7 +69,7 @@ impl Congestion {
 
     /// Returns true if some commands may have to wait.
     #[inline]
-    pub(crate) const fn is_any(&self) -> bool {
+    pub(crate) const fn is_congested(&self) -> bool {
         self.total.is_full || self.total.is_overloaded_elsewhere
     }
 
@@ -88,7 +88,7 @@ impl Congestion {
     }
 
     /// Returns the line of waiting publishers, and the notification that the queues have room.
-    pub(crate) fn line(&self) -> (Rc<Mutex<()>>, Rc<Notify>) {
-        (Rc::clone(&self.line), Rc::clone(&self.room))
+    pub(crate) fn publisher_queue(&self) -> (Rc<Mutex<()>>, Rc<Notify>) {
+        (Rc::clone(&self.publisher_queue), Rc::clone(&self.room))
     }
 }

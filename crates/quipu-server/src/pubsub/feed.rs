@@ -162,7 +162,7 @@ impl Feed {
         self.memory.get()
     }
 
-    pub(crate) const fn holds_publishers(&self) -> bool {
+    pub(crate) const fn blocks_publishers(&self) -> bool {
         self.pressure().is_full
     }
 
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_feed_holds_publishers_and_a_stalled_one_drops_and_reports() {
+    fn a_full_feed_blocks_publishers_and_a_stalled_one_drops_and_reports() {
         let feed = Feed::default();
         let channels = Channels::default();
         let payload = vec![0; FULL / 2];
@@ -205,15 +205,15 @@ mod tests {
         .encode();
 
         let push = || feed.push(message.as_slice().into(), &channels);
-        for holds in [false, true, true] {
+        for blocks in [false, true, true] {
             push();
-            assert_eq!((feed.holds_publishers(), channels.losses().0), (holds, 0));
+            assert_eq!((feed.blocks_publishers(), channels.losses().0), (blocks, 0));
         }
 
         feed.is_stalled.set(true);
         push();
         assert_eq!(
-            (feed.holds_publishers(), channels.losses().0, feed.len()),
+            (feed.blocks_publishers(), channels.losses().0, feed.len()),
             (false, 1, 3)
         );
 

@@ -51,7 +51,7 @@ impl Monitors {
             let arg = if at >= secrets {
                 "(redacted)".into()
             } else {
-                quoted(arg)
+                escape(arg)
             };
             line.extend([" \"", &arg, "\""]);
         }
@@ -64,7 +64,7 @@ impl Monitors {
 }
 
 /// Escapes unprintable characters as Redis does.
-fn quoted(arg: &[u8]) -> String {
+fn escape(arg: &[u8]) -> String {
     let mut text = String::with_capacity(arg.len());
     for byte in arg {
         match byte {
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_are_quoted() {
-        assert_eq!(quoted(b"a\"b\\\r\n\x07\x00'"), "a\\\"b\\\\\\r\\n\\a\\x00'");
+    fn arguments_are_escaped() {
+        assert_eq!(escape(b"a\"b\\\r\n\x07\x00'"), "a\\\"b\\\\\\r\\n\\a\\x00'");
     }
 }

@@ -49,11 +49,11 @@ pub(crate) struct TrackingMode {
     /// The client that receives the messages instead.
     pub(crate) redirect: Option<u64>,
     /// True if the target of the redirection has left.
-    pub(crate) is_broken: bool,
+    pub(crate) is_redirect_broken: bool,
     /// True if the client receives no messages about its own changes.
     pub(crate) skips_own: bool,
     /// True if `CLIENT CACHING` was called for the next command.
-    pub(crate) has_choice: bool,
+    pub(crate) has_caching_override: bool,
 }
 
 /// The keys that a client receives messages about.
@@ -74,7 +74,7 @@ impl TrackingMode {
     /// Returns the flags that `CLIENT LIST` shows for tracking.
     pub(crate) fn flags(&self) -> String {
         let mut flags = "t".to_owned();
-        if self.is_broken {
+        if self.is_redirect_broken {
             flags.push('R');
         }
         if self.scope.has_prefixes() {
@@ -97,7 +97,7 @@ impl Tracking {
         client.describe(
             now,
             &mode.map(TrackingMode::flags).unwrap_or_default(),
-            redirect(mode),
+            redirect_id(mode),
         )
     }
 
@@ -126,12 +126,13 @@ impl Tracking {
     }
 
     /// Returns the changed keys that begin with a prefix, without those that a client has changed itself.
-    fn changed_under(&self, prefix: &[u8], spared: Option<u64>) -> Rc<[Vec<u8>]> {
+    fn changed_under(&self, prefix: &[u8], skipped_author: Option<u64>) -> Rc<[Vec<u8>]> {
         let keys = self
             .changed
             .range(prefix.to_vec()..)
             .take_while(|(key, _)| key.starts_with(prefix));
-        let keys = keys.filter(|(_, author)| spared.is_none() || **author != spared);
+        let keys =
+            keys.filter(|(_, author)| skipped_author.is_none() || **author != skipped_author);
         keys.map(|(key, _)| key.clone()).collect()
     }
 
@@ -184,8 +185,8 @@ impl Tracking {
     pub(crate) fn tracks_reads(&self, client: u64) -> bool {
         self.mode(client).is_some_and(|mode| match mode.scope {
             Scope::Read => true,
-            Scope::OptIn => mode.has_choice,
-            Scope::OptOut => !mode.has_choice,
+            Scope::OptIn => mode.has_caching_override,
+            Scope::OptOut => !mode.has_caching_override,
             Scope::Prefixes(_) => false,
         })
     }
@@ -226,9 +227,9 @@ impl Tracking {
     }
 
     /// Begins or ends the effect of `CLIENT CACHING`.
-    pub(crate) fn set_choice(&mut self, client: u64, has_choice: bool) {
+    pub(crate) fn set_caching_override(&mut self, client: u64, has_caching_override: bool) {
         if let Some(mode) = self.clients.get_mut(&client) {
-            mode.has_choice = has_choice;
+            mode.has_caching_override = has_caching_override;
         }
     }
 
@@ -283,10 +284,11 @@ impl Tracking {
                 let Some(mode) = self.mode(client) else {
                     continue;
                 };
-                let is_spared = mode.skips_own && author == Some(client);
+                let is_own_skipped = mode.skips_own && author == Some(client);
                 // The author stays a reader, because its request can have read the key after the change.
-                let is_due = result.is_none() || (!is_spared && site.untrack_read(client, &name));
-                if is_due && !is_spared && !mode.scope.has_prefixes() {
+                let is_due =
+                    result.is_none() || (!is_own_skipped && site.untrack_read(client, &name));
+                if is_due && !is_own_skipped && !mode.scope.has_prefixes() {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }
             }
@@ -309,11 +311,11 @@ impl Tracking {
         // Most clients follow the same prefixes.
         let mut known = BTreeMap::new();
         for (client, mode, prefixes) in self.prefixes() {
-            let spared = mode.skips_own.then_some(client);
+            let skipped_author = mode.skips_own.then_some(client);
             for prefix in prefixes {
                 let keys = known
-                    .entry((prefix, spared))
-                    .or_insert_with(|| self.changed_under(prefix, spared));
+                    .entry((prefix, skipped_author))
+                    .or_insert_with(|| self.changed_under(prefix, skipped_author));
                 if !keys.is_empty() {
                     messages.push((client, Rc::clone(keys)));
                 }
@@ -335,19 +337,19 @@ impl Tracking {
         let served = |client: u64| clients.get(client).filter(|client| client.has_queue());
         // A client that reads too slowly is disconnected.
         if let Some(receiver) = served(mode.redirect.unwrap_or(client)) {
-            receiver.send(Push::Stale {
+            receiver.send(Push::Invalidation {
                 keys,
                 is_redirected: mode.redirect.is_some(),
             });
         } else if let (Some(redirect), Some(receiver)) = (mode.redirect, served(client)) {
-            mode.is_broken = true;
-            receiver.send(Push::NoRedirect(redirect));
+            mode.is_redirect_broken = true;
+            receiver.send(Push::RedirectBroken(redirect));
         }
     }
 }
 
 /// Returns the client that receives the messages, 0 if it is the tracking one itself, or -1 without tracking.
-pub(crate) fn redirect(mode: Option<&TrackingMode>) -> i64 {
+pub(crate) fn redirect_id(mode: Option<&TrackingMode>) -> i64 {
     mode.map_or(-1, |mode| {
         i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX)
     })

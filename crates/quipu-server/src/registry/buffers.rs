@@ -84,7 +84,7 @@ impl Default for OutputLimits {
 
 impl OutputLimits {
     /// Returns these limits, with those of the named classes replaced.
-    fn with(mut self, text: &str) -> Result<Self, LimitError> {
+    fn with_classes(mut self, text: &str) -> Result<Self, LimitError> {
         let args: Vec<&str> = text.split_whitespace().collect();
         let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
             return Err(LimitError::ArgumentCount);
@@ -162,7 +162,7 @@ impl Budget {
 
     /// Replaces the output limits of the classes that a value of `client-output-buffer-limit` names.
     pub(crate) fn set_limits(&self, text: &str) -> Result<(), LimitError> {
-        self.limits.set(self.limits.get().with(text)?);
+        self.limits.set(self.limits.get().with_classes(text)?);
         Ok(())
     }
 
@@ -347,7 +347,7 @@ impl Buffers {
     }
 
     /// Returns true if the output has exceeded the soft limit for too long. Called once a second.
-    pub(super) fn check_soft_limit(&self, is_subscriber: bool) -> bool {
+    pub(super) fn tick_soft_limit(&self, is_subscriber: bool) -> bool {
         let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
         let checks = &self.checks_over_soft_limit;
         if soft > 0 && self.output() as u64 >= soft {

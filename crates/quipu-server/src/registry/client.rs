@@ -61,7 +61,7 @@ pub(crate) struct Profile {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClientState {
     /// Channels and patterns that the client is subscribed to.
-    pub(crate) names: usize,
+    pub(crate) channels: usize,
     pub(crate) patterns: usize,
     pub(crate) shard_channels: usize,
     /// Commands in its transaction, if one is open.
@@ -77,7 +77,7 @@ pub(crate) struct ClientState {
 pub(crate) enum Block {
     #[default]
     None,
-    Waits,
+    Waiting,
     /// The command replies as if its time were over.
     TimedOut,
     /// The command replies with an error.
@@ -152,7 +152,7 @@ impl Client {
     }
 
     pub(crate) const fn is_subscriber(&self) -> bool {
-        self.state.get().names + self.state.get().patterns + self.state.get().shard_channels > 0
+        self.state.get().channels + self.state.get().patterns + self.state.get().shard_channels > 0
     }
 
     /// Returns the name of the client's latest command.
@@ -240,7 +240,7 @@ impl Client {
             .is_some_and(|queue| queue.send(message).is_ok())
     }
 
-    pub(crate) const fn block(&self) -> Block {
+    pub(crate) const fn block_state(&self) -> Block {
         self.block.get()
     }
 
@@ -299,7 +299,7 @@ impl Client {
             ..
         } = self;
         let ClientState {
-            names,
+            channels,
             patterns,
             shard_channels,
             queued,
@@ -311,7 +311,7 @@ impl Client {
         let flags = [
             ('P', self.is_subscriber()),
             ('x', queued.is_some()),
-            ('b', self.block() != Block::None),
+            ('b', self.block_state() != Block::None),
             ('U', self.ip.is_none()),
             ('e', buffers.is_protected()),
             ('T', profile.is_no_touch.get()),
@@ -323,7 +323,7 @@ impl Client {
         let flags = if flags.is_empty() { "N" } else { &flags };
 
         format!(
-            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub={shard_channels} multi={} watch={watched} qbuf={} \
+            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={channels} psub={patterns} ssub={shard_channels} multi={} watch={watched} qbuf={} \
          qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={redirect} \
          resp={} lib-name={} lib-ver={}\n",
             String::from_utf8_lossy(&profile.name.borrow()),
@@ -357,15 +357,15 @@ pub(crate) enum Push {
     /// An encoded line of `MONITOR`, or the deferred reply to a change of subscriptions.
     Line(Rc<[u8]>),
     /// The invalidation of these keys, or of all, in a client-side cache.
-    Stale {
+    Invalidation {
         keys: Option<Rc<[Vec<u8>]>>,
         /// True if another client has read the keys.
         is_redirected: bool,
     },
     /// The client that should receive messages about changed keys has left.
-    NoRedirect(u64),
+    RedirectBroken(u64),
     /// Not a message. It wakes the connection's task to send the replies that the socket did not take at once.
-    Rest,
+    SendRemaining,
 }
 
 impl Push {
@@ -376,15 +376,15 @@ impl Push {
                 channel, payload, ..
             } => 64 + channel.len() + payload.len(),
             Self::Line(line) => 64 + line.len(),
-            Self::Stale { keys, .. } => {
+            Self::Invalidation { keys, .. } => {
                 64 + keys
                     .iter()
                     .flat_map(|keys| &**keys)
                     .map(|key| 32 + key.len())
                     .sum::<usize>()
             }
-            Self::NoRedirect(_) => 64,
-            Self::Rest => 0,
+            Self::RedirectBroken(_) => 64,
+            Self::SendRemaining => 0,
         }
     }
 }

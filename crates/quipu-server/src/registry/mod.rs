@@ -159,9 +159,9 @@ impl Clients {
     }
 
     /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
-    pub(crate) fn check_buffers(&mut self, max_memory: u64) {
+    pub(crate) fn enforce_buffer_limits(&mut self, max_memory: u64) {
         for client in self.iter() {
-            if client.buffers.check_soft_limit(client.is_subscriber()) {
+            if client.buffers.tick_soft_limit(client.is_subscriber()) {
                 client.kill_for_output();
             }
         }

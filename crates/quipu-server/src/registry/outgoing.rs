@@ -37,9 +37,9 @@ pub(crate) struct Outgoing {
 
 /// The replies that wait for the WAL of one shard.
 #[derive(Default)]
-pub(crate) struct HeldReplies(Vec<Held>);
+pub(crate) struct HeldReplies(Vec<HeldReply>);
 
-struct Held {
+struct HeldReply {
     outgoing: Rc<Outgoing>,
     /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
     position: Option<WalOffset>,
@@ -84,7 +84,7 @@ impl Outgoing {
     }
 
     /// Returns true if everything was sent.
-    pub(crate) fn is_done(&self) -> bool {
+    pub(crate) fn is_all_sent(&self) -> bool {
         self.holds.get() == 0 && self.bytes.borrow().is_empty() && self.socket.is_flushed()
     }
 
@@ -98,7 +98,7 @@ impl Outgoing {
     /// Waits until everything was sent.
     pub(crate) async fn finish(&self) -> io::Result<()> {
         self.released().await;
-        while !self.is_done() {
+        while !self.is_all_sent() {
             self.socket.writable().await?;
             self.send()?;
         }
@@ -106,7 +106,7 @@ impl Outgoing {
     }
 
     /// Takes the bytes of `from`, which becomes empty.
-    pub(crate) fn take(&self, from: &mut Vec<u8>) {
+    pub(crate) fn append(&self, from: &mut Vec<u8>) {
         let mut bytes = self.bytes.borrow_mut();
         if bytes.is_empty() {
             std::mem::swap(&mut *bytes, from);
@@ -158,8 +158,8 @@ impl Outgoing {
         }
 
         // After an error the connection's task finds the same one.
-        if self.send().is_err() || !self.is_done() {
-            self.client.enqueue(Push::Rest);
+        if self.send().is_err() || !self.is_all_sent() {
+            self.client.enqueue(Push::SendRemaining);
         }
         self.released.notify_one();
     }
@@ -173,7 +173,7 @@ impl HeldReplies {
     /// Makes a client's replies wait for the next commit.
     pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: WalOffset, decided: WalOffset) {
         outgoing.hold();
-        self.0.push(Held {
+        self.0.push(HeldReply {
             outgoing: Rc::clone(outgoing),
             position: None,
             wrote,

@@ -75,7 +75,7 @@ impl Pause {
     }
 
     /// Waits until the pause is over, or was changed.
-    pub(crate) async fn over(self) {
+    pub(crate) async fn wait_until_over(self) {
         let rest = Duration::from_millis(self.end.unwrap_or(0).saturating_sub(monotonic()));
         let _ = timeout(rest, self.ended.notified()).await;
     }

@@ -174,7 +174,7 @@ impl RelayConnection<'_> {
             }
 
             let global = &mut self.server.borrow_mut().global;
-            let was_full = self.feed.holds_publishers();
+            let was_full = self.feed.blocks_publishers();
             let message = self.feed.acknowledge().unwrap_or_default();
             self.progress.update(|progress| progress + 1);
             // Earlier releases refuse stamps and the list of dropped messages.
@@ -182,7 +182,7 @@ impl RelayConnection<'_> {
                 self.feed.record_dropped(&message, global.broker.channels());
                 global.logger.log_link_state(self.log_name, &reply[1..]);
             }
-            if was_full && !self.feed.holds_publishers() {
+            if was_full && !self.feed.blocks_publishers() {
                 global.broker.measure_routes();
             }
         }

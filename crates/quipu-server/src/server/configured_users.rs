@@ -35,10 +35,10 @@ impl Pending {
             // The last `user` line may have been removed, or there never was one.
             (UserSourceKind::Lines, applied) if source.users.is_empty() => {
                 applied.is_some_and(|applied| {
-                    applied.kind == UserSourceKind::Lines && !applied.is_of(source)
+                    applied.kind == UserSourceKind::Lines && !applied.matches(source)
                 })
             }
-            (_, Some(applied)) => !applied.is_of(source) && !file::is_latest(site, source),
+            (_, Some(applied)) => !applied.matches(source) && !file::is_latest(site, source),
             (_, None) if self.is_new => !file::has_users(site),
             (_, None) => !file::is_latest(site, source),
         }
@@ -124,8 +124,8 @@ impl Server {
         let is_outdated = |client: &&Rc<Client>| {
             let name = client.user();
             !client.is_own()
-                && provisional_users.get(&name).map(User::logins)
-                    != users.get(&name).map(User::logins)
+                && provisional_users.get(&name).map(User::login_state)
+                    != users.get(&name).map(User::login_state)
         };
         let outdated: Vec<_> = self
             .global
@@ -140,7 +140,7 @@ impl Server {
 
         let default = self.acl.users().get(DEFAULT);
         if let Some(password) = &self.global.config.password
-            && default.is_some_and(|user| user.ignores(password))
+            && default.is_some_and(|user| user.has_only_other_passwords(password))
         {
             self.global.logger.warn(
                 "`requirepass` has no effect, because the user `default` has another password: change that with \

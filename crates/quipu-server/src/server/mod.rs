@@ -202,7 +202,9 @@ impl Server {
             .measure(clock::monotonic(), [commands, input, output]);
         if has_sampled {
             self.quotas.forget_idle(clock::monotonic());
-            global.clients.check_buffers(global.config.max_memory);
+            global
+                .clients
+                .enforce_buffer_limits(global.config.max_memory);
             global
                 .clients
                 .close_idle(self.tunables.idle_timeout, &|client| {

@@ -104,7 +104,7 @@ pub(super) fn unblock(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> R
     let client = u64::try_from(integer(args[0])?)
         .ok()
         .and_then(|id| server.global.clients.get(id));
-    let waiting = client.filter(|client| client.block() == Block::Waits);
+    let waiting = client.filter(|client| client.block_state() == Block::Waiting);
     if let Some(client) = waiting {
         client.set_block(block);
         client.wake();

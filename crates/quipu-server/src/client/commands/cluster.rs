@@ -10,7 +10,7 @@ use crate::slots::{Range, SLOTS, slot};
 const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
 /// Fails unless the keys are sharded.
-pub(super) fn require(server: &Server) -> Result<()> {
+pub(super) fn require_cluster(server: &Server) -> Result<()> {
     if server.ranges.is_none() {
         return Err(NO_CLUSTER.into());
     }
@@ -18,8 +18,8 @@ pub(super) fn require(server: &Server) -> Result<()> {
 }
 
 /// Refuses the commands that configure a Redis Cluster.
-pub(super) fn refused(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    require(server)?;
+pub(super) fn refuse(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    require_cluster(server)?;
     Err("ERR the flags --ranges and --hold say which server holds which keys".into())
 }
 
@@ -175,7 +175,7 @@ pub(super) fn failure_reports(
 }
 
 pub(super) fn links(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    require(server)?;
+    require_cluster(server)?;
     Ok(Response::Array(Vec::new()))
 }
 
@@ -223,24 +223,24 @@ pub(super) fn myshardid(server: &mut Server, session: &mut Session, _: &[&[u8]])
 }
 
 pub(super) fn keyslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    require(server)?;
+    require_cluster(server)?;
     Ok(slot(args[0]).into())
 }
 
 /// `ASKING`: has no effect, because both servers of a moving range accept commands, and none replies `ASK`.
 pub(super) fn asking(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    require(server)?;
+    require_cluster(server)?;
     OK
 }
 
 pub(super) fn countkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    require(server)?;
+    require_cluster(server)?;
     let slot = valid_slot(integer(args[0])?).ok_or("ERR Invalid slot")?;
     Ok(keys_in_slot(server, slot).len().into())
 }
 
 pub(super) fn getkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    require(server)?;
+    require_cluster(server)?;
     let valid = valid_slot(integer(args[0])?).zip(usize::try_from(integer(args[1])?).ok());
     let (slot, count) = valid.ok_or("ERR Invalid slot or number of keys")?;
     Ok(Response::array(

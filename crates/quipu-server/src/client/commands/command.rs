@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use quipu_store::key_spec::{self, KeyRange, KeySearch, KeySpec};
 use quipu_store::{CommandSpec, Output, category, flag};
 
-use super::{Response, Result, SYNTAX, array, catalog, find, is, map, named, specs, text};
+use super::{Response, Result, SYNTAX, array, catalog, find, find_by_name, is, map, specs, text};
 use crate::client::session::Session;
 use crate::server::Server;
 
@@ -18,7 +18,7 @@ fn select_specs(names: &[&[u8]]) -> Vec<Option<&'static CommandSpec>> {
             .filter(|spec| !spec.has(flag::SUBCOMMAND))
             .map(Some)
             .collect(),
-        _ => names.iter().map(|name| named(name)).collect(),
+        _ => names.iter().map(|name| find_by_name(name)).collect(),
     }
 }
 

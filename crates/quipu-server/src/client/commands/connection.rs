@@ -13,7 +13,7 @@ pub(super) fn ping(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
     match args {
         [_, _, ..] => Err("ERR wrong number of arguments for 'ping' command".into()),
         // Subscribers that use RESP2 expect everything in the form of a message.
-        _ if session.is_only_subscriber() => {
+        _ if session.is_resp2_subscriber() => {
             Ok(array!["pong", args.first().copied().unwrap_or_default()])
         }
         [_] => echo(server, session, args),
@@ -125,7 +125,7 @@ fn log_in(
     password: &[u8],
     command: &str,
 ) -> Result {
-    if server.acl.users().accept(user, password) {
+    if server.acl.users().accepts_login(user, password) {
         session.log_in(text(user));
         return OK;
     }

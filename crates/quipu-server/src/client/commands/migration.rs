@@ -191,7 +191,7 @@ fn start_following(server: &mut Server, session: &Session, args: &[&[u8]]) -> Re
     let has_default = server
         .acl
         .users()
-        .accept(DEFAULT.as_bytes(), password.as_bytes());
+        .accepts_login(DEFAULT.as_bytes(), password.as_bytes());
     let user = if has_default {
         DEFAULT.to_owned()
     } else {

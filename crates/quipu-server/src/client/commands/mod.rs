@@ -32,7 +32,7 @@ pub(crate) use config::set_all;
 use response::{OK, array, map};
 pub(super) use response::{Response, Result, respond};
 pub use settings::{is_ignored_setting, setting_names};
-pub(crate) use table::{catalog, find, named, run, specs};
+pub(crate) use table::{catalog, find, find_by_name, run, specs};
 
 const SYNTAX: &str = "ERR syntax error";
 

@@ -8,7 +8,7 @@ use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key};
 
 use super::{OK, Response, Result, SYNTAX, find, is, text};
 use crate::acl::CallContext;
-use crate::client::fan_out::returning_to;
+use crate::client::fan_out::with_range_restored;
 use crate::client::session::Session;
 use crate::migration::import::destination;
 use crate::migration::state::MAX_RELEASED;
@@ -29,7 +29,7 @@ pub(super) fn replay(
     args: &[&[u8]],
 ) -> Result {
     let database = text(args[0]).parse().ok();
-    returning_to(server, session, range, |server, session| {
+    with_range_restored(server, session, range, |server, session| {
         match (args, database) {
             ([arg], _) if is(arg, "begin") => {
                 add_replayer(server, session);

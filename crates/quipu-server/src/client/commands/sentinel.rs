@@ -143,7 +143,7 @@ pub(super) fn failover(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
 }
 
 /// Refuses the commands that configure or debug a Sentinel.
-pub(super) fn refused(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn refuse(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     Err("ERR a site monitors only its own cluster: `quipu members` shows it, and the only setting is \
          sentinel-master-name"
         .into())

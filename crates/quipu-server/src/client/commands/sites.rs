@@ -95,7 +95,7 @@ pub(super) fn wait(
     let millis = timeout(args[1])?;
 
     shard.commit(global);
-    let position = session.written(shard);
+    let position = session.written_offset(shard);
     session.wait(shard, global, WaitFor::Sites { wanted, position }, millis);
     Ok(Response::Written)
 }
@@ -122,7 +122,7 @@ pub(super) fn waitaof(
     }
 
     shard.commit(global);
-    let position = session.written(shard);
+    let position = session.written_offset(shard);
     if here {
         shard.site.syncs.request_here(position);
         shard.request_commit();

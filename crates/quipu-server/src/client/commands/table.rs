@@ -65,7 +65,7 @@ pub(crate) fn find(call: &[&[u8]]) -> Option<&'static Spec> {
 }
 
 /// Returns the command with a full name such as `get` or `xgroup|create`.
-pub(crate) fn named(name: &[u8]) -> Option<&'static Spec> {
+pub(crate) fn find_by_name(name: &[u8]) -> Option<&'static Spec> {
     find(&name.splitn(2, |byte| *byte == b'|').collect::<Vec<_>>())
         .filter(|spec| is(name, spec.name))
 }
@@ -86,7 +86,7 @@ fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
 
 fn help(container: &str, session: &mut Session) -> Result {
     write_help(
-        named(container.as_bytes()).ok_or(SYNTAX)?,
+        find_by_name(container.as_bytes()).ok_or(SYNTAX)?,
         specs(),
         session.out(),
     );
@@ -96,7 +96,11 @@ fn help(container: &str, session: &mut Session) -> Result {
 /// `SENTINEL HELP`: lists the subcommands, except those that the server always refuses.
 fn sentinel_help(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let supported = specs().filter(|spec| spec.summary != NOT_SUPPORTED);
-    write_help(named(b"sentinel").ok_or(SYNTAX)?, supported, session.out());
+    write_help(
+        find_by_name(b"sentinel").ok_or(SYNTAX)?,
+        supported,
+        session.out(),
+    );
     Ok(Response::Written)
 }
 
@@ -302,24 +306,24 @@ const CLUSTER: &[(Spec, Run)] = &[
     (Spec::new("cluster|nodes", 2, STALE).doc("", "Lists the servers"), OnServer(cluster::list)),
     (Spec::new("cluster|shards", 2, STALE).doc("", "Lists the ranges with their servers"), OnServer(cluster::shards)),
     (Spec::new("cluster|slots", 2, STALE).doc("", "Maps slots to servers"), OnServer(cluster::slots)),
-    (Spec::new("cluster|addslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|addslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|bumpepoch", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|addslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|addslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|bumpepoch", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
     (Spec::new("cluster|count-failure-reports", 3, OPERATOR | STALE).doc("id", "Always 0: servers report no failures"), OnServer(cluster::failure_reports)),
-    (Spec::new("cluster|delslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|delslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|failover", -2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|flushslots", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|forget", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|help", 2, ANY_STATE).doc("", "Lists the subcommands"), OnServer(|server, session, _| cluster::require(server).and_then(|()| help("cluster", session)))),
+    (Spec::new("cluster|delslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|delslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|failover", -2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|flushslots", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|forget", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|help", 2, ANY_STATE).doc("", "Lists the subcommands"), OnServer(|server, session, _| cluster::require_cluster(server).and_then(|()| help("cluster", session)))),
     (Spec::new("cluster|links", 2, STALE).doc("", "Always empty: there is no cluster bus"), OnServer(cluster::links)),
-    (Spec::new("cluster|meet", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|meet", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
     (Spec::new("cluster|replicas", 3, OPERATOR | STALE).doc("id", "Lists the other holders of a server's ranges"), OnServer(cluster::replicas)),
-    (Spec::new("cluster|replicate", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|reset", -2, OPERATOR | NO_SCRIPT | STALE).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|saveconfig", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|set-config-epoch", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
-    (Spec::new("cluster|setslot", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refused)),
+    (Spec::new("cluster|replicate", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|reset", -2, OPERATOR | NO_SCRIPT | STALE).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|saveconfig", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|set-config-epoch", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
+    (Spec::new("cluster|setslot", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", NOT_SUPPORTED), OnServer(cluster::refuse)),
     (Spec::new("cluster|slaves", 3, OPERATOR | STALE).doc("id", "Old name of REPLICAS"), OnServer(cluster::replicas)),
 ];
 
@@ -338,17 +342,17 @@ const SENTINEL: &[(Spec, Run)] = &[
     (Spec::new("sentinel|sentinels", 3, DISCOVERY).doc("name", "Lists the other sites"), OnServer(sentinel::sentinels)),
     (Spec::new("sentinel|slaves", 3, DISCOVERY).doc("name", "Old name of REPLICAS"), OnServer(sentinel::replicas)),
     (Spec::new("sentinel|failover", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::failover)),
-    (Spec::new("sentinel|config", -4, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|debug", -2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|flushconfig", 2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|info-cache", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|is-master-down-by-addr", 6, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|monitor", 6, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|pending-scripts", 2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|remove", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|reset", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|set", -5, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
-    (Spec::new("sentinel|simulate-failure", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refused)),
+    (Spec::new("sentinel|config", -4, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|debug", -2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|flushconfig", 2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|info-cache", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|is-master-down-by-addr", 6, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|monitor", 6, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|pending-scripts", 2, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|remove", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|reset", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|set", -5, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
+    (Spec::new("sentinel|simulate-failure", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
     (Spec::help("sentinel|help"), OnServer(sentinel_help)),
 ];
 

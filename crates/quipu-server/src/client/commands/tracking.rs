@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{OK, Response, Result, SYNTAX, integer, is, map, text};
 use crate::client::session::Session;
-use crate::pubsub::tracking::{Scope, TrackingMode, redirect};
+use crate::pubsub::tracking::{Scope, TrackingMode, redirect_id};
 use crate::server::Server;
 
 const OTHER_SCOPE: &str =
@@ -158,13 +158,16 @@ pub(super) fn caching(server: &mut Server, session: &mut Session, args: &[&[u8]]
         .into());
     }
 
-    server.global.tracking.set_choice(session.client().id, true);
+    server
+        .global
+        .tracking
+        .set_caching_override(session.client().id, true);
     OK
 }
 
 /// Replies with the client that receives the messages, with 0 if it is this one, or -1 without tracking.
 pub(super) fn getredir(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(redirect(server.global.tracking.mode(session.client().id)).into())
+    Ok(redirect_id(server.global.tracking.mode(session.client().id)).into())
 }
 
 pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
@@ -187,12 +190,12 @@ pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8
         } else {
             "caching-no"
         };
-        flags.extend(mode.has_choice.then_some(choice));
+        flags.extend(mode.has_caching_override.then_some(choice));
         flags.extend(mode.skips_own.then_some("noloop"));
-        flags.extend(mode.is_broken.then_some("broken_redirect"));
+        flags.extend(mode.is_redirect_broken.then_some("broken_redirect"));
     }
 
     Ok(
-        map!("flags" => Response::set(flags), "redirect" => redirect(mode), "prefixes" => Response::array(prefixes)),
+        map!("flags" => Response::set(flags), "redirect" => redirect_id(mode), "prefixes" => Response::array(prefixes)),
     )
 }

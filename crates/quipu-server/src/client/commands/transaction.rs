@@ -40,7 +40,7 @@ pub(super) fn watch(
     if session.transaction().is_open() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
-    if session.transaction().watches_beside(range) {
+    if session.transaction().watches_other_range(range) {
         return Err(CROSS_SLOT.into());
     }
 
@@ -96,7 +96,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         .iter()
         .flat_map(|(command, args)| command.keys_of(&borrowed(args)));
     server.check_keys(session.client(), keys)?;
-    if session.transaction().watches_beside(shard.range()) {
+    if session.transaction().watches_other_range(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
 

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use serde_bytes::ByteBuf;
 use tokio::io::BufReader;
 
-use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, welcome};
+use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, accept_handshake};
 use crate::acl::{DEFAULT, User};
 use crate::client::in_memory::{self, EncodedReplies};
 use crate::client::session::Session;
@@ -44,7 +44,7 @@ pub(in crate::client) async fn accept(
     if server.borrow().ranges.is_none() {
         return Ok(());
     }
-    welcome(&server, &mut reader, &mut writer).await?;
+    accept_handshake(&server, &mut reader, &mut writer).await?;
 
     let mut session = open_session(&mut server.borrow_mut(), address);
     let client = Rc::clone(session.client());
@@ -95,7 +95,7 @@ impl ServedProxy {
             let this = Rc::clone(self);
             spawn(async move {
                 let number = request.number;
-                let outcome = this.answer(request).await;
+                let outcome = this.run_request(request).await;
                 this.running.update(|running| running - 1);
                 this.send(&HolderMessage::Outcome(number, outcome));
             });
@@ -105,7 +105,7 @@ impl ServedProxy {
     async fn report_changes(&self, session: &mut Session) {
         while let Some(message) = session.next_message().await {
             self.client.buffers.remove_message(message.size());
-            if let Push::Stale { keys, .. } = message {
+            if let Push::Invalidation { keys, .. } = message {
                 let keys = keys.map(|keys| keys.iter().cloned().map(ByteBuf::from).collect());
                 self.send(&HolderMessage::Stale(keys));
             }
@@ -113,7 +113,7 @@ impl ServedProxy {
     }
 
     /// Runs a request in a session of its own.
-    async fn answer(&self, request: ProxyRequest) -> ProxyOutcome {
+    async fn run_request(&self, request: ProxyRequest) -> ProxyOutcome {
         // Tokens act as the default user even if nobody can log in as that.
         let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
         let may_run = self
@@ -162,7 +162,7 @@ impl ServedProxy {
         let Some(replies) = replies else {
             return ProxyOutcome::Unknown;
         };
-        let EncodedReplies { bytes, is_last } = replies.within(request.max_replies);
+        let EncodedReplies { bytes, is_last } = replies.limit_to(request.max_replies);
         ProxyOutcome::Replied {
             replies: bytes.into(),
             is_last,

@@ -102,7 +102,7 @@ impl<'a> ParsedCall<'a> {
     fn new(args: Vec<&'a [u8]>, renames: &Renames) -> Self {
         let spec = args
             .split_first()
-            .and_then(|(name, rest)| match renames.of(name) {
+            .and_then(|(name, rest)| match renames.lookup(name) {
                 Renaming::Unchanged => commands::find(&args),
                 Renaming::To(usual) => commands::find(&[&[usual.as_bytes()], rest].concat()),
                 Renaming::Removed => None,

@@ -9,7 +9,7 @@ use tokio::io::BufReader;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, greet};
+use super::wire::{HolderMessage, MAX_MESSAGE, ProxyRequest, initiate_handshake};
 use crate::cluster::proxies::{KeyReaders, ProxyLink, ProxyOutcome};
 use crate::net::frame_queue::receive_queued;
 use crate::net::stream::{ReadEnd, WriteEnd};
@@ -173,7 +173,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
 
 async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
     let (mut reader, mut writer) = handshake::connect(server, address).await?;
-    greet(server, &mut reader, &mut writer).await?;
+    initiate_handshake(server, &mut reader, &mut writer).await?;
     Ok((reader, writer))
 }
 

@@ -231,7 +231,7 @@ impl AnyRange<'_> {
             UnitRoute::Session | UnitRoute::Range(RangeServer::This) => {
                 let replies =
                     in_memory::execute(self.server, self.session, self.outgoing, commands).await;
-                let EncodedReplies { bytes, is_last } = replies.within(room);
+                let EncodedReplies { bytes, is_last } = replies.limit_to(room);
                 ProxyOutcome::Replied {
                     replies: bytes.into(),
                     is_last,

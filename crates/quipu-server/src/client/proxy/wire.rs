@@ -52,7 +52,7 @@ pub(super) enum HolderMessage {
 }
 
 /// Begins a connection at the proxy.
-pub(super) async fn greet(
+pub(super) async fn initiate_handshake(
     server: &ServerHandle,
     reader: &mut ReadEnd,
     writer: &mut WriteEnd,
@@ -75,11 +75,11 @@ pub(super) async fn greet(
     send(writer, &(answer, ours)).await?;
 
     let answer: ByteBuf = receive(reader, MAX_HANDSHAKE).await?;
-    check(answer == answer_to(ours, "holder", &server.borrow().global.config, reader))
+    require_accepted(answer == answer_to(ours, "holder", &server.borrow().global.config, reader))
 }
 
 /// Begins a connection at the holder, after the greeting.
-pub(super) async fn welcome(
+pub(super) async fn accept_handshake(
     server: &ServerHandle,
     reader: &mut ReadEnd,
     writer: &mut WriteEnd,
@@ -100,7 +100,7 @@ pub(super) async fn welcome(
 
     // An unauthenticated peer gets no proof, which would let it test guesses of the secret.
     send(writer, &if is_accepted { answer } else { ByteBuf::new() }).await?;
-    check(is_accepted)
+    require_accepted(is_accepted)
 }
 
 fn challenge() -> io::Result<u128> {
@@ -126,7 +126,7 @@ fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> 
     proof(Some(&key), challenge, role, &binding).into()
 }
 
-fn check(is_accepted: bool) -> io::Result<()> {
+fn require_accepted(is_accepted: bool) -> io::Result<()> {
     let message = "refused: compare --secret, --requirepass and tls-cluster at both servers";
     if is_accepted {
         Ok(())

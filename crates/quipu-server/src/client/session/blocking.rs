@@ -1,4 +1,4 @@
-//! Clients that wait: for an element with `BLPOP` and its relatives, or for another condition.
+//! Blocking commands, such as `BLPOP`, and the reply that ends any wait of a client.
 
 use quipu_site::forwarding::to_owned_args;
 use quipu_site::{Placement, SEVERAL, Task};
@@ -14,7 +14,8 @@ use crate::registry::Block;
 use crate::server::Server;
 
 impl Session {
-    /// Executes a command that can block, or lets the client wait until its home has an element for it.
+    /// Executes a command that can block. Replies at once if this site is the home and has an element. Otherwise
+    /// registers a request, and makes the pipeline wait for its outcome.
     pub(super) fn run_blocking(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
         let Routed {
             range,
@@ -70,8 +71,9 @@ impl Session {
         Ok(())
     }
 
-    /// Writes the reply of a command whose wait in a range has ended.
-    pub(in crate::client) fn answer(
+    /// Writes the reply of a command whose wait in a range has ended, and ends its request. `block` is the client's
+    /// last blocking state.
+    pub(in crate::client) fn finish_wait(
         &mut self,
         server: &mut Server,
         range: u16,
@@ -82,7 +84,7 @@ impl Session {
         if let Some(shard) = server.shards.get(range)
             && (block != Block::Failed || wait_for.has_reply(shard, &server.global))
         {
-            wait_for.answer(shard, &mut self.out);
+            wait_for.write_reply(shard, &mut self.out);
         } else {
             // The key's range can have moved to another server.
             let key = self.request.as_ref().map(|request| &request.task.key[..]);
@@ -96,7 +98,7 @@ impl Session {
 
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.record_error(error);
-            if let Some(command) = commands::named(self.client.command().as_bytes()) {
+            if let Some(command) = commands::find_by_name(self.client.command().as_bytes()) {
                 server.command_stats.record_failed(command);
             }
         }

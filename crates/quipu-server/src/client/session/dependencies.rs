@@ -98,7 +98,7 @@ impl Dependencies {
     }
 
     /// Returns the WAL position that another site must reach to have the client's changes in this shard.
-    pub(super) fn written(&self, shard: &Shard) -> WalOffset {
+    pub(super) fn written_offset(&self, shard: &Shard) -> WalOffset {
         // A command that changed nothing has not made a frame.
         if self.latest.range == shard.range() {
             self.latest.written.min(shard.wal.end())

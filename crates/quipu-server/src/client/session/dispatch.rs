@@ -24,7 +24,7 @@ impl Session {
     ) -> Result<(), Stop> {
         self.deliver_waiting();
         if self.subscriptions.has_deferred()
-            && self.subscriptions.delays(server, commands::find(args))
+            && self.subscriptions.must_wait(server, commands::find(args))
         {
             return Err(Stop::Retry(server.shards.first().range()));
         }
@@ -74,7 +74,7 @@ impl Session {
     #[inline(never)]
     fn dispatch_renamed(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let original;
-        let args = match server.acl.renames.of(args[0]) {
+        let args = match server.acl.renames.lookup(args[0]) {
             Renaming::To(name) if !self.client.is_own() => {
                 original = [&[name.as_bytes()], &args[1..]].concat();
                 &original
@@ -95,7 +95,7 @@ impl Session {
     fn dispatch(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let range = fan_out::choose_range(server, self, args);
         let (shard, global) = self.use_shard(server, range)?;
-        let Some(command) = self.find(args) else {
+        let Some(command) = self.resolve_command(args) else {
             global.counters.commands += 1;
             self.transaction.abort_at_exec();
             reject_unknown(args, &mut self.out);
@@ -209,7 +209,7 @@ impl Session {
         } else if call.command.is_script() {
             self.run_script(server, call)
         } else if server.shards.has_several()
-            && let Some(result) = fan_out::read_keys(server, self, call)
+            && let Some(result) = fan_out::read_across_shards(server, self, call)
         {
             return commands::respond(result, &mut self.out);
         } else {
@@ -277,12 +277,12 @@ impl Session {
         shard.invalidate(global, Some(id));
 
         // `CLIENT CACHING` applies to the next command, or to the whole of a transaction or script.
-        let keeps_caching_choice = self.transaction.is_open()
+        let keeps_caching_override = self.transaction.is_open()
             || self.transaction.is_running()
             || global.script.is_paused()
             || command.has(flag::KEEPS_CACHING);
-        if !keeps_caching_choice {
-            global.tracking.set_choice(id, false);
+        if !keeps_caching_override {
+            global.tracking.set_caching_override(id, false);
         }
 
         let now = shard.site.now();

@@ -41,7 +41,7 @@ impl Session {
         self.destination.is_some()
     }
 
-    pub(in crate::client) const fn has_left(&self) -> bool {
+    pub(in crate::client) const fn has_client_left(&self) -> bool {
         self.forwarder.has_client_left()
     }
 
@@ -376,7 +376,7 @@ impl Session {
                     Some(elements) => self.write_transaction(server, range, elements, steps),
                     None => self.write_reply(reply),
                 }
-                self.finish_reply(server, commands::named(b"exec"), start, is_muted);
+                self.finish_reply(server, commands::find_by_name(b"exec"), start, is_muted);
             }
             Delivery::Part(reply) => {
                 self.write_reply(reply);

@@ -170,7 +170,7 @@ impl ScriptHost for ScriptClient<'_> {
 }
 
 /// Counts the time of a script that has not paused. Returns true if other clients must get their turn.
-fn ends_turn(time: Duration) -> bool {
+fn count_turn_time(time: Duration) -> bool {
     let total = TURN.take() + time;
     if total <= MAX_TURN {
         TURN.set(total);
@@ -212,7 +212,7 @@ impl Session {
             recheck_if_full(server, range);
         }
         let mut script = server.site_mut(range)?.begin_script(command, &args[1..])?;
-        let mut caller = self.caller(server, range)?;
+        let mut caller = self.script_client(server, range)?;
         if self.transaction.is_running() {
             caller.run_to_end(&mut script, &mut self.out);
         } else if !caller.step(&mut script, &mut self.out) {
@@ -223,7 +223,7 @@ impl Session {
             caller.global.script.begin(self.client.id, &script, args);
             self.stop = Some(Stop::Script(range, Box::new(script)));
             return Ok(());
-        } else if ends_turn(script.time()) {
+        } else if count_turn_time(script.time()) {
             self.stop = Some(Stop::Yield);
         }
 
@@ -242,7 +242,7 @@ impl Session {
     ) -> bool {
         if server.global.script.is_killed() {
             script.stop("Script killed by user with SCRIPT KILL.", &mut self.out);
-        } else if let Ok(mut caller) = self.caller(server, range) {
+        } else if let Ok(mut caller) = self.script_client(server, range) {
             if !caller.step(script, &mut self.out) {
                 server.global.script.update(script);
                 return false;
@@ -255,7 +255,10 @@ impl Session {
         }
 
         let elapsed = server.global.script.end(self.client.id);
-        server.global.tracking.set_choice(self.client.id, false);
+        server
+            .global
+            .tracking
+            .set_caching_override(self.client.id, false);
         if let Ok((shard, global)) = server.shard_mut(range) {
             if script.has_written() {
                 self.finish_write(shard, global);
@@ -269,7 +272,7 @@ impl Session {
         true
     }
 
-    fn caller<'a>(
+    fn script_client<'a>(
         &self,
         server: &'a mut Server,
         range: u16,

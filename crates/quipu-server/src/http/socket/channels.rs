@@ -183,7 +183,7 @@ impl SocketChannels {
                 return Ok(None);
             }
             Verb::Post { path, body } if path.starts_with(STATES) || path.starts_with(PRESENCE) => {
-                SocketReply::to(gateway, channel.request(path, body.to_owned())?).await
+                SocketReply::for_request(gateway, channel.request(path, body.to_owned())?).await
             }
             Verb::Compare {
                 path,
@@ -345,7 +345,7 @@ impl SocketChannel {
         let gateway = self.outbox.insert(worker).gateway.clone();
         let output = output.clone();
         self.batch = Some(spawn(async move {
-            let reply = SocketReply::to(&gateway, request).await;
+            let reply = SocketReply::for_request(&gateway, request).await;
             output.send(reply.line(tag).into()).await
         }));
         Ok(())
@@ -370,10 +370,10 @@ impl SocketChannel {
         if self.prepaid > 0 {
             self.prepaid -= 1;
             request.extensions_mut().insert(Prepaid);
-            return Ok(SocketReply::to(gateway, request).await);
+            return Ok(SocketReply::for_request(gateway, request).await);
         }
 
-        let reply = SocketReply::to(gateway, request).await;
+        let reply = SocketReply::for_request(gateway, request).await;
         if reply.0 != StatusCode::TOO_MANY_REQUESTS {
             self.prepaid = events::KEYS_PER_REQUEST - 1;
         }
@@ -404,7 +404,7 @@ impl SocketChannel {
             path,
             json!({ "delta": delta, "generation": generation }).to_string(),
         )?;
-        let reply = SocketReply::to(gateway, request).await;
+        let reply = SocketReply::for_request(gateway, request).await;
         let is_usual = reply.1 == format!(r#"{{"news":true,"generation":"{generation}"}}"#);
         Ok(if is_usual { SocketReply::DONE } else { reply })
     }
@@ -413,17 +413,17 @@ impl SocketChannel {
 impl SocketReply {
     const DONE: Self = Self(StatusCode::NO_CONTENT, Bytes::new());
 
-    async fn to(gateway: &Gateway, request: Request) -> Self {
-        Self::of(gateway.respond(request).await).await
+    async fn for_request(gateway: &Gateway, request: Request) -> Self {
+        Self::from_response(gateway.respond(request).await).await
     }
 
     async fn of_problem(gateway: &Gateway, problem: Problem) -> Self {
         let response = problem.into_response();
         gateway.count_error(&response);
-        Self::of(response).await
+        Self::from_response(response).await
     }
 
-    async fn of(response: Response<Body>) -> Self {
+    async fn from_response(response: Response<Body>) -> Self {
         let (head, body) = response.into_parts();
         // The body is in memory already.
         Self(
