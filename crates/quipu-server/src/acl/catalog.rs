@@ -1,4 +1,4 @@
-//! The commands that the rules of users can name.
+//! The catalog of the commands that ACL rules can name.
 
 use quipu_store::category::{self, Categories};
 use quipu_store::{CommandSpec, flag};
@@ -72,7 +72,8 @@ impl Catalog {
             .or(Some(spec))
     }
 
-    /// Returns the names in a category, without those of missing commands. Missing subcommands are included.
+    /// Returns the names in a category, or `None` if the category is unknown. Unimplemented commands are left out, but
+    /// unimplemented subcommands are included.
     pub(crate) fn members(&self, category: &str) -> Option<Vec<&'static str>> {
         let members = self
             .indexes_in(category::find(category)?)

@@ -1,5 +1,5 @@
 //! The users in a site's configuration: an ACL file or `user` lines. The cluster records which configuration each
-//! site has applied.
+//! site has applied, in metadata fields of the reserved key.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -17,8 +17,8 @@ const LATEST: &[u8] = b"\0aclfile";
 /// The prefix of a per-site field with the kind and the hash of the user list that the site loaded or saved last.
 const APPLIED: &[u8] = b"\0aclfile ";
 
-/// The prefix of a per-site field with the hash of the site's `requirepass`, as of when `default` last had that
-/// password.
+/// The prefix of a per-site field with the hash of the `requirepass` that the site last shared with the user
+/// `default`.
 const PASSWORD: &[u8] = b"\0requirepass ";
 
 /// The users that a site is configured with.
@@ -39,7 +39,7 @@ pub(crate) enum UserSourceKind {
     None,
 }
 
-/// The source that a site had when it last started, or saved its users.
+/// The kind and the hash of the [`UserSource`] that a site has loaded or saved last.
 pub(crate) struct AppliedSource {
     pub(crate) kind: UserSourceKind,
     hash: String,
@@ -102,7 +102,7 @@ impl AppliedSource {
     }
 }
 
-/// Reads the lines of a file. Fails with the errors of all lines.
+/// Parses `user` lines. `name` identifies their source in errors. Fails with the errors of all invalid lines.
 fn parse(
     catalog: &'static Catalog,
     name: &str,
@@ -148,7 +148,7 @@ fn parse(
     }
 }
 
-/// Returns a line for each user.
+/// Formats users as an ACL file, with one line each.
 pub(crate) fn text<'a>(users: impl Iterator<Item = (&'a String, &'a User)>) -> String {
     users
         .map(|(name, user)| format!("user {name} {}\n", user.to_rules()))
@@ -157,13 +157,13 @@ pub(crate) fn text<'a>(users: impl Iterator<Item = (&'a String, &'a User)>) -> S
 }
 
 impl Users {
-    /// Returns a line for each user.
+    /// Formats the users as an ACL file, with one line each.
     pub(crate) fn text(&self) -> String {
         text(self.iter())
     }
 }
 
-/// Replaces a file, so that a crash leaves the old or the new one.
+/// Replaces a file atomically, so that a crash leaves either the old or the new content.
 pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
     let new = path.with_added_extension("new");
 
@@ -179,13 +179,13 @@ pub(crate) fn has_users(site: &Site) -> bool {
     site.metadata(LATEST).is_some() || !site.metadata_with_prefix(super::USER_PREFIX).is_empty()
 }
 
-/// Returns true if the cluster has read or written this text last.
+/// Returns true if this source has the text that any site has loaded or saved last.
 pub(crate) fn is_latest(site: &Site, source: &UserSource) -> bool {
     site.metadata(LATEST)
         .is_some_and(|known| *known == *source.hash().as_bytes())
 }
 
-/// Records that the cluster has read or written this text last.
+/// Records, for all sites, that this source was loaded or saved last.
 pub(crate) fn record_latest(site: &mut Site, source: &UserSource) {
     write_field(site, LATEST, &source.hash());
 }
@@ -222,6 +222,7 @@ pub(crate) fn password_at(site: &Site) -> Option<String> {
     read_field(site, &own_field(site, PASSWORD))
 }
 
+/// Records the hash of this site's `requirepass`, for [`password_at`].
 pub(crate) fn record_password(site: &mut Site, password: &str) {
     let field = own_field(site, PASSWORD);
     write_field(site, &field, &user::hash(password.as_bytes()));

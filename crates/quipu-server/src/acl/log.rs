@@ -12,10 +12,10 @@ const REASONS: [(&str, &str); 4] = [
     ("channel", "acl_access_denied_channel"),
 ];
 
-/// Similar events within this time have one entry, in milliseconds.
+/// The time within which similar denials are merged into one entry, in milliseconds.
 const GROUPING_WINDOW: u64 = 60_000;
 
-/// Number of entries that are compared with a new event.
+/// The number of recent entries that a new denial can be merged with.
 const MAX_COMPARED: usize = 10;
 
 /// The length at which names of users, keys and channels are cut. Clients choose them, even before login.

@@ -1,7 +1,8 @@
 //! Users and their permissions, as in Redis 7.0.
 //!
-//! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the
-//! fields when they change. Each site adds its own password (`--requirepass`) to the user `default`.
+//! Each user is stored as a field of the *reserved key*, which holds the cluster's metadata and which clients cannot
+//! access. Users are therefore replicated to all sites, and survive `FLUSHALL`. A site reloads them when the fields
+//! change, and adds its own password (`--requirepass`) to the user `default`.
 //!
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials. `renames.rs`: `rename-command`.
@@ -32,7 +33,7 @@ use selector::Attempt;
 pub(crate) use selector::Denial;
 pub(crate) use user::User;
 
-/// The fields of the reserved key that have users begin with this.
+/// The prefix of the fields of the reserved key that store users. The user's name follows it.
 const USER_PREFIX: &[u8] = b"\0user ";
 
 /// The user of clients that have not named one.
@@ -44,11 +45,11 @@ pub(crate) struct Users {
     by_name: BTreeMap<String, User>,
 }
 
-/// The rules for scripts that a home runs for clients of other sites.
+/// The permission checks for scripts that a home runs for clients of other sites.
 struct ScriptGuard {
     users: Arc<Users>,
     renames: Arc<Renames>,
-    /// The range of the keys that they may use.
+    /// The range to which the scripts' keys must belong, on a sharded server.
     range: Option<Range>,
     gauges: Gauges,
 }
@@ -56,11 +57,11 @@ struct ScriptGuard {
 /// The state of a site's users.
 pub(crate) struct Acl {
     users: Arc<Users>,
-    /// True if some user may not do everything, so that commands must be checked.
+    /// True if any user has restricted permissions, so that commands must be checked.
     is_on: bool,
     pub(crate) log: DenialLog,
     pub(crate) renames: Arc<Renames>,
-    /// The incarnation of the store and its number of changes when the users were read.
+    /// The version of the site's metadata from which the users were read.
     read_version: Option<MetadataVersion>,
 }
 
@@ -84,7 +85,7 @@ impl Acl {
         &self.users
     }
 
-    /// Returns true if some user may not do everything, so that commands must be checked.
+    /// Returns true if any user has restricted permissions, so that commands must be checked.
     #[inline]
     pub(crate) const fn is_on(&self) -> bool {
         self.is_on
@@ -95,7 +96,7 @@ impl Acl {
         self.read_version != Some(site.metadata_version())
     }
 
-    /// Reads the users of a store, or uses the `provisional` ones instead.
+    /// Reloads the users from a site. If `provisional` is given, it replaces the stored users.
     pub(crate) fn read(
         &mut self,
         site: &Site,
@@ -112,7 +113,7 @@ impl Acl {
         self.read_version = Some(site.metadata_version());
     }
 
-    /// Returns the rules for the scripts that the home of a range runs for clients of other sites.
+    /// Returns the permission checks for the scripts that the home of a range runs for clients of other sites.
     pub(crate) fn guard(&self, range: Option<Range>, gauges: Gauges) -> Arc<impl Guard + use<>> {
         Arc::new(ScriptGuard {
             users: Arc::clone(&self.users),
@@ -181,7 +182,8 @@ impl Users {
         user.is_some_and(|user| user.accepts(password))
     }
 
-    /// Returns the reason why a user may not run a command, with the command's full name.
+    /// Returns the reason why a user may not run a command, with the command's full name. Returns `None` if the call
+    /// is allowed. An unknown user may run nothing.
     pub(crate) fn denial(
         &self,
         user: &str,
@@ -237,7 +239,7 @@ impl Guard for ScriptGuard {
             return Ok(());
         };
 
-        // The argument of a move is a prefix of keys in all ranges.
+        // The argument of a command that moves a home is a key prefix, which spans all ranges.
         if let Some(range) = self.range
             && !command.has(flag::MOVES_HOME)
             && !range.holds(command.keys_of(args))
@@ -277,7 +279,7 @@ pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<S
         let rules: Vec<&str> = str::from_utf8(rules).ok()?.split(' ').collect();
 
         let mut user = User::new(catalog);
-        // A later release can have rules that this one does not know. Such a user may do nothing here.
+        // A later release may store rules that this one cannot parse. The user then keeps no permissions here.
         let _ = user.apply_all(&rules);
         Some((name.to_owned(), user))
     };

@@ -12,7 +12,7 @@ pub(crate) struct Renames {
     changed: BTreeMap<Vec<u8>, Option<&'static str>>,
 }
 
-/// The meaning of a name.
+/// The effect of `rename-command` on a name that a client sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Renaming {
     Unchanged,
@@ -25,7 +25,8 @@ pub(crate) enum Renaming {
 impl Renames {
     /// Applies pairs of an old and a new name in their order. An empty new name disables the command.
     ///
-    /// Old names that call nothing get a note. Redis refuses those, but has commands that this server lacks.
+    /// An unknown old name only adds a message to `notes`. Redis refuses to start in that case, but its configuration
+    /// files can name commands that this server lacks. Fails if a new name is already in use.
     pub(crate) fn new(
         catalog: &Catalog,
         pairs: &[(String, String)],

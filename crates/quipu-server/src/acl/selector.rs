@@ -1,4 +1,5 @@
-//! A set of permissions: commands, keys and channels. A user has one or more, and one must allow a command.
+//! Selectors: sets of permissions for commands, keys and channels. A user has one or more selectors, and may run a
+//! command if any of them allows it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ use quipu_store::{ChannelArgs, CommandSpec};
 use super::Catalog;
 use super::error::RuleError;
 
-/// The bit of commands that do not exist yet. Only `+@all` sets it.
+/// The bit that stands for commands of later releases: the last of a [`CommandSet`]. Only `+@all` sets it.
 const FUTURE: usize = 511;
 
 /// The permissions for a key, as bits.
@@ -133,7 +134,7 @@ impl Selector {
         }
     }
 
-    /// Returns the reason why a command is not allowed.
+    /// Returns the reason why a call is not allowed, or `None` if it is allowed.
     pub(super) fn denial(&self, attempt: &Attempt<'_>) -> Option<Denial> {
         let Attempt { spec, index, call } = attempt;
         if !self.allows_command(*index, call.get(1).copied().unwrap_or_default()) {
@@ -179,7 +180,7 @@ impl Selector {
             .is_none_or(|patterns| patterns.iter().any(is_all))
     }
 
-    /// Returns true if a channel is allowed, or a pattern of channels, which the selector must list.
+    /// Returns true if a channel is allowed. A pattern of `PSUBSCRIBE` must equal one of the selector's patterns.
     pub(super) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         let fits = |pattern: &String| {
             if is_pattern {
@@ -307,7 +308,7 @@ impl Selector {
         Ok(())
     }
 
-    /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the best categories.
+    /// Returns rules that describe the allowed commands: `+@all` or `-@all`, then categories, then single commands.
     pub(super) fn command_rules(&self, catalog: &Catalog) -> String {
         let has_future = self.commands.has(FUTURE);
         let (all, sign, mut shown) = if has_future {

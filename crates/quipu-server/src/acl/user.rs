@@ -13,13 +13,13 @@ pub(crate) struct User {
     /// The commands that the rules refer to.
     catalog: &'static Catalog,
     is_on: bool,
-    /// True if any password is right.
+    /// `nopass`: true if any password is accepted.
     needs_no_password: bool,
     /// The flag `sanitize-payload` or `skip-sanitize-payload`, which has no effect.
     payload: Option<&'static str>,
     /// Hashes of the passwords.
     passwords: Vec<String>,
-    /// The user's own permissions, and those of further selectors.
+    /// The root selector, followed by the selectors that were given in parentheses.
     selectors: Vec<Selector>,
 }
 
@@ -38,7 +38,7 @@ fn parse_hash(hash: &str) -> Result<String, RuleError> {
 }
 
 impl User {
-    /// Returns a new user, who may do nothing.
+    /// Returns a new user, which is disabled and has no permissions.
     pub(crate) fn new(catalog: &'static Catalog) -> Self {
         let selectors = vec![Selector::none()];
         Self {
@@ -99,7 +99,8 @@ impl User {
         !self.passwords.is_empty() && !self.has_password(password)
     }
 
-    /// Returns everything that decides whether a login succeeds, for comparisons.
+    /// Returns everything that decides whether a login succeeds, for comparisons: `on`, `nopass` and the hashes of the
+    /// passwords.
     pub(crate) fn login_state(&self) -> (bool, bool, &[String]) {
         (self.is_on, self.needs_no_password, &self.passwords)
     }
@@ -135,7 +136,7 @@ impl User {
         self.is_on && (self.needs_no_password || self.passwords.contains(&given))
     }
 
-    /// Returns the reason why a command is not allowed, unless some selector allows it.
+    /// Returns `None` if any selector allows a call. Otherwise returns the greatest [`Denial`] of all selectors.
     pub(super) fn denial(&self, attempt: &Attempt<'_>) -> Option<Denial> {
         let mut worst = None;
         for selector in &self.selectors {
@@ -144,14 +145,14 @@ impl User {
         worst
     }
 
-    /// Returns true if a selector allows the command, and to read all keys.
+    /// Returns true if one selector allows both the call and reading all keys.
     pub(super) fn reads_all(&self, attempt: &Attempt<'_>) -> bool {
         self.selectors
             .iter()
             .any(|selector| selector.reads_all() && selector.denial(attempt).is_none())
     }
 
-    /// Changes the user by all rules, or by none if one is invalid.
+    /// Applies rules in order. If one is invalid, the user stays unchanged.
     pub(crate) fn apply_all(&mut self, rules: &[&str]) -> Result<(), RulesError> {
         let mut changed = self.clone();
         for rule in join_selectors(rules)? {

@@ -1,4 +1,6 @@
-//! The servers that hold each range.
+//! The map from ranges to their *holders*: the servers that have a shard of the range.
+//!
+//! Each server with a shared log periodically publishes an *announcement* through NATS, which lists its ranges.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,10 +13,10 @@ pub(crate) struct Holder {
     #[serde(default)]
     pub(crate) tls_port: Option<u16>,
     pub(crate) ranges: Vec<u16>,
-    /// All its ranges, including those whose clients it redirects: it lacks changes or is releasing them.
+    /// All ranges that it has a shard of. Unlike `ranges`, this includes those that it is catching up on or releasing.
     #[serde(default)]
     pub(crate) held: Vec<u16>,
-    /// The number of ranges that the server knows.
+    /// The total number of ranges in the server's configuration.
     #[serde(default)]
     pub(crate) count: u16,
 }
@@ -40,7 +42,7 @@ struct KnownHolder {
     holder: Holder,
     /// True if it is on the same machine as this server.
     is_near: bool,
-    /// The time of the latest announcement. `None` if the server sends none.
+    /// The monotonic time of the latest announcement. `None` if the server cannot time out.
     last_seen: Option<u64>,
     /// True if it has missed announcements, and may have failed.
     is_suspect: bool,
@@ -80,7 +82,7 @@ impl Holders {
             .retain(|known| known.last_seen.is_none_or(|last_seen| last_seen >= since));
     }
 
-    /// Treats all known servers as alive at this time.
+    /// Restarts the timeouts of all servers at `now`. A suspected server stays so until its next announcement.
     pub(crate) fn refresh(&mut self, now: u64) {
         for known in &mut self.0 {
             if let Some(last_seen) = &mut known.last_seen {

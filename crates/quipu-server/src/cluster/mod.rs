@@ -48,7 +48,7 @@ impl HoldError {
     }
 }
 
-/// The servers over which the keys are spread.
+/// This server's view of a sharded cluster: the holders of each range, and the ranges that it should hold itself.
 pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
     me: Holder,
@@ -68,7 +68,7 @@ pub(crate) struct Ranges {
 }
 
 impl Ranges {
-    /// Creates the view of the servers on this machine, from the settings.
+    /// Creates the initial view, which has the processes on this machine. Adds a route to each other one to `broker`.
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
@@ -121,6 +121,7 @@ impl Ranges {
         }
     }
 
+    /// Returns the range with this number.
     pub(crate) const fn range(&self, number: u16) -> Range {
         Range {
             number,
@@ -128,12 +129,15 @@ impl Ranges {
         }
     }
 
-    /// Returns true if the announcements of this server do not arrive.
+    /// Returns true if this server has not received its own announcement for a second.
     pub(crate) fn lacks_echo(&self) -> bool {
         monotonic() >= self.echo + FAILURE_TIMEOUT / 3
     }
 
-    /// Records the ranges whose data this server has, and returns its announcement. Forgets the silent servers.
+    /// Returns this server's encoded announcement, and forgets the silent servers.
+    ///
+    /// `held` has the ranges of all its shards, and `ranges` those that are current enough to serve. The ranges that
+    /// it is leaving are not announced as served.
     pub(crate) fn announce(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
         ranges.retain(|range| !self.leaving.contains(range));
         self.me.ranges = ranges;
@@ -143,7 +147,7 @@ impl Ranges {
         self.map
             .forget_silent(self.echo.saturating_sub(FAILURE_TIMEOUT));
 
-        // Texts and numbers can always be written.
+        // Serializing strings and numbers cannot fail.
         serde_json::to_vec(&self.me).unwrap_or_default()
     }
 
@@ -191,7 +195,8 @@ impl Ranges {
         self.releasing = None;
     }
 
-    /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.
+    /// Marks all ranges as leaving, so that the next announcement redirects their clients. Returns false if one of
+    /// them has no other holder.
     pub(crate) fn leave(&mut self) -> bool {
         self.leaving = self.me.ranges.iter().copied().collect();
         self.leaving
@@ -204,7 +209,10 @@ impl Ranges {
         &self.wanted
     }
 
-    /// Sets the ranges that this server should hold. Fails if one that is `held` now would have no server.
+    /// Sets the ranges that this server should hold. `held` has its current ones.
+    ///
+    /// Fails if a range does not exist, if the ranges would change although `can_move` is false, or if a current range
+    /// would be left without a holder.
     pub(crate) fn set_wanted(
         &mut self,
         wanted: Vec<u16>,

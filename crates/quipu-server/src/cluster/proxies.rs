@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::net::frame_queue::FrameQueue;
 use crate::registry::{Clients, Push};
 
-/// The number of entries up to which a [`KeyReaders`] keeps those of clients that have left.
+/// The minimum number of additions to a [`KeyReaders`] between two sweeps, which remove disconnected clients.
 const MIN_SWEEP: usize = 1024;
 
 /// The connections of one server.
@@ -25,12 +25,13 @@ pub(crate) struct Proxies {
     pub(crate) stranded: BTreeMap<u16, KeyReaders>,
 }
 
-/// The connection to one holder. It outlasts its sockets.
+/// The connection to one holder. Its state persists across reconnects.
 #[derive(Default)]
 pub(crate) struct ProxyLink {
     pub(crate) queue: FrameQueue,
-    /// True from a failure until the next connection begins. No request waits for the link meanwhile.
+    /// True from a failure until the link has reconnected. Requests go to other holders meanwhile.
     pub(crate) is_down: Cell<bool>,
+    /// The number of the latest request.
     pub(crate) last_request: Cell<u64>,
     /// The requests without an outcome, by their numbers.
     pub(crate) pending: RefCell<BTreeMap<u64, oneshot::Sender<ProxyOutcome>>>,
@@ -49,12 +50,13 @@ pub(crate) enum ProxyOutcome {
     Unknown,
 }
 
-/// The clients that have read each key. As with `CLIENT TRACKING`, a read asks for one invalidation.
+/// The clients that have read each key. As with `CLIENT TRACKING`, each read gets at most one invalidation.
 #[derive(Default)]
 pub(crate) struct KeyReaders {
     by_key: BTreeMap<Vec<u8>, BTreeSet<u64>>,
-    /// The number of entries that were added since the last sweep, and the number that it has left.
+    /// The number of entries that were added since the last sweep.
     added: usize,
+    /// The number of entries that the last sweep has kept.
     kept: usize,
 }
 
@@ -73,6 +75,7 @@ impl KeyReaders {
         }
     }
 
+    /// Sends an invalidation to the readers of a key, and forgets them.
     pub(crate) fn invalidate(&mut self, key: &[u8], clients: &Clients) {
         if let Some((key, readers)) = self.by_key.remove_entry(key) {
             notify(key, &readers, clients);

@@ -10,8 +10,9 @@ use crate::net::resp::hex;
 use crate::registry::Client;
 use crate::slots::{Range, slot};
 
-/// The errors for keys of several slots.
+/// The error for a command whose keys are in several slots.
 pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+/// The error for a script that uses a key outside its range.
 pub(crate) const IN_SCRIPT: &str =
     "ERR Script attempted to access a non local key in a cluster node";
 
@@ -30,7 +31,7 @@ pub(crate) enum RouteError {
 pub(crate) struct Node {
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// 40 hexadecimal digits that stay the same.
+    /// The node id: 40 hexadecimal digits, derived from the server's address.
     pub(crate) id: String,
     pub(crate) is_me: bool,
 }
@@ -62,6 +63,8 @@ impl Ranges {
     }
 
     /// Returns true if this server runs the commands of a range. `is_here` is true if it has the range's shard.
+    ///
+    /// It also serves a range that it has not announced, if no other server does and it is not releasing that range.
     #[inline]
     pub(crate) fn serves(&self, range: u16, is_here: bool) -> bool {
         let is_last_holder = || self.other_holder(range).is_none() && self.releasing != Some(range);
@@ -83,7 +86,8 @@ impl Ranges {
         all.filter(|(_, nodes)| !nodes.is_empty()).collect()
     }
 
-    /// Describes a server to a client, which uses TLS or not.
+    /// Returns a holder with the address under which this client can reach it. A client on the TLS port gets the
+    /// holder's TLS port.
     fn node(&self, holder: &Holder, client: &Client) -> Node {
         let local = client.local.parse::<SocketAddr>().ok();
         let has_tls = local.is_some_and(|local| Some(local.port()) == self.tls_port);

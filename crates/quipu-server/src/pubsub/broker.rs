@@ -21,6 +21,7 @@ pub(crate) struct Broker {
     confirmations: Confirmations,
     events: Events,
     congestion: Congestion,
+    /// The message queue for each other server of a sharded cluster.
     routes: Vec<Rc<Route>>,
     /// The routes that no task serves yet.
     new_routes: Vec<Rc<Route>>,
@@ -32,7 +33,8 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Changes a client's subscriptions now. The caller writes the reply.
+    /// Changes a client's subscriptions now. The caller writes the reply. The client's deferred changes are applied
+    /// first, without their replies.
     pub(crate) fn apply(&mut self, client: &Rc<Client>, change: &SubscriptionChange) {
         self.confirmations.abandon(client.id, &mut self.channels);
         change.apply(client, &mut self.channels);
@@ -49,6 +51,7 @@ impl Broker {
         self.confirmations.memory_of(client)
     }
 
+    /// Records that a home has confirmed a barrier. Applies the changes that waited for it, and sends their replies.
     pub(crate) fn confirm_barrier(&mut self, home: NodeName, barrier: u64) {
         self.confirmations
             .confirm(home, barrier, &mut self.channels);
@@ -59,7 +62,7 @@ impl Broker {
         self.confirmations.fail(home);
     }
 
-    /// Applies the timeout of confirmations, and notices stalled queues.
+    /// Disconnects the clients whose confirmations have timed out, and recomputes the backpressure of the routes.
     pub(crate) fn tick(&mut self) {
         self.confirmations.expire(monotonic());
         self.measure_routes();
@@ -69,17 +72,19 @@ impl Broker {
         &mut self.events
     }
 
-    /// Makes the routes that are added later begin with a loss on all channels up to a monotonic time.
+    /// Records that the previous run may have lost messages up to a monotonic time. Each route that is added later
+    /// first reports that loss on all channels.
     pub(crate) const fn inherit_loss(&mut self, until: Option<u64>) {
         self.lost_until = until;
     }
 
-    /// Counts the use of a strong channel as an ordinary one. Returns true for the first.
+    /// Counts a use of a strong channel that this server treats as an ordinary one. Returns true for the first use.
     pub(crate) const fn count_weakened(&mut self) -> bool {
         self.weakened += 1;
         self.weakened == 1
     }
 
+    /// Returns the number of uses that [`Self::count_weakened`] has counted.
     pub(crate) const fn weakened(&self) -> u64 {
         self.weakened
     }
@@ -101,7 +106,7 @@ impl Broker {
         self.routes.retain(|route| route.address != address);
     }
 
-    /// Returns the routes that no task serves yet, and the notification of further ones.
+    /// Takes the routes that no task serves yet. Also returns the `Notify` that signals the next new route.
     pub(crate) fn take_new_routes(&mut self) -> (Vec<Rc<Route>>, Rc<Notify>) {
         (
             std::mem::take(&mut self.new_routes),

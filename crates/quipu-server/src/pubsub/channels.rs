@@ -56,12 +56,13 @@ impl Channels {
         }
     }
 
-    /// Sends a message to all subscribers of this site, and returns their number.
+    /// Sends a message to this server's subscribers of a channel, and returns the number of deliveries.
     pub(crate) fn publish(&self, channel: &[u8], payload: &[u8]) -> usize {
         self.publish_from(None, Publication::new(channel, payload))
     }
 
-    /// Sends a message, which may come from another site, to all subscribers here. Returns their number.
+    /// Sends a message to this server's subscribers, and returns the number of deliveries. `source` is the linked site
+    /// that has sent it, if any. A subscriber whose queue is full is disconnected.
     pub(crate) fn publish_from(&self, source: Option<NodeName>, message: Publication<'_>) -> usize {
         let Publication {
             kind,
@@ -134,7 +135,8 @@ impl Channels {
         (self.dropped.get(), self.disconnected.get())
     }
 
-    /// Accounts for an encoded message or signal that arrived at a monotonic time and cannot be delivered.
+    /// Handles an encoded message that arrived at a monotonic time and cannot be delivered: counts it as dropped, and
+    /// disconnects the subscribers that miss it. For a [`Signal::Dropped`], those are the listed channels' subscribers.
     pub(crate) fn record_lost(&self, message: &[u8], time: u64) {
         let Some(Publication { channel, .. }) = Publication::decode(message) else {
             return self.disconnect_dropped(Signal::decode(message));
@@ -174,7 +176,8 @@ impl Channels {
         self.disconnect_dropped_from(signal, &|_, _| true);
     }
 
-    /// Like [`Self::disconnect_dropped`], but a loss on unknown channels affects only the topics that the sender `may_serve`.
+    /// Like [`Self::disconnect_dropped`], but a loss on unlisted channels affects only the topics for which `may_serve`
+    /// returns true.
     pub(crate) fn disconnect_dropped_from(
         &self,
         signal: Option<Signal<'_>>,
@@ -239,7 +242,8 @@ impl Channels {
             .chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))
     }
 
-    /// Returns the receivers of the channel and of the shard channel with a name. Lists of losses have no kinds.
+    /// Returns the subscribers of both the channel and the shard channel with a name. A list of lost messages does not
+    /// distinguish the two.
     fn receivers(&self, channel: &[u8]) -> impl Iterator<Item = &Subscriber> {
         let kinds = [TopicKind::Channel, TopicKind::ShardChannel].into_iter();
         kinds

@@ -1,8 +1,8 @@
 //! Changes of subscriptions that wait for the homes of strong channels.
 //!
-//! A home confirms a barrier within its stream of messages, at the point from which it counts the new
-//! subscribers. The change takes effect and is confirmed to the client at that point. The client thus gets
-//! exactly the messages that the home has counted it for.
+//! A *barrier* is a numbered request that asks a home to count this site's current subscribers. The home confirms it
+//! within its stream of messages, at the point from which it counts them. The change takes effect at that point, and
+//! the client gets its reply. The client thus receives exactly the messages whose `PUBLISH` replies have counted it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -37,7 +37,7 @@ impl SubscriptionChange {
     }
 
     fn memory(&self) -> usize {
-        // The reply has each name once more.
+        // The reply repeats the name of each topic, so its size also estimates that of `topics`.
         size_of::<Self>() + 2 * self.reply.len()
     }
 }
@@ -67,7 +67,8 @@ impl Confirmations {
         waiting.changes.push_back((now, change));
     }
 
-    /// Records that a home has confirmed a barrier. Applies and confirms the changes that wait for no other.
+    /// Records that a home has confirmed a barrier, and with it all lower ones. Applies the changes that have no
+    /// barrier left, in the order of their commands, and sends their replies.
     pub(super) fn confirm(&mut self, home: NodeName, barrier: u64, channels: &mut Channels) {
         for Unconfirmed {
             client,

@@ -1,6 +1,7 @@
 //! Queues of published messages: backpressure on publishers, and the cases in which a message is dropped.
 //!
-//! The size of a link's Pub/Sub queue decides, with the messages that the other site [holds](super::held):
+//! The effect depends on the size of a link's Pub/Sub queue, plus the messages that the other site
+//! [holds](super::held):
 //!
 //! | from | effect |
 //! |---|---|
@@ -58,7 +59,7 @@ pub(crate) struct Congestion {
     total: Pressure,
     /// A fair queue: waiting publishers take this lock in turn, so that a fast publisher cannot starve the others.
     publisher_queue: Rc<Mutex<()>>,
-    /// Wakes the first in line.
+    /// Wakes the holder of that lock when no queue is full any more.
     room: Rc<Notify>,
 }
 
@@ -87,7 +88,7 @@ impl Congestion {
         self.total = total;
     }
 
-    /// Returns the line of waiting publishers, and the notification that the queues have room.
+    /// Returns the lock on which waiting publishers queue up, and the notification that no queue is full any more.
     pub(crate) fn publisher_queue(&self) -> (Rc<Mutex<()>>, Rc<Notify>) {
         (Rc::clone(&self.publisher_queue), Rc::clone(&self.room))
     }

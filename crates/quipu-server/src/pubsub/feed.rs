@@ -1,4 +1,5 @@
-//! Published messages for receivers without a link: read replicas, and a cluster's other servers.
+//! Feeds: queues of published messages for receivers without a link, which are read replicas and the other servers
+//! of a sharded cluster.
 //!
 //! The limits are those of [links](super::congestion). Publishers wait for a full feed, unless its connection
 //! is down. A dropped message is counted, and the receiver disconnects the subscribers of its channel.
@@ -62,8 +63,8 @@ impl Feed {
         }
     }
 
-    /// Returns the next messages: at most `limit` bytes, or a single larger one. The `stamps` precede them,
-    /// and are acknowledged like messages.
+    /// Returns the next messages, and marks them as in flight: at most `limit` bytes, or a single larger message. They
+    /// stay queued until they are acknowledged. The `stamps` precede them, and are acknowledged like messages.
     pub(crate) fn take(&self, limit: usize, mut stamps: Vec<Rc<[u8]>>) -> Vec<Rc<[u8]>> {
         for stamp in &stamps {
             self.insert(self.in_flight.get(), Rc::clone(stamp));
@@ -108,7 +109,7 @@ impl Feed {
         Some(message)
     }
 
-    /// Accounts for a message that may not have arrived.
+    /// Records a message that may not have arrived, so that its channel is reported to the receiver as missed.
     pub(crate) fn record_dropped(&self, message: &[u8], channels: &Channels) {
         let is_published = self
             .missed
@@ -120,7 +121,8 @@ impl Feed {
         self.wake.notify_one();
     }
 
-    /// Handles a disconnect. Drops the messages if one is in flight, or a new connection `has_failed`.
+    /// Marks the feed as stalled after a disconnect. Drops all messages if one is in flight, or if the attempt to
+    /// reconnect `has_failed`.
     pub(crate) fn interrupt(&self, has_failed: bool, channels: &Channels) {
         self.is_stalled.set(true);
         if has_failed || self.in_flight() > 0 {
@@ -162,6 +164,7 @@ impl Feed {
         self.memory.get()
     }
 
+    /// Returns true if publishers must wait, because the feed is full and not stalled.
     pub(crate) const fn blocks_publishers(&self) -> bool {
         self.pressure().is_full
     }
@@ -179,7 +182,7 @@ impl Feed {
     }
 }
 
-/// The queue for one server.
+/// The feed for another server of a sharded cluster.
 pub(crate) struct Route {
     pub(crate) address: String,
     pub(crate) feed: Feed,

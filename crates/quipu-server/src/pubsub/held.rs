@@ -18,7 +18,7 @@ pub(crate) const HOLD_TIMEOUT: u64 = 30_000;
 /// The approximate memory of a held message without its bytes.
 const OVERHEAD: usize = 48;
 
-/// A test whether this site has all changes of a version.
+/// A predicate that returns true if this site has all changes of a version.
 pub(crate) type Knows<'a> = &'a dyn Fn(&VersionVector) -> bool;
 
 /// The messages that have arrived before their writes, by the site that has sent them.
@@ -96,7 +96,8 @@ impl HeldMessages {
         released
     }
 
-    /// Drops the messages that have waited too long. Returns the sites that had sent some.
+    /// Drops the messages that have waited for [`HOLD_TIMEOUT`], and disconnects their subscribers. Returns the senders
+    /// of those messages.
     pub(crate) fn expire(&mut self, now: u64, channels: &Channels) -> Vec<NodeName> {
         let Some(until) = now.checked_sub(HOLD_TIMEOUT) else {
             return Vec::new();
@@ -135,7 +136,7 @@ impl HeldMessages {
 
 impl HeldQueue {
     fn push_stamp(&mut self, version: VersionVector, now: u64) {
-        // A stamp without a message is replaced. Its writes may be lost, if its sender has restarted.
+        // Replace a stamp that no message follows. If its sender has restarted, its writes may never arrive.
         self.entries
             .pop_back_if(|(_, entry)| matches!(entry, HeldEntry::Stamp(_)));
         self.entries.push_back((now, HeldEntry::Stamp(version)));

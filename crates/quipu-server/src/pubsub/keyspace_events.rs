@@ -25,7 +25,7 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    /// Sets the flags. Returns false if one is unknown.
+    /// Sets `notify-keyspace-events`. Returns false, and changes nothing, if a flag is unknown.
     pub(crate) fn set(&mut self, flags: &str) -> bool {
         let is_wanted =
             |flag: &char| flags.contains(*flag) || (flags.contains('A') && ALL.contains(*flag));

@@ -1,4 +1,6 @@
-//! The channels on which a site has missed published messages. It then disconnects their subscribers.
+//! The sender's list of the channels on which a receiver has missed published messages.
+//!
+//! The list is sent as a [`Signal::Dropped`], and the receiver then disconnects the subscribers of those channels.
 
 use std::collections::BTreeMap;
 
@@ -18,11 +20,12 @@ const OVERHEAD: usize = 64;
 pub(crate) struct Missed {
     channels: BTreeMap<Vec<u8>, u64>,
     memory: usize,
+    /// The time of the latest dropped message whose channel is not listed. It affects all channels.
     unlisted: Option<u64>,
 }
 
 impl Missed {
-    /// Begins with a loss on all channels up to a monotonic time, if there is one.
+    /// Creates a list with a loss on all channels up to a monotonic time, or an empty list for `None`.
     pub(crate) fn until(time: Option<u64>) -> Self {
         Self {
             unlisted: time,
@@ -46,7 +49,8 @@ impl Missed {
         }
     }
 
-    /// Records a Pub/Sub message that may not have arrived. Returns it if a client published it.
+    /// Records an encoded message that may not have arrived. If it is itself a list of dropped messages, its channels
+    /// are recorded again. Returns the decoded message if a client published it.
     pub(crate) fn record_undelivered<'a>(
         &mut self,
         message: &'a [u8],
@@ -63,7 +67,7 @@ impl Missed {
         Publication::decode(message).inspect(|message| self.record(message.channel, now))
     }
 
-    /// Takes the channels as an encoded signal, unless there are none.
+    /// Empties the list, and returns it as an encoded [`Signal::Dropped`]. Returns `None` if it was empty.
     pub(crate) fn take(&mut self, now: impl FnOnce() -> u64) -> Option<Vec<u8>> {
         if self.is_empty() {
             return None;

@@ -1,4 +1,7 @@
-//! Messages that clients receive without asking for each one.
+//! Push messages: Pub/Sub, keyspace notifications, invalidations of client-side caches, and `MONITOR`.
+//!
+//! A *topic* is a channel, a pattern or a shard channel. A *strong* channel has the mode `strong`, so its messages
+//! pass through its home. A subscriber that may have missed a message is disconnected, so that it notices the loss.
 //!
 //! - `broker.rs`: the routing of published messages.
 //! - `channels.rs`: subscribers. `confirmations.rs`: subscriptions that wait for a home.

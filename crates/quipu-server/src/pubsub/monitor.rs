@@ -1,4 +1,4 @@
-//! `MONITOR`: every command as a line of text.
+//! `MONITOR`, which streams every command to a client as a line of text.
 
 use std::rc::Rc;
 

@@ -17,10 +17,11 @@ const MAX_KEYS: usize = 1_000_000;
 const MIN_BYTES: u64 = 1 << 20;
 const MAX_BYTES: u64 = 256 << 20;
 
-/// The approximate memory of a prefix beside its bytes.
+/// The approximate memory of a prefix in addition to its bytes.
 const PREFIX_OVERHEAD: usize = 64;
 
-/// Returns the client that has changed a key, given the request to a home that has changed it, if any.
+/// A function that returns the id of the client that has changed a key, if it is known. Its first argument is the
+/// number of the request to a home that has made the change, if there was one.
 pub(crate) type AuthorOf<'a> = dyn Fn(Option<u64>, &[u8]) -> Option<u64> + 'a;
 
 /// The clients that use tracking.
@@ -28,7 +29,8 @@ pub(crate) struct Tracking {
     clients: BTreeMap<u64, TrackingMode>,
     /// The maximum number of keys that are remembered.
     max_keys: usize,
-    /// For clients that follow prefixes: the keys changed since the last commit, each with its only writer.
+    /// The keys that have changed since the last broadcast, for clients in `BCAST` mode. Each has the id of its
+    /// writer, or `None` if that is unknown or there were several.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
 }
 
@@ -50,7 +52,7 @@ pub(crate) struct TrackingMode {
     pub(crate) redirect: Option<u64>,
     /// True if the target of the redirection has left.
     pub(crate) is_redirect_broken: bool,
-    /// True if the client receives no messages about its own changes.
+    /// `NOLOOP`: true if the client receives no messages about its own changes.
     pub(crate) skips_own: bool,
     /// True if `CLIENT CACHING` was called for the next command.
     pub(crate) has_caching_override: bool,
@@ -66,7 +68,7 @@ pub(crate) enum Scope {
     OptIn,
     /// All keys that the client reads, except after `CLIENT CACHING NO`.
     OptOut,
-    /// All keys with one of these prefixes.
+    /// `BCAST`: all keys with one of these prefixes, whether the client has read them or not.
     Prefixes(BTreeSet<Vec<u8>>),
 }
 
@@ -125,7 +127,7 @@ impl Tracking {
             })
     }
 
-    /// Returns the changed keys that begin with a prefix, without those that a client has changed itself.
+    /// Returns the changed keys that begin with a prefix, except those that only `skipped_author` has changed.
     fn changed_under(&self, prefix: &[u8], skipped_author: Option<u64>) -> Rc<[Vec<u8>]> {
         let keys = self
             .changed
@@ -150,7 +152,8 @@ impl Tracking {
         self.clients.len()
     }
 
-    /// Enables tracking for a client, changes its options, or disables it. Returns false if unchanged.
+    /// Enables tracking for a client or replaces its options. `None` disables it. Returns false only if tracking was
+    /// off and stays off.
     pub(crate) fn set_mode(&mut self, client: &Client, mode: Option<TrackingMode>) -> bool {
         let Some(mode) = mode else {
             client.buffers.set(Buffer::Prefixes, 0);
@@ -172,7 +175,8 @@ impl Tracking {
         true
     }
 
-    /// Asks a site for changed keys, with those that nobody has read if a client follows prefixes.
+    /// Tells a site which changes to report: none without tracking clients, those of all keys if a client is in
+    /// `BCAST` mode, and otherwise those of the keys that were read.
     pub(crate) fn configure(&self, site: &mut Site) {
         let scope = TrackingScope {
             all_keys: self.prefixes().next().is_some(),
@@ -233,7 +237,8 @@ impl Tracking {
         }
     }
 
-    /// Invalidates a site's changed keys.
+    /// Takes a site's changed keys, and sends invalidations to their readers. Clients in `BCAST` mode get theirs from
+    /// the next [`Self::broadcast`].
     #[inline]
     pub(crate) fn invalidate(
         &mut self,
@@ -294,26 +299,26 @@ impl Tracking {
             }
 
             if has_prefixes {
-                // A change of another client counts, whichever came last.
-                let known = self.changed.entry(key).or_insert(author);
-                known.take_if(|known| Some(*known) != author);
+                // A key with several writers has no author, so `NOLOOP` hides it from none of them.
+                let only_author = self.changed.entry(key).or_insert(author);
+                only_author.take_if(|earlier| Some(*earlier) != author);
             }
         }
     }
 
-    /// Sends the keys that have changed since the last call to the clients that follow prefixes.
+    /// Sends the keys that have changed since the last call to the clients in `BCAST` mode.
     pub(crate) fn broadcast(&mut self, clients: &Clients) {
         if self.changed.is_empty() {
             return;
         }
 
         let mut messages = Vec::new();
-        // Most clients follow the same prefixes.
-        let mut known = BTreeMap::new();
+        // Most clients track the same prefixes, so each list of keys is built once and shared.
+        let mut keys_by_prefix = BTreeMap::new();
         for (client, mode, prefixes) in self.prefixes() {
             let skipped_author = mode.skips_own.then_some(client);
             for prefix in prefixes {
-                let keys = known
+                let keys = keys_by_prefix
                     .entry((prefix, skipped_author))
                     .or_insert_with(|| self.changed_under(prefix, skipped_author));
                 if !keys.is_empty() {
@@ -348,7 +353,7 @@ impl Tracking {
     }
 }
 
-/// Returns the client that receives the messages, 0 if it is the tracking one itself, or -1 without tracking.
+/// Returns the id of the `REDIRECT` target as Redis reports it: 0 without a target, and -1 without tracking.
 pub(crate) fn redirect_id(mode: Option<&TrackingMode>) -> i64 {
     mode.map_or(-1, |mode| {
         i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX)

@@ -1,4 +1,4 @@
-//! The file that says that other servers may have missed published messages, and were not notified.
+//! The marker file that records that other servers may have missed published messages without being notified.
 //!
 //! The lists of missed channels are in memory, and a crash also loses the messages in flight. A site that starts
 //! with this file therefore reports a loss on all channels. The file is created with the first message for another
@@ -13,7 +13,7 @@ use crate::logging::Logger;
 
 const FILE: &str = "unreported-messages";
 
-/// The file of one data directory.
+/// The marker file of one data directory.
 pub(crate) struct UnreportedMark {
     directory: PathBuf,
     is_set: bool,
@@ -43,6 +43,7 @@ impl UnreportedMark {
         }
     }
 
+    /// Removes the file, if it exists.
     pub(crate) fn clear(&mut self, logger: &Logger) {
         if std::mem::take(&mut self.is_set)
             && let Err(error) = fs::remove_file(self.directory.join(FILE))
@@ -59,7 +60,7 @@ impl UnreportedMark {
     #[cold]
     fn create(&self) -> io::Result<()> {
         File::create(self.directory.join(FILE))?;
-        // Clients do not wait for the disk. The WAL reports one that fails.
+        // Sync on another thread, so that clients do not wait. The result is ignored: the WAL reports a failing disk.
         let directory = File::open(&self.directory)?;
         std::thread::Builder::new()
             .spawn(move || directory.sync_all())

@@ -126,14 +126,14 @@ impl Default for MaxTotal {
     }
 }
 
-/// The state that the buffers of all clients share.
+/// The memory limits of clients, and the total size of their buffers. All clients share one budget.
 #[derive(Default)]
 pub(crate) struct Budget {
     limits: Cell<OutputLimits>,
     max_total: Cell<MaxTotal>,
     /// The memory that this process may use, or 0 if it is unknown.
     available: u64,
-    /// The sum of all buffers, without messages.
+    /// The total size of all clients' buffers in bytes, without queued push messages.
     total: Cell<usize>,
     /// The number of evicted clients whose tasks have not freed their memory yet.
     evicting: Cell<usize>,
@@ -174,6 +174,7 @@ impl Budget {
         }
     }
 
+    /// Sets `maxmemory-clients` to a size, or to a percentage of `maxmemory`.
     pub(crate) fn set_max_total(&self, text: &str) -> Result<(), LimitError> {
         let parsed = match text.strip_suffix('%') {
             Some(percent) => percent
@@ -192,7 +193,9 @@ impl Budget {
         self.total.get() as u64
     }
 
-    /// Returns the limit of all buffers together.
+    /// Returns the limit on all clients' buffers together, in bytes.
+    ///
+    /// The default is the smaller of `maxmemory` and a quarter of the available memory. Each has a lower bound.
     pub(super) fn limit(&self, max_memory: u64) -> u64 {
         let chosen = match self.max_total.get() {
             MaxTotal::Bytes(bytes) => bytes,
@@ -213,7 +216,7 @@ fn nonzero_or_else(setting: u64, default: impl FnOnce() -> u64) -> u64 {
     if setting > 0 { setting } else { default() }
 }
 
-/// A kind of buffer.
+/// A kind of buffer whose size is charged to a client.
 #[derive(Clone, Copy)]
 pub(crate) enum Buffer {
     /// Input that is not executed yet.
@@ -238,8 +241,9 @@ pub(crate) enum Buffer {
 #[derive(Default)]
 pub(crate) struct Buffers {
     budget: Rc<Budget>,
+    /// The size of each kind of buffer, indexed by [`Buffer`].
     sizes: [Cell<usize>; 8],
-    /// The size of the queued messages, now and at the previous check.
+    /// The size of the queued push messages, now and at the previous check. Checks run once a second.
     messages: Cell<usize>,
     previous_messages: Cell<usize>,
     /// The number of consecutive checks at which the output exceeded the soft limit.
@@ -263,13 +267,14 @@ impl Buffers {
         self.sizes[buffer as usize].get()
     }
 
+    /// Sets the size of a buffer, and updates the total of the shared budget.
     #[inline]
     pub(crate) fn set(&self, buffer: Buffer, bytes: usize) {
         let old = self.sizes[buffer as usize].replace(bytes);
         self.budget.total.update(|total| total - old + bytes);
     }
 
-    /// Yields until the evicted clients have freed their memory. Ready clients would otherwise run first.
+    /// Yields until the evicted clients have freed their memory. Clients with pending input would otherwise run first.
     #[inline]
     pub(crate) async fn wait_for_evictions(&self) {
         while self.budget.evicting.get() > 0 {
@@ -277,7 +282,7 @@ impl Buffers {
         }
     }
 
-    /// Marks the client as evicted, or ends that once it has freed its memory.
+    /// Marks the client as evicted, or clears the mark once the client has freed its memory.
     pub(super) fn set_evicted(&self, is_evicted: bool) {
         let was_evicted = self.is_evicted.replace(is_evicted);
         self.budget
@@ -311,7 +316,8 @@ impl Buffers {
         self.messages.get() > 0
     }
 
-    /// Counts a message for the client's queue. Returns false if it exceeds the hard limit.
+    /// Counts a message that enters the client's queue. Returns false, and counts nothing, if the queue would exceed
+    /// the hard limit of the class `pubsub`.
     pub(super) fn add_message(&self, bytes: usize) -> bool {
         let limit = nonzero_or_else(self.class_limit(true).hard, || MAX_REPLY);
         let fits = (self.messages.get() + bytes) as u64 <= limit;
@@ -346,7 +352,8 @@ impl Buffers {
         usize::try_from(limit.min(budget)).unwrap_or(usize::MAX)
     }
 
-    /// Returns true if the output has exceeded the soft limit for too long. Called once a second.
+    /// Counts a second over the soft limit, or resets that count. Returns true if the output has exceeded the limit
+    /// for too long. Called once a second.
     pub(super) fn tick_soft_limit(&self, is_subscriber: bool) -> bool {
         let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
         let checks = &self.checks_over_soft_limit;
@@ -358,12 +365,13 @@ impl Buffers {
         checks.get() > seconds.saturating_add(1)
     }
 
-    /// Makes the queued messages count against the budget if they stay until the next check.
+    /// Records the current size of the queued messages, for [`Self::charged`]. Called once a second.
     pub(super) fn age_messages(&self) {
         self.previous_messages.set(self.messages.get());
     }
 
-    /// Returns the memory charged to the budget. Messages count only if they stay until the next check.
+    /// Returns the bytes charged to the budget. Queued messages count only up to their size at the previous check, so
+    /// a short burst evicts nobody.
     pub(super) fn charged(&self) -> u64 {
         (self.total() + self.messages.get().min(self.previous_messages.get())) as u64
     }
@@ -442,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn the_total_forgets_a_client_that_has_left() {
+    fn dropped_buffers_are_subtracted_from_the_total() {
         let budget = Rc::default();
         let one = Buffers::new(&budget);
         let other = Buffers::new(&budget);

@@ -21,11 +21,12 @@ pub(crate) struct Client {
     pub(crate) profile: Profile,
     pub(crate) buffers: Buffers,
     ip: Option<IpAddr>,
-    /// True for a thread of this process. It is logged in from the start.
+    /// True for the connection through which `REPLICAOF` writes, from a thread of this process. It needs no login.
     is_own: bool,
+    /// The times of the connection and of the latest input, in milliseconds since 1970.
     connected_at: u64,
     last_input_at: Cell<u64>,
-    /// A second, and the number of commands in it, if that is limited.
+    /// The current second and the number of commands in it. Updated only if `maxcommands-per-second` is set.
     rate: Cell<(u64, u64)>,
     last_command: Cell<&'static str>,
     /// The bytes of input that are not executed yet.
@@ -60,11 +61,11 @@ pub(crate) struct Profile {
 /// The state of a session, for `CLIENT LIST`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClientState {
-    /// Channels and patterns that the client is subscribed to.
+    /// The numbers of channels, patterns and shard channels that the client is subscribed to.
     pub(crate) channels: usize,
     pub(crate) patterns: usize,
     pub(crate) shard_channels: usize,
-    /// Commands in its transaction, if one is open.
+    /// The number of queued commands, if a transaction is open.
     pub(crate) queued: Option<usize>,
     /// The number of keys that it watches.
     pub(crate) watched: usize,
@@ -72,20 +73,20 @@ pub(crate) struct ClientState {
     pub(crate) database: usize,
 }
 
-/// The state of a client whose command may wait, for `CLIENT UNBLOCK`.
+/// The blocking state of a client. `CLIENT UNBLOCK` and the move of a range change it to end the wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Block {
     #[default]
     None,
     Waiting,
-    /// The command replies as if its time were over.
+    /// The wait was ended, and the command replies as after a timeout.
     TimedOut,
-    /// The command replies with an error.
+    /// The wait was ended, and the command replies with an error.
     Failed,
 }
 
 impl Client {
-    /// Describes a new connection. It gets its id and its budget when it is admitted.
+    /// Creates the client of a TCP connection. It gets its id and its budget when it is registered.
     pub(crate) fn new(socket: &TcpStream, peer: SocketAddr, user: &str, now: u64) -> Self {
         Self {
             address: peer.to_string(),
@@ -98,7 +99,7 @@ impl Client {
         }
     }
 
-    /// Describes a further client on the same connection.
+    /// Creates another client with the same addresses, for a worker of a WebSocket.
     pub(crate) fn sibling(&self, user: &str, now: u64) -> Self {
         Self {
             address: self.address.clone(),
@@ -108,7 +109,7 @@ impl Client {
         }
     }
 
-    /// Describes a new connection to a Unix socket. As in Redis, both addresses are the path with port 0.
+    /// Creates the client of a Unix socket connection. As in Redis, both addresses are the path with port 0.
     pub(crate) fn over_unix_socket(path: &str, user: &str, now: u64) -> Self {
         Self {
             address: format!("{path}:0"),
@@ -123,7 +124,7 @@ impl Client {
         }
     }
 
-    /// Describes the connection through which `REPLICAOF` writes as a user.
+    /// Creates the client through which `REPLICAOF` writes as `user`.
     pub(crate) fn of_replication(user: &str, now: u64) -> Self {
         Self {
             is_own: true,
@@ -131,7 +132,7 @@ impl Client {
         }
     }
 
-    /// Describes a client for which the server at `address` sends commands.
+    /// Creates a client for the commands that the server at `address` sends on behalf of its HTTP clients.
     pub(crate) fn of_proxy(address: &str, user: &str, now: u64) -> Self {
         Self {
             address: address.to_owned(),
@@ -139,6 +140,7 @@ impl Client {
         }
     }
 
+    /// Returns true for the server's own connection, through which `REPLICAOF` writes.
     pub(crate) const fn is_own(&self) -> bool {
         self.is_own
     }
@@ -183,7 +185,7 @@ impl Client {
         self.idle_seconds.set(is_idle.then_some(0));
     }
 
-    /// Adds a second to the time of an idle client, and returns the previous time.
+    /// Adds a second to the idle time, and returns the previous value. Returns `None` if the client is not idle.
     pub(super) fn count_idle_second(&self) -> Option<u32> {
         let next = self
             .idle_seconds
@@ -213,7 +215,7 @@ impl Client {
         self.buffers.reply_limit(self.is_subscriber(), max_memory)
     }
 
-    /// Creates the queue of messages to a new client.
+    /// Creates the client's queue of push messages, and returns its receiver. Only the first call has an effect.
     pub(crate) fn open_queue(&self) -> UnboundedReceiver<Push> {
         let (sender, receiver) = unbounded_channel();
         self.messages.get_or_init(|| sender);
@@ -224,7 +226,8 @@ impl Client {
         self.messages.get().is_some()
     }
 
-    /// Sends a message. Returns false if the client reads too slowly. It is then disconnected, as in Redis.
+    /// Queues a push message. Returns false if the connection has ended, or if the queue is over its limit. In the
+    /// second case the client is disconnected, as in Redis.
     pub(crate) fn send(&self, message: Push) -> bool {
         let fits = self.buffers.add_message(message.size());
         if !fits {
@@ -249,16 +252,17 @@ impl Client {
         self.block.replace(block)
     }
 
-    /// Wakes a blocked client, because its state has changed or there is an element for it.
+    /// Wakes a waiting client, because its [`Block`] state has changed or a request to a home has an outcome.
     pub(crate) fn wake(&self) {
         self.unblocked.notify_one();
     }
 
+    /// Completes after [`Client::wake`].
     pub(crate) fn woken(&self) -> Notified<'_> {
         self.unblocked.notified()
     }
 
-    /// Ends the connection in its next turn.
+    /// Signals the client's task to close the connection the next time it is polled.
     pub(crate) fn kill(&self) {
         self.killed.notify_one();
     }
@@ -288,7 +292,8 @@ impl Client {
         self.killed.notified()
     }
 
-    /// Returns a line of `CLIENT LIST`, with its tracking flags and redirection. Unmeasured values are 0.
+    /// Returns the client's line in `CLIENT LIST`. `tracking` has its tracking flags, and `redirect` is the field
+    /// `redir`. Fields that this server does not measure are 0.
     pub(crate) fn describe(&self, now: u64, tracking: &str, redirect: i64) -> String {
         let Self {
             id,
@@ -343,7 +348,7 @@ impl Client {
     }
 }
 
-/// A message to a client that is not a reply.
+/// A push message: output for a client that is not the direct reply to a command.
 #[derive(Clone, Debug)]
 pub(crate) enum Push {
     Published {
@@ -359,10 +364,10 @@ pub(crate) enum Push {
     /// The invalidation of these keys, or of all, in a client-side cache.
     Invalidation {
         keys: Option<Rc<[Vec<u8>]>>,
-        /// True if another client has read the keys.
+        /// True if the receiver is the `REDIRECT` target of the client that has read the keys.
         is_redirected: bool,
     },
-    /// The client that should receive messages about changed keys has left.
+    /// The `REDIRECT` target of `CLIENT TRACKING`, which has this id, has disconnected.
     RedirectBroken(u64),
     /// Not a message. It wakes the connection's task to send the replies that the socket did not take at once.
     SendRemaining,

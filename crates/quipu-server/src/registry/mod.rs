@@ -90,7 +90,7 @@ impl Clients {
         self.counts = ClientCounts::default();
     }
 
-    /// Registers a client. Fails if there are too many.
+    /// Registers a client, and counts the connection. Fails at `maxclients` or `maxclients-per-address`.
     pub(crate) fn admit(
         &mut self,
         config: &Config,
@@ -102,7 +102,7 @@ impl Clients {
         Ok(self.add(client))
     }
 
-    /// Registers a client that another server has admitted.
+    /// Registers a client without checking the limits, and assigns its id and its budget.
     pub(crate) fn add(&mut self, mut client: Client) -> Rc<Client> {
         self.last_id += 1;
         client.id = self.last_id;
@@ -126,7 +126,7 @@ impl Clients {
         }
     }
 
-    /// Removes a client at once. Its connection ends in its next turn.
+    /// Removes a client from the registry, signals its task to close the connection, and returns the client.
     pub(crate) fn kill(&mut self, id: u64) -> Option<Rc<Client>> {
         self.by_id.remove(&id).inspect(|client| client.kill())
     }
@@ -172,7 +172,8 @@ impl Clients {
         }
     }
 
-    /// Disconnects idle clients, except subscribers and monitors. The caller repeats this once a second.
+    /// Disconnects the clients that have been idle for `timeout` seconds, except subscribers and monitors. A timeout
+    /// of 0 disconnects nobody. Must be called once a second, because each call counts as an idle second.
     pub(crate) fn close_idle(&self, timeout: u32, is_monitor: &dyn Fn(u64) -> bool) {
         for client in self.iter() {
             let Some(seconds) = client.count_idle_second() else {
@@ -188,6 +189,8 @@ impl Clients {
         }
     }
 
+    /// Disconnects clients, the largest first, until the others fit the budget. Protected clients are neither counted
+    /// nor evicted.
     #[cold]
     fn evict(&mut self, max_memory: u64) {
         let limit = self.budget.limit(max_memory);

@@ -1,4 +1,4 @@
-//! Replies on their way to a client. They wait until the client's writes are as durable as configured.
+//! The output buffer of a connection. Replies are held in it until the client's writes are as durable as configured.
 //!
 //! The task that commits changes sends the replies that waited for them, for all clients at once. A
 //! connection's own task runs again only when more input arrives, or if its client reads too slowly.
@@ -17,7 +17,7 @@ use crate::net::stream::WriteEnd;
 /// The capacity kept for the next replies, in bytes. Otherwise one large reply would pin its memory.
 const KEPT_CAPACITY: usize = 16 << 10;
 
-/// The size from which waiting replies give up their spare capacity, which no limit counts.
+/// The size above which the buffer is shrunk to fit, in bytes. No limit counts its spare capacity.
 const SHRINK_THRESHOLD: usize = 2 << 20;
 
 /// The maximum size of the replies to one HTTP request. Their conversion to JSON takes several times as much.
@@ -29,7 +29,7 @@ pub(crate) struct Outgoing {
     bytes: RefCell<Vec<u8>>,
     /// The number of `bytes` sent. Removing them after each write would move a large reply often.
     sent: Cell<usize>,
-    /// The number of WALs that the bytes wait for.
+    /// The number of calls of [`Outgoing::hold`] that are not released yet. Nothing is sent until it is 0.
     holds: Cell<usize>,
     released: Notify,
     client: Rc<Client>,
@@ -39,13 +39,14 @@ pub(crate) struct Outgoing {
 #[derive(Default)]
 pub(crate) struct HeldReplies(Vec<HeldReply>);
 
+/// The held output of one client, with the WAL offsets that decide when it is released.
 struct HeldReply {
     outgoing: Rc<Outgoing>,
     /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
     position: Option<WalOffset>,
     /// The client's changes are in the WAL before this position.
     wrote: WalOffset,
-    /// The result from a home may be in the WAL before this position, even if the client's command made no frame.
+    /// The results from homes are in the WAL before this position. It matters if the client's command made no frame.
     decided: WalOffset,
 }
 
@@ -75,7 +76,8 @@ impl Outgoing {
         }
     }
 
-    /// Returns the room that is left for replies. [Memory](WriteEnd::Memory) keeps the earlier ones.
+    /// Returns the number of bytes that further replies may take. With [`WriteEnd::Memory`], the replies that were
+    /// already sent still count towards `limit`.
     pub(crate) fn room(&self, limit: usize) -> usize {
         let WriteEnd::Memory(sent) = &self.socket else {
             return limit;
@@ -95,7 +97,7 @@ impl Outgoing {
         }
     }
 
-    /// Waits until everything was sent.
+    /// Waits until the replies are released, and then sends all of them.
     pub(crate) async fn finish(&self) -> io::Result<()> {
         self.released().await;
         while !self.is_all_sent() {
@@ -105,7 +107,7 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Takes the bytes of `from`, which becomes empty.
+    /// Moves the bytes of `from` to the end of the buffer. It sends nothing.
     pub(crate) fn append(&self, from: &mut Vec<u8>) {
         let mut bytes = self.bytes.borrow_mut();
         if bytes.is_empty() {
@@ -150,14 +152,15 @@ impl Outgoing {
         self.holds.update(|holds| holds + 1);
     }
 
-    /// Sends what the socket takes, and leaves the rest to the task. With several WALs, the last call sends.
+    /// Releases one hold. The last release sends as much as the socket accepts, and wakes the connection's task to
+    /// send the rest.
     pub(crate) fn release(&self) {
         self.holds.update(|holds| holds.saturating_sub(1));
         if self.holds.get() > 0 {
             return;
         }
 
-        // After an error the connection's task finds the same one.
+        // The connection's task gets the same error when it tries to send.
         if self.send().is_err() || !self.is_all_sent() {
             self.client.enqueue(Push::SendRemaining);
         }
@@ -170,7 +173,8 @@ impl HeldReplies {
         self.0.is_empty()
     }
 
-    /// Makes a client's replies wait for the next commit.
+    /// Holds a client's replies until the next commit is durable. `wrote` is the WAL offset at which the client's own
+    /// changes end, and `decided` that of its results from homes.
     pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: WalOffset, decided: WalOffset) {
         outgoing.hold();
         self.0.push(HeldReply {
@@ -193,8 +197,9 @@ impl HeldReplies {
         }
     }
 
-    /// Sends the replies that depend on nothing after `durable`. If the WAL `is_stuck`, only replies to writes keep
-    /// waiting.
+    /// Sends the replies whose commit is durable, given that the WAL is durable up to `durable`.
+    ///
+    /// If the WAL `is_stuck`, a reply waits only for its client's own changes, and not for those of other clients.
     pub(crate) fn release(&mut self, durable: WalOffset, is_stuck: bool) {
         self.0.retain(|held| {
             let Some(position) = held.position else {

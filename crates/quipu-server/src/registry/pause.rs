@@ -1,4 +1,4 @@
-//! `CLIENT PAUSE`: commands wait for a while.
+//! `CLIENT PAUSE`, which suspends writes or all commands for some time. A shutdown uses the same mechanism.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::clock::monotonic;
 
-/// A duration longer than any stop, in milliseconds.
+/// The duration of the pause during a shutdown, in milliseconds. No shutdown takes that long.
 const UNTIL_STOP: u64 = 3_600_000;
 
 /// The pause of this site's clients.
@@ -18,7 +18,7 @@ pub(crate) struct Pause {
     end: Option<u64>,
     /// True if all commands wait, not only those that write.
     is_for_all: bool,
-    /// True if the server stops. Nothing ends such a pause.
+    /// True during a shutdown. Clients cannot end or change such a pause.
     is_final: bool,
     ended: Rc<Notify>,
 }
@@ -40,7 +40,7 @@ impl Pause {
         self.is_for_all
     }
 
-    /// Returns true once a stop has paused all commands, and closes the connections.
+    /// Returns true in the last phase of a shutdown, in which all commands are paused and connections are closed.
     pub(crate) const fn is_closing(&self) -> bool {
         self.is_final && self.is_for_all
     }
@@ -50,7 +50,8 @@ impl Pause {
         self.end.take_if(|end| *end <= monotonic());
     }
 
-    /// Begins a pause, or extends the current one.
+    /// Begins a pause, or extends the current one. It never shortens or weakens a pause, and does nothing during a
+    /// shutdown.
     pub(crate) fn extend(&mut self, millis: u64, is_for_all: bool) {
         if !self.is_final {
             self.is_for_all = is_for_all || (self.is_for_all && self.is_active());
@@ -74,7 +75,7 @@ impl Pause {
         }
     }
 
-    /// Waits until the pause is over, or was changed.
+    /// Waits until the pause expires, is resumed, or is replaced by that of a shutdown.
     pub(crate) async fn wait_until_over(self) {
         let rest = Duration::from_millis(self.end.unwrap_or(0).saturating_sub(monotonic()));
         let _ = timeout(rest, self.ended.notified()).await;
