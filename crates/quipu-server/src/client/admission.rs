@@ -27,6 +27,9 @@ pub(super) enum Admission {
 }
 
 /// Decides whether a command runs, waits or is refused. The checks are in the same order as in Redis.
+///
+/// It also counts the command against the client's rate limit, and records a denial in `ACL LOG`. If a check fails
+/// while memory is full, it evicts keys, and lets the command retry if that has made room.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
@@ -102,7 +105,7 @@ fn check(
         return Err(Rejection::ReservedKey);
     }
 
-    // The argument of a move is a prefix of keys in all ranges.
+    // The argument of a command that moves a home is a key prefix, which spans all ranges.
     if server.ranges.is_some() && !command.has(flag::MOVES_HOME) && !shard.site.is_witness() {
         server.check_keys(session.client(), command.keys_of(args))?;
     }
@@ -127,7 +130,7 @@ fn check(
     Ok(())
 }
 
-/// Returns true for a command about the connection or the server, and for those of Sentinel clients.
+/// Returns true if a witness accepts a command: one about the connection or the server, or one of Sentinel clients.
 #[cold]
 fn is_for_witness(command: &CommandSpec) -> bool {
     const NAMES: &str = "auth client command config echo hello info latency ping quit reset sentinel shutdown slowlog time";
@@ -136,7 +139,8 @@ fn is_for_witness(command: &CommandSpec) -> bool {
         .any(|name| command.name.split('|').next() == Some(name))
 }
 
-/// Returns true if a command waits for a pause to end, the disk, the right time, or free memory.
+/// Returns true if a command must wait: for eviction to free memory, for the clock to be verified, for the disk to
+/// catch up, or for the end of `CLIENT PAUSE`. In the case of the disk, it also requests a commit.
 #[cold]
 fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &CommandSpec) -> bool {
     let uses_time = command.is_store() || command.writes || command.has(flag::NEEDS_CLOCK);
@@ -171,6 +175,7 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
     } else if session.transaction().is_open() {
         false
     } else if let Some(message) = Publication::of_call(args) {
+        // A message that enters none of the full queues need not wait for them.
         let bypasses = !shard.feeds(global).any(Feed::blocks_publishers)
             && shard
                 .links
@@ -183,7 +188,7 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
     }
 }
 
-/// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.
+/// Returns true if a command publishes, or is a script that has the word `publish` in its code or its arguments.
 fn may_publish(site: &Site, command: &CommandSpec, args: &[impl AsRef<[u8]>]) -> bool {
     let Some(source) = command.script else {
         return command.publishes();

@@ -1,4 +1,4 @@
-//! RDB files for `SYNC` that are not the `dump.rdb` of one shard.
+//! The RDB files that `SYNC` builds on demand: one without keys, or one that joins the files of several shards.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Seek};
@@ -16,7 +16,7 @@ pub(super) enum ExportFilter {
     Nothing,
 }
 
-/// Returns a file without keys, with the functions of a site if there is one.
+/// Returns an RDB file without keys. It has the function libraries of `site`, if that is given.
 pub(super) fn without_keys(site: Option<&Site>) -> io::Result<Vec<u8>> {
     let mut writer = Writer::new(Vec::new())?;
     writer.add(&site.map(Site::export_libraries).unwrap_or_default())?;

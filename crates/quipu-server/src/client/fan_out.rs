@@ -21,7 +21,8 @@ pub(crate) struct Routed<'a> {
     pub(super) args: &'a [&'a [u8]],
 }
 
-/// Returns the range in which a command runs.
+/// Returns the range in which a command runs: that of its first key, if this server holds it. A command without keys
+/// runs in the first range, unless it belongs to a transaction or refers to the previous command.
 #[inline]
 pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -> u16 {
     let first = server.shards.first().range();
@@ -47,8 +48,8 @@ pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -
     }
 }
 
-/// Returns the range of a command that follows the client's previous one. If that range has moved away, it
-/// is the first one, as for a new client. `EXEC` is then redirected by the check of its keys.
+/// Returns the range of the client's previous command, or the first range if that one has moved to another server.
+/// In the second case, the key check of `EXEC` redirects the client.
 #[inline]
 pub(super) fn expected_range(server: &Server, session: &Session) -> u16 {
     session
@@ -68,7 +69,8 @@ pub(super) fn with_range_restored<T>(
     result
 }
 
-/// Calls a function with each shard, also after an error. The reply then waits for all these shards.
+/// Calls a function with each shard, and returns the results or the first error. An error does not skip the other
+/// shards. The client's reply then waits for all shards.
 pub(super) fn in_each_shard<T>(
     server: &mut Server,
     session: &mut Session,
@@ -85,7 +87,8 @@ pub(super) fn in_each_shard<T>(
     })
 }
 
-/// Runs a command in all shards or in a chosen one, or refuses it. Returns false if it runs in `range`.
+/// Handles a command with special routing: runs it in all shards or in a random one, or refuses it. Returns false for
+/// any other command, which the caller must run in `call.range`.
 pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Result<bool> {
     let Routed {
         range,
@@ -131,7 +134,7 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
     Ok(true)
 }
 
-/// Returns true if a command that changes all keys must run at the home of some shard.
+/// Returns true if a command that changes all keys, such as `FLUSHALL`, must run at the home of at least one shard.
 fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>) -> bool {
     let is_at_home = |Shard { site, .. }: &Shard| {
         site.may_forward()
@@ -209,7 +212,7 @@ fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     Ok(page(next, keys))
 }
 
-/// Chooses a shard by its number of keys, so that each key is as likely as the others.
+/// Chooses a range with a probability proportional to its number of keys. Returns `None` if there are no keys.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
     let size = |shard: &Shard| shard.site.database_stats(database).keys;
     let total: usize = server.shards.iter().map(size).sum();

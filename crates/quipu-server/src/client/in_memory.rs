@@ -1,5 +1,5 @@
-//! Commands of a client without a socket. As for any other, replies wait for the WAL, and commands run at their
-//! homes.
+//! Executes commands for a client without a RESP socket, such as an HTTP client. The replies are collected in memory.
+//! As for any other client, they wait for the WAL, and coordinated commands run at their homes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -63,7 +63,7 @@ pub(super) async fn execute(
 
     let mut bytes = outgoing.take_sent();
     if session.out().is_full() {
-        // HTTP can report what RESP cannot, so the connection stays.
+        // A RESP client would be disconnected here. HTTP can report the error instead, so the connection stays open.
         session.client().buffers.set_over_output_limit(false);
         *session.out() = Writer::default();
         session.out().is_resp3 = true;

@@ -1,4 +1,4 @@
-//! New connections.
+//! Opens the ports and the Unix socket for clients, and spawns a task for each accepted connection.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -120,7 +120,7 @@ fn check_overlap(address: SocketAddr) -> io::Result<()> {
     }
 }
 
-/// Opens a port. `::` also accepts IPv4, unless the server has IPv4 addresses, with which that would collide.
+/// Opens a port. `::` also accepts IPv4, unless `has_ipv4`: it would then collide with the server's IPv4 addresses.
 fn bind(address: SocketAddr, has_ipv4: bool) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() {
         TcpSocket::new_v4()
@@ -163,7 +163,7 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
     }
 }
 
-/// Serves the connections from threads of this process, each as its user.
+/// Serves the connections that threads of this process open for `REPLICAOF`. Each arrives with the user to act as.
 pub(crate) async fn accept_own(
     server: ServerHandle,
     mut connections: Receiver<(UnixStream, String)>,

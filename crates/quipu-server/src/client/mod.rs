@@ -1,10 +1,10 @@
 //! The path of a client's command, in order:
 //!
 //! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
-//! 2. `pipeline.rs` parses commands for `session.rs`, which has a `transaction.rs` and `subscriptions.rs`.
-//! 3. `admission.rs` refuses it (`error.rs`) or delays it. `fan_out.rs` chooses its shards.
+//! 2. `pipeline.rs` parses the command. `session.rs`, `transaction.rs` and `subscriptions.rs` have the client's state.
+//! 3. `fan_out.rs` chooses its shards. `admission.rs` may refuse it (`error.rs`) or delay it.
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
-//! 5. `connection.rs` hands the reply over, after what `wait_for.rs` describes. `export.rs` makes RDB files.
+//! 5. `connection.rs` waits if the command blocks (`wait_for.rs`), and sends the reply. `export.rs` makes RDB files.
 //!
 //! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
 

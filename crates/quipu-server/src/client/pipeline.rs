@@ -1,4 +1,6 @@
-//! The execution of the commands in a client's input.
+//! Parses and executes the commands in a client's input, until one has to wait.
+//!
+//! This code never awaits. It returns a [`Stop`], and `connection.rs` does the waiting.
 
 use quipu_site::forwarding::Lookahead;
 use quipu_store::{Output, PREFETCHED, Script};
@@ -15,10 +17,10 @@ use crate::server::eviction::make_room;
 /// Replies are sent when they have grown to this size, even if more commands wait.
 pub(super) const MAX_OUTPUT: usize = 1 << 20;
 
-/// Other clients get their turn after this many bytes of commands. More are not read ahead either.
+/// The number of command bytes after which a pipeline yields to other clients. It also limits a [`CommandBatch`].
 const MAX_INPUT_PER_TURN: usize = 1 << 18;
 
-/// Maximum number of bytes of local commands that travel to the home because a later command does.
+/// The number of input bytes that [`carry`] searches for a later command that goes to the home.
 const MAX_LOOKAHEAD: usize = 64 << 10;
 
 /// The reason why execution stops.
@@ -27,12 +29,12 @@ pub(super) enum Stop {
     Incomplete(usize),
     /// The replies must be sent, and other clients served, before more commands are executed.
     Yield,
-    /// The client waits in a range for a condition, or until a time in milliseconds is over.
+    /// The client waits in a range for a condition, with a timeout in milliseconds. 0 means no timeout.
     Wait(u16, WaitFor, u64),
     /// The client waits for the saves with these ranges and numbers. If the flag is true, it then receives their
     /// files joined into one.
     Saves(Vec<(u16, u64)>, bool),
-    /// A script continues in a range.
+    /// A script has paused, and must be resumed in this range.
     Script(u16, Box<Script>),
     /// The next command waits in a range: for another client's script, the disk, or the end of a pause.
     Retry(u16),
@@ -40,7 +42,7 @@ pub(super) enum Stop {
     Throttle,
     /// The next command waits for results of the forwarded commands before it.
     Drain,
-    /// The next command waits for these results too, unless it can travel to the home with a later command.
+    /// Like `Drain`, unless the next command can be [sent to the home](carry) together with a later one.
     DrainOrCarry,
     /// The connection ends.
     Close,
@@ -60,7 +62,8 @@ impl Stop {
     }
 }
 
-/// Executes the commands at the beginning of the input. Returns the number of bytes that they take.
+/// Executes the commands at the beginning of the input. Returns the number of bytes consumed, and the reason for
+/// stopping.
 pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Stop) {
     let mut at = 0;
     let mut batch = CommandBatch::default();
@@ -107,8 +110,10 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
     (at, Stop::Incomplete(1))
 }
 
-/// Sends a local command to the home with those around it, if a later one in the input goes there anyway.
-/// Running it here would cost a round trip: it must follow the earlier commands, and precede the later ones.
+/// Handles [`Stop::DrainOrCarry`], and returns any other stop unchanged.
+///
+/// A local command after forwarded ones must wait for their results. If a later command in the input goes to the same
+/// home, the local one is forwarded too, which saves a round trip.
 #[cold]
 fn carry(
     server: &mut Server,
@@ -136,7 +141,8 @@ fn carry(
     }
 }
 
-/// Ends the connection with an error, after the replies to all earlier commands.
+/// Replies with a protocol error, and closes the connection. If forwarded commands are pending, it returns
+/// [`Stop::Drain`] instead, so that their replies come first.
 fn refuse_input(session: &mut Session, error: &str) -> Stop {
     if session.has_forwarded() {
         return Stop::Drain;
@@ -157,13 +163,13 @@ struct CommandBatch<'a> {
 }
 
 impl<'a> CommandBatch<'a> {
-    /// Replaces the commands with the complete ones at the beginning of an input, except lines of text.
+    /// Replaces the batch with the complete commands at the beginning of an input. It stops at an inline command.
     fn read(&mut self, input: &'a [u8], is_authorized: bool) {
         self.args.clear();
         self.ends.clear();
         self.names.clear();
 
-        // The password changes the limits for later commands.
+        // Before login, parse one command at a time: `AUTH` raises the size limits of the commands after it.
         let max = if is_authorized { PREFETCHED } else { 1 };
         let mut at = 0;
         while self.ends.len() < max && at < MAX_INPUT_PER_TURN && input.get(at) == Some(&b'*') {
@@ -202,7 +208,8 @@ impl<'a> CommandBatch<'a> {
     }
 }
 
-/// Executes a line of text, or stops at input that is not a complete command. Returns the length used.
+/// Handles input that a [`CommandBatch`] does not parse: executes an inline command, or stops at incomplete or invalid
+/// input. Also returns the length of the command.
 #[inline(never)]
 fn execute_unbatched(
     server: &mut Server,
@@ -225,6 +232,7 @@ fn execute_unbatched(
     }
 }
 
+/// Returns true if an inline command is really a line of an HTTP request.
 fn is_http(args: &[Vec<u8>]) -> bool {
     let is = |name: &str| {
         args.first()

@@ -52,12 +52,13 @@ pub(super) enum ReplyMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
     Unknown,
-    /// The client has called `SENTINEL`, and nothing but the commands of [`Purpose::after`].
+    /// The client has called `SENTINEL`, and otherwise only commands that a Sentinel accepts too.
     Discovery,
     Data,
 }
 
 impl Purpose {
+    /// Returns the purpose after the client has called `command`.
     fn after(self, command: &CommandSpec) -> Self {
         match command.name {
             _ if self == Self::Data => Self::Data,
@@ -69,7 +70,7 @@ impl Purpose {
     }
 }
 
-/// The request of a blocked client.
+/// The request with which a blocked client waits for an element, at the home of its key.
 struct HomeRequest {
     range: u16,
     number: u64,
@@ -95,13 +96,13 @@ pub(crate) struct Session {
     /// The reason for which the pipeline stops after the running command.
     stop: Option<Stop>,
     reply_mode: ReplyMode,
-    /// True if the command wrote messages, which `CLIENT REPLY` does not switch off.
+    /// True if the running command has written push messages, which `CLIENT REPLY` does not suppress.
     has_messages: bool,
     /// The request for the element that the client waits for.
     request: Option<HomeRequest>,
-    /// The other commands that wait for a home, and the replies behind them.
+    /// The non-blocking commands that were forwarded to a home, and the replies that must wait for theirs.
     forwarder: Forwarder,
-    /// The progress of a command that has stopped on its way through the homes of all ranges.
+    /// The progress of a command that runs at the home of each range, while it waits for one of them.
     each_home: Option<EachHome>,
     /// The home to which the running command goes. It stays until the next command is planned.
     destination: Option<Destination>,
@@ -113,7 +114,7 @@ pub(crate) struct Session {
     is_replica: bool,
     pub(super) export_filter: ExportFilter,
     purpose: Purpose,
-    /// The last command, if it was one of the store. It saves the next lookup.
+    /// The previous command, if it was a store command without subcommands. Repeating it needs no lookup.
     last_command: Option<&'static CommandSpec>,
     /// The name of `last_command`, as the client wrote it.
     last_name: Vec<u8>,
@@ -147,7 +148,7 @@ impl Session {
         }
     }
 
-    /// Creates the session of a client over HTTP, which may not call commands without a reply.
+    /// Creates the session of an HTTP client. It may not call commands that only send push messages.
     pub(crate) fn over_http(server: &Server, client: &Rc<Client>) -> Self {
         Self {
             gets_messages: false,
@@ -232,12 +233,12 @@ impl Session {
         self.reads_here
     }
 
-    /// Lets reading commands run at this site even if their keys have a home, or ends that.
+    /// Sets whether read commands run at this site even if their keys have a home, as after `READONLY`.
     pub(crate) const fn set_reads_here(&mut self, reads_here: bool) {
         self.reads_here = reads_here;
     }
 
-    /// Applies `CLIENT REPLY`. Skipping one reply does not switch the later ones on.
+    /// Applies `CLIENT REPLY`. `SKIP` has no effect while replies are off.
     pub(super) fn set_reply_mode(&mut self, mode: ReplyMode) {
         if (self.reply_mode, mode) != (ReplyMode::Off, ReplyMode::SkipNext) {
             self.reply_mode = mode;
@@ -274,7 +275,7 @@ impl Session {
         self.transaction.take_queue()
     }
 
-    /// Marks the transaction as running.
+    /// Marks the transaction as running, and unwatches all keys.
     pub(super) fn start_transaction(&mut self, shards: &mut Shards) {
         self.transaction.start(shards);
     }
@@ -370,7 +371,8 @@ impl Session {
         Ok((shard, global))
     }
 
-    /// Returns the command that `args` call. Most clients repeat the same command many times.
+    /// Looks up the command that `args` call, and records it for `CLIENT LIST` and the connection's [`Purpose`]. The
+    /// previous lookup is cached, because most clients repeat one command many times.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     fn resolve_command(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
@@ -417,7 +419,8 @@ impl Session {
         }
     }
 
-    /// Hands over the replies. They are sent once the changes that they depend on are durable.
+    /// Moves the replies to `outgoing`, and requests the commits that the commands need. The replies are sent once the
+    /// changes that they depend on are durable. May evict clients that exceed `maxmemory-clients`.
     pub(super) fn hand_over(&mut self, server: &mut Server, outgoing: &Rc<Outgoing>) {
         let has_replies = !self.out.bytes.is_empty();
         if has_replies {
@@ -441,7 +444,8 @@ impl Session {
         }
     }
 
-    /// Completes the reply to a command that has waited. It is the only one in the buffer.
+    /// Applies `CLIENT REPLY` and the output limit to the reply of a command that has waited. That reply must be the
+    /// only one in the buffer.
     pub(super) fn end_late_reply(&mut self) {
         self.suppress_reply(0);
         if self.out.is_full() {
@@ -449,7 +453,7 @@ impl Session {
         }
     }
 
-    /// Removes the reply that begins at `start`, if `CLIENT REPLY` has switched it off.
+    /// Removes the reply that begins at `start` if `CLIENT REPLY` has switched it off. Advances the state of `SKIP`.
     #[inline]
     fn suppress_reply(&mut self, start: usize) {
         let has_messages = std::mem::take(&mut self.has_messages);
@@ -467,7 +471,8 @@ impl Session {
         }
     }
 
-    /// Replies once a condition holds, or after some milliseconds. In a transaction, replies at once.
+    /// Replies at once if a condition holds or a transaction is running. Otherwise makes the pipeline stop and wait for
+    /// the condition, for at most `millis` (0 means forever).
     pub(super) fn wait(&mut self, shard: &Shard, global: &Global, wait_for: WaitFor, millis: u64) {
         if self.transaction.is_running() || wait_for.is_reached(shard, global) {
             wait_for.write_reply(shard, &mut self.out);
@@ -526,7 +531,7 @@ impl Session {
         server.global.clients.remove(&self.client);
     }
 
-    /// Updates the state that `CLIENT LIST` shows.
+    /// Updates the state that `CLIENT LIST` shows, and the memory charged for the transaction and the subscriptions.
     fn report_state(&self) {
         let [channels, patterns, shard_channels] =
             TopicKind::ALL.map(|kind| self.subscriptions.count(kind));
@@ -549,8 +554,8 @@ impl Session {
             .set(Buffer::Subscriptions, self.subscriptions.bytes());
     }
 
-    /// Writes the messages that wait for the client. This happens before each command: a client that has just
-    /// unsubscribed or called `RESET` would take a later message for a reply.
+    /// Writes the queued push messages. This happens before each command, because a client that has just unsubscribed
+    /// or called `RESET` would mistake a later message for a reply.
     #[inline]
     pub(super) fn deliver_waiting(&mut self) {
         while self.client.buffers.has_messages()
@@ -573,7 +578,7 @@ impl Session {
         std::mem::replace(&mut self.messages, queue)
     }
 
-    /// Writes a message, and those that wait behind it until there is enough to send.
+    /// Writes a push message, and then further queued ones until the output has reached [`MAX_OUTPUT`].
     pub(super) fn deliver_from(&mut self, first: &Push) {
         self.deliver(first);
         while !self.out.has_reached(MAX_OUTPUT)
@@ -628,7 +633,8 @@ impl Session {
         }
     }
 
-    /// Writes an invalidation. RESP2 knows such messages only as published ones.
+    /// Writes an invalidation. A RESP2 client gets it as a Pub/Sub message, and only if it is a subscribed `REDIRECT`
+    /// target.
     fn deliver_invalidation(&mut self, keys: Option<&[Vec<u8>]>, is_redirected: bool) {
         if self.out.is_resp3 {
             self.out.push(2);

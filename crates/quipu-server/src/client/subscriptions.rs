@@ -1,8 +1,8 @@
 //! The subscriptions of one client.
 //!
-//! A change counts for `PUBLISH` and `PUBSUB` at once. For a strong channel with another home, its reply is
+//! A change affects the counts of `PUBLISH` and `PUBSUB` at once. If a strong channel has another home, the reply is
 //! [deferred](crate::pubsub::confirmations). Further changes can follow meanwhile, so a pipeline takes
-//! one round trip. All other commands wait, because their replies must not overtake.
+//! one round trip. All other commands wait, because their replies must not overtake the deferred ones.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -18,10 +18,10 @@ use crate::pubsub::confirmations::SubscriptionChange;
 use crate::registry::Client;
 use crate::server::Server;
 
-/// The memory of a client's deferred changes from which further ones wait, in bytes.
+/// The maximum memory of a client's deferred changes, in bytes. Beyond it, further changes wait.
 const MAX_DEFERRED: usize = 1 << 20;
 
-/// A call of `SUBSCRIBE`, `UNSUBSCRIBE` or one of their relatives.
+/// A call of `SUBSCRIBE` or `UNSUBSCRIBE`, or of their variants for patterns and shard channels.
 #[derive(Clone, Copy)]
 pub(super) struct SubscriptionCall<'a> {
     pub(super) kind: TopicKind,
@@ -124,7 +124,8 @@ impl Subscriptions {
         wake_links(server);
     }
 
-    /// Returns true if a command must wait for the deferred replies. `None` is an unknown command.
+    /// Returns true if a command must wait for the deferred replies. `None` is an unknown command. Also refreshes
+    /// [`Self::has_deferred`].
     #[cold]
     pub(super) fn must_wait(&mut self, server: &Server, command: Option<&CommandSpec>) -> bool {
         let deferred = server.global.broker.deferred_memory(self.client.id);
@@ -134,7 +135,7 @@ impl Subscriptions {
         self.has_deferred && (!is_change || deferred >= MAX_DEFERRED)
     }
 
-    /// Moves the error reply from `start` on behind the deferred replies, if there are any.
+    /// If replies are deferred, removes the error reply at `start` from `out` and queues it behind them.
     pub(super) fn defer_error(&mut self, server: &mut Server, out: &mut Writer, start: usize) {
         if self.has_deferred {
             self.defer(
@@ -221,8 +222,8 @@ impl Subscriptions {
     }
 }
 
-/// Returns the reachable homes of some topics. Fails if the client subscribes to a topic whose required home is
-/// unreachable.
+/// Returns the other sites that must confirm a change of these topics: their reachable homes. Fails if the client
+/// subscribes to a topic whose required home is unreachable.
 fn homes_to_ask(
     server: &Server,
     call: SubscriptionCall<'_>,

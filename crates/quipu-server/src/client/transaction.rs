@@ -26,7 +26,7 @@ pub(super) type Queued = (&'static CommandSpec, Vec<Vec<u8>>);
 /// The maximum size of the queued commands, in bytes. It is also that of one command.
 const MAX_QUEUED: usize = 1 << 30;
 
-/// The memory that an argument or a watched key takes beside its bytes.
+/// The approximate memory of an argument or a watched key in addition to its bytes.
 const OVERHEAD: usize = 48;
 
 #[derive(Default)]
@@ -52,7 +52,7 @@ impl Transaction {
         }
     }
 
-    /// Marks the transaction as running. The watched keys no longer matter.
+    /// Marks the transaction as running, and unwatches all keys.
     pub(super) fn start(&mut self, shards: &mut Shards) {
         self.unwatch(shards);
         self.stage = TransactionStage::Running;
@@ -139,7 +139,7 @@ impl Transaction {
         self.watched_bytes = 0;
     }
 
-    /// Watches a key of the shard of a range. The key has its stored name.
+    /// Watches a key, given by its stored name, in the site of `range`.
     pub(super) fn watch(&mut self, range: u16, site: &mut Site, key: Vec<u8>) {
         self.range = range;
         if self.watched.iter().all(|watched| watched.name() != key) {

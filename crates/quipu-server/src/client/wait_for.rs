@@ -67,8 +67,8 @@ impl WaitFor {
             && !matches!(self, Self::Element(number) if is_empty(*number))
     }
 
-    /// Ends a wait for an element that has timed out. If the home may just have taken one for it, returns the
-    /// time for which to wait for its answer, in milliseconds.
+    /// Cancels a wait for an element that has no answer yet, and does nothing for any other wait. If the home may just
+    /// have popped an element, returns the time for which to wait for its answer, in milliseconds.
     pub(super) fn withdraw(&self, shard: &mut Shard) -> Option<u64> {
         let Self::Element(number) = *self else {
             return None;

@@ -1,5 +1,7 @@
-//! A client without a socket. It runs the requests of one connection like the commands of any other client:
-//! replies wait for the WAL, and commands run at their homes. Other servers run those of their ranges.
+//! The *caller*: the client that executes the commands of one HTTP connection.
+//!
+//! As for any other client, replies wait for the WAL, and coordinated commands run at their homes. Commands for the
+//! ranges of other servers are proxied to those servers.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -21,10 +23,10 @@ use crate::tasks::Boxed;
 const MIN_CONVERSION: usize = 1 << 20;
 const MAX_CONVERSION: usize = 512 << 20;
 
-/// Work for the client. Only the closure changes threads, so its future need not be `Send`.
+/// A closure that runs with the client. Only the closure crosses the channel, so its future need not be `Send`.
 type Job = Box<dyn for<'a> FnOnce(&'a mut HttpClient) -> Boxed<'a, ()> + Send>;
 
-/// The handle through which requests reach their [`HttpClient`]. If the client is gone, nobody reads the response.
+/// The handle through which requests reach their [`HttpClient`]. Once the client is gone, jobs no longer run.
 #[derive(Clone)]
 pub(super) struct CallerHandle(mpsc::Sender<Job>);
 
@@ -77,7 +79,7 @@ impl CallerHandle {
     }
 }
 
-/// The client of one connection.
+/// The server-side client of one HTTP connection, with its session.
 pub(super) struct HttpClient {
     pub(super) server: ServerHandle,
     pub(super) session: Session,
@@ -106,7 +108,8 @@ impl HttpClient {
         }
     }
 
-    /// Resets the session, and executes `auth` unless it is empty. Returns true if no password was needed.
+    /// Resets the session, and executes the encoded command `auth` unless it is empty. Returns true if the server needs
+    /// no password. Fails if the client is not logged in afterwards.
     pub(super) async fn log_in(&mut self, auth: Vec<u8>) -> Result<bool, Problem> {
         self.session.reset(&mut self.server.borrow_mut());
         self.session.out().is_resp3 = true;
@@ -119,7 +122,7 @@ impl HttpClient {
         }
     }
 
-    /// Executes one command.
+    /// Executes one command, and returns its reply, which can be an error.
     pub(super) async fn call(&mut self, args: &[&[u8]]) -> Reply {
         read_replies(&self.run(encode(args)).await)
             .pop()
@@ -134,7 +137,8 @@ impl HttpClient {
         expect_replies(read_replies(&self.run(commands.concat()).await))
     }
 
-    /// Executes commands, and returns their replies once they need not wait for the WAL any more.
+    /// Executes encoded commands, and returns their encoded replies once they need not wait for the WAL any more. If
+    /// the replies are too large to convert to JSON, a single error replaces all of them.
     pub(super) async fn run(&mut self, input: Vec<u8>) -> Vec<u8> {
         let Self {
             server,

@@ -80,7 +80,7 @@ async fn execute(call: HttpCall, commands: Commands) -> Result<Json<Results>, Pr
         return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));
     }
 
-    // QUIT ends the list, for example.
+    // Replies are missing if a command such as `QUIT` has ended the pipeline.
     results.resize_with(several.len(), || {
         Outcome::Error("ERR this command was not executed".to_owned())
     });

@@ -145,7 +145,7 @@ async fn add(
 ) -> Result<Json<Total>, Problem> {
     if by.is_integer() {
         match call.run_on_path(integers, &[by.as_bytes()]).await {
-            // The value can have decimals.
+            // The stored value may have decimals, so try the other command.
             Err(problem) if problem.is_not_integer() => {}
             reply => return total(&reply?),
         }
@@ -297,7 +297,7 @@ async fn contains(call: HttpCall, _: Nothing) -> Result<Json<Contained>, Problem
     }))
 }
 
-/// Members of a leaderboard that are shown by default.
+/// The number of members of a leaderboard that are shown by default.
 const TOP: u32 = 10;
 
 /// The part of a leaderboard to show.
@@ -354,7 +354,7 @@ async fn read_top(call: HttpCall, part: RankRange) -> Result<Json<Top>, Problem>
     Ok(Json(Top { members, total }))
 }
 
-/// Reads the reply of `ZREVRANGE`, which begins with the first rank.
+/// Converts the reply of `ZREVRANGE WITHSCORES` into entries. The range must begin at the highest score.
 pub(super) fn entries(reply: Reply) -> Vec<Entry> {
     let entry = |(rank, pair): (usize, Reply)| match &mut pair.parts()[..] {
         [Reply::Text(member), Reply::Double(score)] => Some(Entry {

@@ -37,6 +37,7 @@ pub(super) struct Endpoint {
     pub(super) summary: &'static str,
     pub(super) input: fn(&mut SchemaGenerator) -> Schema,
     pub(super) output: fn(&mut SchemaGenerator) -> Schema,
+    /// The media type of the response, or an empty string if it has no body.
     pub(super) media: &'static str,
     headers: &'static [(&'static str, &'static str)],
     start: Arc<HttpHandler>,
@@ -47,13 +48,13 @@ pub(super) struct HttpCall {
     pub(super) caller: CallerHandle,
     /// The variable parts of the path, decoded.
     parts: Vec<Vec<u8>>,
-    /// The id of an event that must count once, however often it is repeated.
+    /// The value of the header `Idempotency-Key`.
     id: Option<Vec<u8>>,
     grant: Option<Arc<Grant>>,
 }
 
 impl HttpCall {
-    /// Reads the parts of the path that have names in `template`.
+    /// Extracts the call from a request. `template` is the endpoint's path, with its variable parts in braces.
     fn new(template: &str, request: &Request) -> Self {
         let both = template.split('/').zip(request.uri().path().split('/'));
         let parts = both
@@ -79,7 +80,7 @@ impl HttpCall {
         }
     }
 
-    /// Describes a request that has no path of its own.
+    /// Creates a call without path variables, for a request on a WebSocket.
     pub(super) const fn without_path(caller: CallerHandle, grant: Option<Arc<Grant>>) -> Self {
         Self {
             caller,
@@ -179,7 +180,7 @@ impl<T: Serialize + JsonSchema + Send> Answer for Json<T> {
     type Content = T;
 
     fn body(self) -> Body {
-        // All values can be written, because names are texts.
+        // Serializing cannot fail, because all map keys are strings.
         serde_json::to_vec(&self.0).unwrap_or_default().into()
     }
 }

@@ -1,6 +1,7 @@
 //! `/v1/events`: the values of keys, the deltas of states, and presence (server-sent events).
 //!
-//! This file checks a request, and `watch.rs` sends its events.
+//! This file checks a request, and `watch.rs` sends its events. `states.rs`, `sources.rs` and `presence.rs` explain
+//! states, sources and presence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -72,7 +73,7 @@ impl Keys {
         values.chain(states).chain(presences).collect()
     }
 
-    /// Checks the keys that a channel adds.
+    /// Checks the keys that a WebSocket channel asks to watch, and converts them into an [`Interest`].
     pub(super) async fn for_socket(self, call: &HttpCall) -> Result<Interest, Problem> {
         if !self.prefix.is_empty() || self.cursors.is_some() {
             let detail = "a socket has no `prefix` or `cursors`";
@@ -132,7 +133,7 @@ fn one_or_several<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Text
 /// A stream of events.
 pub(super) struct EventStream {
     events: Receiver<Bytes>,
-    /// The watch lasts as long as this does.
+    /// Dropping this sender ends the watch.
     updates: Sender<WatchUpdate>,
 }
 
@@ -165,6 +166,7 @@ pub(super) fn endpoints() -> [Endpoint; 2] {
         .map(|(method, summary)| Endpoint::new(method, "/v1/events", summary, begin))
 }
 
+/// Handles `/v1/events`: checks the request, starts a watch, and returns its stream.
 async fn begin(call: HttpCall, mut keys: Keys) -> Result<EventStream, Problem> {
     if keys.key.len() + keys.prefix.len() + keys.state.len() + keys.presence.len() == 0 {
         let hint = "add `?key=KEY` or `?prefix=PREFIX`";
@@ -215,8 +217,8 @@ pub(super) async fn start(
     admitted.await.unwrap_or(Ok(())).map(|()| end)
 }
 
-/// Checks a request as a whole. A key that a token may not read gets an error event instead, because a
-/// page has one stream for all its keys.
+/// Checks a request as a whole, and charges its keys to the client's rate limit. A key that a token may not read does
+/// not fail the request: it gets an error event, because a page has one stream for all its keys.
 async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     let Keys {
         key,
@@ -245,7 +247,7 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
         call.caller.run_job(charge).await?;
     }
 
-    // A user may lack the permission. No token has it for a scan, which reads the names of all keys.
+    // Prefixes need `SCAN`, which reads the names of all keys. No token allows it, and a user's ACL may not.
     if !prefix.is_empty() {
         call.run(&[b"SCAN", b"0", b"COUNT", b"1"]).await?;
         let prefixes = prefix.clone();

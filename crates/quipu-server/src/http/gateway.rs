@@ -41,6 +41,7 @@ impl Gateway {
         self.rules.admit(request, &self.caller).await
     }
 
+    /// Answers a request. Also adds the common headers, charges the response to the client, and counts an error.
     pub(super) async fn respond(&self, request: Request) -> Response<Body> {
         let origin = request.headers().get(ORIGIN).cloned();
         let has_body = request.method() != Method::HEAD;
@@ -74,6 +75,7 @@ impl Gateway {
         }
     }
 
+    /// Admits a request, reads its body, and passes it to its endpoint.
     async fn route(&self, request: Request) -> Result<Response<Body>, Problem> {
         if Rules::is_preflight(&request) {
             return Ok(StatusCode::NO_CONTENT.into_response());

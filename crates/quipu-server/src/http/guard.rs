@@ -1,8 +1,8 @@
 //! The checks before a request is served: pages of other origins, and the password or the token.
 //!
-//! A browser sends requests for any page that it shows. It names the page's origin, except in a GET request
-//! of the same origin. A page can make its own host name lead to this server (DNS rebinding), so without a
-//! password only addresses and `localhost` are accepted as the server's name.
+//! Any page in a browser can send requests to this server. The browser names the page's origin, except in a
+//! same-origin GET request. A page can also make its own host name resolve to this server (DNS rebinding). Without a
+//! password, the header `Host` must therefore be an IP address, `localhost` or the host of an allowed origin.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ const CORS_HEADERS: [(HeaderName, &str); 5] = [
     (ACCESS_CONTROL_MAX_AGE, "600"),
 ];
 
-/// The rules of one address.
+/// The access rules of one listening address.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rules {
     /// The origins whose pages may use the server.
@@ -65,7 +65,7 @@ pub(super) struct Rules {
     pub(super) token_secrets: Vec<String>,
 }
 
-/// The limits of a request that may be served.
+/// The result of admitting a request: its token, and the limit on its body.
 #[derive(Default)]
 pub(super) struct Clearance {
     /// The request's token, if it has one.
@@ -74,18 +74,18 @@ pub(super) struct Clearance {
     pub(super) max_body: Option<usize>,
 }
 
-/// A request extension: an earlier request has already been charged to the client's rate limit for this request.
+/// A request extension that exempts a request from the client's rate limit, because an earlier one was charged for it.
 #[derive(Clone, Copy)]
 pub(super) struct Prepaid;
 
 /// The ratio of a token's largest body to its largest key. A state is sent in base64, with deleted text.
 const BODY_PER_KEY_SIZE: usize = 4;
 
-/// The body that a token may send however small its keys are, in bytes.
+/// The lower bound of the body limit with a token, in bytes. It applies if `http-max-key-size` is small.
 const MIN_BODY_LIMIT: usize = 64 << 10;
 
 impl Rules {
-    /// Checks a request, and logs in.
+    /// Checks the origin and the credentials of a request, and logs the caller in. Public paths need no credentials.
     pub(super) async fn admit(
         &self,
         request: &Request,

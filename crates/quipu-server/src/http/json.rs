@@ -250,7 +250,7 @@ pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
     replies
 }
 
-/// Reads one reply. Returns `None` if it is too deep.
+/// Reads one reply, and advances `bytes` past it. Returns `None` if it is nested too deeply, truncated or malformed.
 fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     if depth > MAX_DEPTH {
         return None;
@@ -315,7 +315,7 @@ impl Reply {
         }
     }
 
-    /// Returns the names and values of a map.
+    /// Returns the names and values of a map. Any other reply has none.
     pub(super) fn pairs(self) -> Vec<(Text, Self)> {
         let Self::Map(pairs) = self else {
             return Vec::new();
@@ -326,7 +326,7 @@ impl Reply {
             .collect()
     }
 
-    /// Returns the parts of a list.
+    /// Returns the elements of a list. Any other reply has none.
     pub(super) fn parts(self) -> Vec<Self> {
         if let Self::List(parts) = self {
             parts
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_survive() {
+    fn arbitrary_bytes_round_trip_through_json() {
         for (bytes, json) in [
             (&b"a/\xc3\xa9"[..], "\"a/é\""),
             (b"\xff\0", "{\"base64\":\"/wA=\"}"),

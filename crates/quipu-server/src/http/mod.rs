@@ -1,7 +1,7 @@
-//! `--http`: JSON over HTTP for programs without a client of Redis.
+//! `--http`: a JSON API over HTTP, for web pages and other programs without a Redis client.
 //!
-//! Each connection has a [client](caller) of its own in the server, which runs its requests. `axum` needs
-//! futures that can change threads, and the store cannot, so requests reach that client by a channel.
+//! Each connection has a [client](caller) of its own in the server, the *caller*, which runs its requests. `axum`
+//! needs `Send` futures and the server's state is not `Send`, so requests reach the caller over a channel.
 //!
 //! - `gateway.rs`: the path of a request. `socket/`: requests and events on a WebSocket.
 //! - `caller.rs`: a connection's client. `guard.rs`: request checks. `timeouts.rs`: slow clients.
@@ -10,7 +10,7 @@
 //! - `data_types.rs`, `commands.rs`, `states.rs`, `sources.rs`, `presence.rs`, `events.rs`, `status.rs`,
 //!   `openapi.rs`: the endpoints.
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
-//! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: the errors that its retry gets again.
+//! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: its errors, which are kept for a retry.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch.
 
 mod caller;
@@ -153,7 +153,7 @@ impl HttpListener {
         let is_encrypted = server.borrow().global.config.has_only_tls();
         let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
 
-        // Without it, responses are only slower.
+        // A failure is harmless: responses are only slower.
         let _ = socket.set_nodelay(true);
         let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await
         else {

@@ -38,7 +38,7 @@ const COMMANDS: [(Effect, &str); 4] = [
     ),
 ];
 
-/// The estimated memory of a field or a member beside its bytes.
+/// The estimated memory of a field or a member in addition to its bytes.
 const ENTRY_OVERHEAD: usize = 40;
 
 /// Returns the effect and the key of a command, if it is on the list.
@@ -58,10 +58,10 @@ pub(super) fn effect_of<'a>(args: &[&'a [u8]]) -> Option<(Effect, &'a [u8])> {
     Some((*effect, key))
 }
 
-/// The check of the commands of one request.
+/// A checker for the commands of one request with a token.
 pub(super) struct Permits<'a> {
     grant: &'a Grant,
-    /// The key and the size of each addition that was permitted, and has not run yet.
+    /// The key and the estimated size of each write that was permitted, and has not run yet.
     added: Vec<(Vec<u8>, usize)>,
 }
 
@@ -73,7 +73,8 @@ impl<'a> Permits<'a> {
         }
     }
 
-    /// Checks the right for a command, and the rate and the size of its key.
+    /// Checks that the token allows a command. A write also counts against the rate of its key, and must keep the
+    /// estimated size of that key within `http-max-key-size`.
     pub(super) async fn check(
         &mut self,
         caller: &mut HttpClient,
@@ -138,7 +139,7 @@ pub(super) fn admit_write(
     Ok(())
 }
 
-/// Counts a request against the client's rate.
+/// Counts a request against the client's rate limit, or fails if the limit is reached.
 pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), AccessError> {
     let limit = server.tunables.http_client_rate;
     let account = Account::Client(grant.client().to_owned());

@@ -1,4 +1,4 @@
-//! `/v1/presence`: who is looking at a key, with values such as a name and a cursor.
+//! `/v1/presence`: the pages that are currently viewing a key, each with a value such as a name or a cursor.
 //!
 //! Nothing is stored. Each message is published on a channel of the key, which reaches all sites, and becomes the
 //! data of an event unchanged. The server adds a message when a page's stream opens and when it closes.
@@ -21,7 +21,7 @@ use super::token::{Grant, Right};
 use crate::server::quotas::Account;
 use crate::server::{Server, ServerHandle};
 
-/// The beginning of the channels.
+/// The prefix of the Pub/Sub channel of a key's presence.
 const PREFIX: &[u8] = b"quipu:presence:";
 
 /// The maximum size of a message, in bytes.
@@ -101,7 +101,8 @@ fn channel_of(key: &[u8]) -> Vec<u8> {
     [PREFIX, key].concat()
 }
 
-/// Returns a message as the data of an event. Any Redis client can publish, so it may be something else.
+/// Returns a message as the data of an event, or `None` unless it looks like a JSON object on one line. Any Redis
+/// client can publish on the channel.
 pub(super) fn data_of(message: &[u8]) -> Option<&str> {
     str::from_utf8(message)
         .ok()
@@ -142,7 +143,7 @@ impl Presence {
         Ok(presence)
     }
 
-    /// Ends the presence while the stream stays open.
+    /// Unsubscribes from the key's channel, and ends the presence while the stream stays open.
     pub(super) fn end(self, caller: &mut HttpClient) {
         caller
             .session
@@ -186,7 +187,7 @@ impl Presence {
 
 impl Drop for Presence {
     fn drop(&mut self) {
-        // A page opens its next stream before it closes the previous one.
+        // A page opens its next stream before it closes the previous one, so only its last stream announces the end.
         if let Ok(mut server) = self.server.try_borrow_mut()
             && server.quotas.close_stream(&self.account())
         {

@@ -162,7 +162,7 @@ impl Problem {
         }
     }
 
-    /// Describes the error reply to a command.
+    /// Describes the error reply to a command. For a `QUIPU.*` command, the default hint refers to the Quipu manual.
     pub(super) fn of_call(args: &[&[u8]], error: &str) -> Self {
         let is_quipu_command = args
             .first()
@@ -208,7 +208,7 @@ impl Problem {
         Self::of_reply(CONNECTION_CLOSED)
     }
 
-    /// Asks for the password.
+    /// Describes a request that lacks the password.
     pub(super) fn no_password() -> Self {
         Self::new(
             StatusCode::UNAUTHORIZED,

@@ -1,7 +1,7 @@
-//! The errors of a source's latest batch with rejected commands. A client that has lost the response gets them
-//! with its retry.
+//! The errors of the rejected commands of a [source](super::sources). They are stored in a key, so that a client that
+//! has lost the response gets them again when it retries.
 //!
-//! A client sends its next batch only after a response, so one batch is enough.
+//! A client sends its next batch only after a response, so only the latest batch with errors is kept.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const MAX_ERROR: usize = 256;
 pub(super) struct Rejections(BTreeMap<u64, String>);
 
 impl Rejections {
-    /// Returns the key that holds the rejections, beside the key of their source.
+    /// Returns the key that holds the rejections, given the key of their source.
     pub(super) fn key_of(source: &[u8]) -> Vec<u8> {
         [source, b":refused"].concat()
     }
@@ -42,7 +42,7 @@ impl Rejections {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        // Numbers and texts can always be written.
+        // Serializing numbers and strings cannot fail.
         serde_json::to_vec(&self.0).unwrap_or_default()
     }
 

@@ -1,4 +1,5 @@
-//! The commands of an outbox's batch that share one position, and the transaction that runs them.
+//! A *part* of an [outbox's batch](super::sources): the commands that share one position, and the transaction that
+//! runs them.
 //!
 //! The transaction stores the [rejections](super::rejections) that are known by then. Since format 7, it also stores
 //! the [errors](BatchErrors) that only its execution shows. A second transaction adds these to the rejections, which
@@ -49,10 +50,12 @@ pub(super) struct SourcePart<'a> {
 
 /// The next step of a part.
 enum PartStage {
+    /// Run the transaction.
     Run,
-    /// The source has another position than expected, or a command was rejected when it was queued.
+    /// Read the source's position and the stored errors from the home. This is needed if the position is not the
+    /// expected one, or if a command was rejected when it was queued.
     Recall,
-    /// The transaction has shown further errors.
+    /// Store the errors that only running the transaction has revealed.
     Store,
     Done,
     Failed(Problem),
@@ -107,7 +110,7 @@ impl<'a> SourcePart<'a> {
         Ok(self.position)
     }
 
-    /// Reads the position without the home. The transaction fails if it is stale.
+    /// Returns the command that reads the position at this site. If that is stale, the transaction fails later.
     pub(super) fn position_request(&self) -> Vec<Vec<u8>> {
         vec![get(&self.source)]
     }
@@ -121,7 +124,7 @@ impl<'a> SourcePart<'a> {
         Ok(())
     }
 
-    /// Asks for the source's position, and for the outcomes of the commands up to it.
+    /// Returns the commands that read the source's position at the home, and the stored errors of earlier commands.
     pub(super) fn recall_request(&self) -> Vec<Vec<u8>> {
         let PartStage::Recall = self.stage else {
             return Vec::new();
@@ -134,6 +137,7 @@ impl<'a> SourcePart<'a> {
         ]
     }
 
+    /// Marks the commands up to the position as repeated, or gives them their stored errors.
     pub(super) fn on_recall(&mut self, replies: Vec<Reply>) -> Result<(), Problem> {
         let [position, rejections, errors] = expect_replies(replies)?;
         let mut rejections = Rejections::decode(rejections);
@@ -157,7 +161,7 @@ impl<'a> SourcePart<'a> {
         Ok(())
     }
 
-    /// Runs the commands without an outcome, and moves the source to the last one.
+    /// Returns the transaction that runs the commands without an outcome, and advances the source to the last command.
     pub(super) fn transaction(&self) -> Vec<Vec<u8>> {
         let PartStage::Run = self.stage else {
             return Vec::new();
@@ -189,6 +193,8 @@ impl<'a> SourcePart<'a> {
         commands
     }
 
+    /// Records the outcomes of the transaction, and chooses the next step. Fails on an error that is not the final
+    /// rejection of one of the batch's commands.
     pub(super) fn on_transaction(&mut self, mut replies: Vec<Reply>) -> Result<(), Problem> {
         let numbers = self.numbers();
         let has_store = self.stores_rejections();
@@ -246,7 +252,7 @@ impl<'a> SourcePart<'a> {
         Ok(())
     }
 
-    /// Stores the rejections that the transaction could not know.
+    /// Returns the transaction that stores the errors that were unknown before the commands ran.
     pub(super) fn late_rejections(&self) -> Vec<Vec<u8>> {
         let PartStage::Store = self.stage else {
             return Vec::new();
@@ -260,13 +266,14 @@ impl<'a> SourcePart<'a> {
         ]
     }
 
-    /// Ignores a failure, because the response still has the errors.
+    /// Completes the part. A failure to store the errors is ignored, because the response still has them.
     #[expect(clippy::unnecessary_wraps, reason = "all steps have one signature")]
     pub(super) fn on_stored(&mut self, _: Vec<Reply>) -> Result<(), Problem> {
         self.stage = PartStage::Done;
         Ok(())
     }
 
+    /// Returns the number of the part's last command.
     fn last(&self) -> u64 {
         self.commands
             .last_key_value()

@@ -1,4 +1,5 @@
-//! `/v1/sources`: the outbox of a client that works offline. Each of its commands runs once.
+//! `/v1/sources`: runs each command of a client's *outbox* exactly once. The outbox is the queue in which the client
+//! keeps its writes until they are acknowledged, also while it is offline.
 //!
 //! A *source* numbers its commands, and its *position* is the number of the last one that has run. A batch is
 //! a transaction that begins with `QUIPU.FROM`, so the position changes together with the keys.
@@ -38,7 +39,7 @@ pub(super) fn endpoint() -> Endpoint {
     Endpoint::new(Method::POST, "/v1/sources/{name}", summary, submit)
 }
 
-/// Checks the name of a source or of a page. It is random, and long enough that nobody guesses it.
+/// Validates the name of a source or of a page. The client chooses it at random, and it must be too long to guess.
 pub(super) fn parse_client_name(name: &[u8]) -> Result<&str, Problem> {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
     let is_valid = (16..=64).contains(&name.len()) && name.iter().all(is_allowed);
@@ -59,7 +60,8 @@ pub(super) fn key_of(source: &str) -> String {
     format!("{OUTBOX_PREFIX}{source}")
 }
 
-/// Returns the end of a source's key for the commands on `key`. On a sharded server, it selects the key's slot.
+/// Returns the suffix of a source's key for commands on `key`. On a sharded server, it is a hash tag for the slot of
+/// `key`. Otherwise it is empty.
 pub(super) fn slot_suffix(server: &Server, key: &[u8]) -> String {
     if server.ranges.is_some() {
         format!(":{{{}}}", tag_for(slot(key)))
@@ -109,7 +111,8 @@ async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>
 }
 
 impl SourceBatch {
-    /// Returns the rejection of each command that may not run. Fails if the client must try again later.
+    /// Returns the rejection of each command, or `None` if it may run. Charges the commands to a token's rate limits.
+    /// Fails if the token is read-only, or if the client must try again later.
     async fn check(
         &self,
         caller: &mut HttpClient,
@@ -212,12 +215,12 @@ impl SourceBatch {
     ) -> Vec<SourcePart<'_>> {
         let mut parts = BTreeMap::new();
         for ((number, args), outcome) in (self.first..).zip(&self.commands).zip(outcomes) {
-            // A command without a key is refused, and any slot can remember that.
+            // A command without a key is rejected, and any slot can store that rejection.
             let key = args.get(1).map_or(&[][..], Text::as_ref);
             let part = parts
                 .entry(server.ranges.is_some().then(|| slot(key)))
                 .or_insert_with(|| {
-                    // Most batches follow the previous one, which saves a round trip to the source's home.
+                    // Assume that the batch directly follows the previous one. That saves a round trip to the home.
                     SourcePart::new(
                         [source, slot_suffix(server, key).as_bytes()].concat(),
                         self.first - 1,

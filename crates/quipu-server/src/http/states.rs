@@ -1,4 +1,7 @@
-//! `/v1/states`: states of the library, which a client synchronizes in both directions.
+//! `/v1/states`: keys that hold a *state*, which is a CRDT of `quipu-crdt`. A client keeps a replica, and exchanges
+//! deltas with the server in both directions.
+//!
+//! A *generation* identifies one creation of a key, so a client notices if the key was removed and created again.
 
 use axum::http::Method;
 use quipu_crdt::dynamic::{AnyError, AnyState};
@@ -192,7 +195,7 @@ impl Offer {
                 .await?;
             exchanged.version = Base64::of(version);
             if exchanged.delta.is_none() && exchanged.version.is_some() {
-                // The key is new.
+                // The key did not exist at the first read, so read what the client lacks now.
                 exchanged.delta = match caller.call_all([since]).await {
                     Err(problem) if problem.is_temporary() => return Err(problem),
                     replies => replies.ok().and_then(|[delta]| Base64::of(delta)),

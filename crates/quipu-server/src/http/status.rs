@@ -63,6 +63,7 @@ pub(super) fn endpoints() -> [Endpoint; 3] {
 }
 
 async fn health(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
+    // The empty job shows that the server's event loop responds.
     call.caller.with_server(|_| ()).await;
     Ok(Json(State {
         status: "alive",

@@ -25,7 +25,8 @@ const MAX_VALUES: usize = 2_000_000;
 /// The parts of a response up to this size are sent in one write.
 const MAX_JOINED: usize = 64 << 10;
 
-/// A body gets one more second for this many bytes, so that a slow upload completes and a trickle does not.
+/// The number of received bytes that extend a body's deadline by one second. A slow upload thus completes, but a client
+/// cannot keep a request open by sending a few bytes at a time.
 const BYTES_PER_SECOND: usize = 1 << 10;
 
 /// Reads a whole body, and counts it as the client's input. A token has a `max_body` of its own, in bytes.
@@ -106,7 +107,7 @@ fn too_large(detail: String) -> Problem {
     )
 }
 
-/// Counts the values of a JSON text without parsing it.
+/// Estimates the number of values in a JSON text without parsing it.
 fn count_values(json: &[u8]) -> usize {
     let mut count = 0;
     let mut is_in_string = false;
@@ -122,7 +123,8 @@ fn count_values(json: &[u8]) -> usize {
     count
 }
 
-/// The sending half of a connection. It fails if the client stops reading, and counts down its output.
+/// The sending half of a connection. It fails if the client stops reading, and subtracts the sent bytes from the
+/// client's response buffer.
 pub(super) struct TimedWriter<'a> {
     socket: WriteEnd,
     buffers: &'a Buffers,

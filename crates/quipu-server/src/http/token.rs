@@ -129,7 +129,7 @@ pub(super) fn is_token(credential: &str) -> bool {
 fn read_claims(claims: &Value, now: u64) -> Result<Claims, TokenError> {
     let invalid = |name, expected| TokenError::InvalidClaim { name, expected };
 
-    // Later times are milliseconds by mistake, and would make a token that never expires.
+    // A time of 10^11 or more is in milliseconds by mistake, and would make a token that never expires.
     let time = |name: &'static str| {
         let seconds = claims[name]
             .as_f64()

@@ -1,4 +1,4 @@
-//! The work that waits for a reader of events.
+//! The backlog of an event stream: the changes that are not sent to its reader yet.
 //!
 //! Only the names of changed keys wait. Their values are read when they can be sent, so a reader that lags
 //! misses intermediate values and no final one.
@@ -13,7 +13,7 @@ use super::values::MAX_ENTRIES;
 /// starts over.
 const MAX_BACKLOG: usize = 8 << 20;
 
-/// Bytes that a waiting name takes beside its length.
+/// The approximate memory of a queued name in addition to its bytes.
 const KEY_OVERHEAD: usize = 64;
 
 /// A key, and the kind of events that a reader has requested for it.
@@ -35,6 +35,7 @@ impl Subject {
     }
 }
 
+/// The backlog of one reader.
 #[derive(Default)]
 pub(super) struct Unsent {
     /// The changed keys, oldest first, so that a busy key does not hold back the others.
@@ -84,7 +85,8 @@ impl Unsent {
         std::mem::take(&mut self.ready)
     }
 
-    /// Returns the next key, if one is known.
+    /// Removes and returns the oldest changed key. If none is queued, it first runs one step of a pending scan. That
+    /// step may find nothing, so `None` does not mean that the backlog is empty.
     pub(super) async fn next(&mut self, caller: &mut HttpClient) -> Option<Subject> {
         if self.queue.is_empty()
             && let Some((pattern, cursor)) = self.scans.pop()

@@ -36,7 +36,8 @@ pub(super) struct Event {
 /// The result of reading a key.
 pub(super) enum Reading {
     Complete(Event),
-    /// A source has moved during the read, so the value may or may not include its commands.
+    /// A source's position has changed during the read, or could not be read. The value may or may not include the
+    /// source's latest commands, so the key must be read again.
     Torn,
     /// The user may not read the key.
     Denied,
@@ -102,7 +103,8 @@ pub(super) async fn read_key(
     }))
 }
 
-/// Returns the command that reads a type. It asks lists and sorted sets for one entry too many.
+/// Returns the command that reads a key of a type, or `None` if events cannot show that type. For lists and sorted
+/// sets it requests one extra entry, which reveals truncation.
 fn read_command(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     let count = MAX_ENTRIES.to_string();
     let count = count.as_bytes();

@@ -1,4 +1,6 @@
-//! The sending of events to one reader: a stream of server-sent events, or a channel of a WebSocket.
+//! Sends events to one *reader*: a stream of server-sent events, or a channel of a WebSocket.
+//!
+//! A watch uses `CLIENT TRACKING`. When a key is invalidated, the watch reads it again and sends the new value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -87,7 +89,7 @@ pub(super) enum AnyEvent {
     },
 }
 
-/// A stream that counts for the metrics and for its client's limit, until it is dropped.
+/// A guard that counts an open stream in the metrics and against its client's limit, until it is dropped.
 struct OpenStream {
     server: ServerHandle,
     account: Option<Account>,
@@ -189,8 +191,9 @@ pub(super) struct Watcher {
     cursors: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The key and the base64 of the reader's latest delta.
     uploaded: Option<(Vec<u8>, String)>,
-    /// The keys whose last read has failed, and the time at which that is reported next.
+    /// The keys whose last read has failed.
     unreadable: BTreeSet<Subject>,
+    /// The monotonic time at which the next outage event is due.
     outage_at: u64,
     /// True while a channel waits for a new token. Nothing is sent meanwhile.
     is_expired: bool,
@@ -236,9 +239,9 @@ impl Watch {
 impl Watcher {
     /// Sends events until the reader has gone or lags too much, or its token has expired.
     pub(super) async fn follow(mut self, caller: &mut HttpClient) {
-        // The session would mix the messages into replies.
+        // Take the push messages from the session, which would otherwise write them between its replies.
         let mut messages = caller.session.replace_messages(mpsc::unbounded_channel().1);
-        // A reader sees what this site has, even if another one decides about the key.
+        // Read keys at this site, even if another site is their home.
         caller.session.set_reads_here(true);
 
         // A stream of server-sent events has all of its keys in the first update.
@@ -284,6 +287,7 @@ impl Watcher {
             .set_tracking(caller.session.client(), Some(mode));
     }
 
+    /// Runs the event loop of the watch: applies updates, queues invalidated keys, and sends chunks and keepalives.
     async fn send(
         &mut self,
         caller: &mut HttpClient,
@@ -370,7 +374,8 @@ impl Watcher {
         Some(Duration::from_millis(self.outage_at - now))
     }
 
-    /// Asks a channel for a new token. Breaks if the reader cannot send one, or has not in time.
+    /// Handles an expired token: asks a WebSocket channel for a new one. Breaks for server-sent events, which cannot
+    /// renew a token, and if the renewal has timed out.
     async fn expire(&mut self) -> ControlFlow<()> {
         let Framing::Lines { channel, .. } = self.watch.framing else {
             return ControlFlow::Break(());
@@ -402,6 +407,8 @@ impl Watcher {
         }
     }
 
+    /// Adds keys to the watch. New sources make all watched values be sent again. Fails if a reader with a token would
+    /// have too many keys.
     fn add_all(&mut self, caller: &mut HttpClient, interest: Interest) -> Result<(), Problem> {
         let is_new =
             |subject: &&Subject| !self.subjects.contains(subject) && !self.denied.contains(subject);
@@ -576,6 +583,7 @@ impl Watcher {
         chunk
     }
 
+    /// Records whether a read has succeeded. The first unreadable key starts the timer of the outage event.
     fn set_readable(&mut self, subject: Subject, is_readable: bool) {
         if is_readable {
             self.unreadable.remove(&subject);

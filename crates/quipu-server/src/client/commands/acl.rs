@@ -109,8 +109,8 @@ pub(super) fn setuser(
     OK
 }
 
-/// Applies rules to the stored user `default`, if the result has no password. Each site then keeps its own
-/// `requirepass`.
+/// Applies rules to the stored user `default`, which lacks this site's `requirepass`. Returns the result only if it is
+/// still `nopass`. Storing that result lets each site keep its own `requirepass`.
 fn without_site_password(site: &Site, rules: &[&str]) -> Option<User> {
     let stored = stored_users(catalog(), site).remove(DEFAULT);
     let mut user = stored.unwrap_or_else(|| User::unlimited(catalog()));
@@ -131,7 +131,7 @@ pub(super) fn deluser(
     }
 
     let before = Arc::clone(server.acl.users());
-    // Another range can still have a user that is unknown here.
+    // Unknown names are removed too, because another range can still have such a user.
     server.store_users(
         range,
         &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>(),

@@ -8,7 +8,7 @@ use crate::server::Server;
 /// The maximum length of the name of a client or its library. The slow log and the ACL log keep copies.
 const MAX_NAME: usize = 4096;
 
-/// Returns a name if it is valid. `what` is the subject of the error.
+/// Validates the name of a client or a library, and returns a copy. `what` begins the error message.
 pub(super) fn checked_name(what: &str, name: &[u8]) -> Result<Vec<u8>> {
     if name.len() > MAX_NAME {
         Err(format!("ERR {what} cannot be longer than {MAX_NAME} bytes.").into())
@@ -91,7 +91,7 @@ pub(super) fn unpause(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
     OK
 }
 
-/// Replies with 1 if the client's command was waiting.
+/// `CLIENT UNBLOCK`: ends another client's wait. Replies with 1 if that client was blocked, and otherwise with 0.
 pub(super) fn unblock(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     let block = match args {
         [_] => Block::TimedOut,
@@ -164,7 +164,7 @@ pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resu
     ))
 }
 
-/// Replies with the number of disconnected clients, or with `OK` if the only argument is an address.
+/// `CLIENT KILL`: replies with the number of disconnected clients, or with `OK` if the only argument is an address.
 pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let filter = match args {
         [address] => ClientFilter {
@@ -201,7 +201,7 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
 enum ClientKind {
     Normal,
     Subscriber,
-    /// Matches no client, because sites are linked in another way.
+    /// `master` or `replica`. It matches no client, because sites replicate over links.
     Replication,
 }
 

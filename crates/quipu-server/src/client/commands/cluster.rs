@@ -1,4 +1,7 @@
-//! `CLUSTER`: the servers over which the keys are spread.
+//! `CLUSTER`: describes the ranges and their holders in the terms of Redis Cluster.
+//!
+//! The preferred holder of a range is reported as its master. A *standby* is a server that is the preferred holder of
+//! no range, and is reported as a replica.
 
 use super::{OK, Response, Result, array, integer, map, text};
 use crate::client::session::Session;
@@ -49,14 +52,15 @@ pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> 
     )))
 }
 
-/// A server, with the ranges that it serves. A standby serves none, and has the id of its primary.
+/// A server, with the ranges of which it is the preferred holder.
 struct NodeEntry {
     node: Node,
     ranges: Vec<Range>,
+    /// The id of the preferred holder of the server's first range. A standby is reported as its replica.
     primary: String,
 }
 
-/// Returns each server once.
+/// Regroups the holders of each range into one entry per server.
 fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
     let mut entries: Vec<NodeEntry> = Vec::new();
     for (range, nodes) in ranges {
@@ -108,7 +112,7 @@ fn describe(Node { id, host, port, .. }: &Node, role: &str) -> Response {
 }
 
 impl NodeEntry {
-    /// Returns the line of `CLUSTER NODES`. There are no ports between servers, so these are 0.
+    /// Returns the line of `CLUSTER NODES`. There is no cluster bus, so its port is 0.
     fn line(&self) -> String {
         let Self {
             node:
@@ -165,6 +169,7 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     Ok(Response::array(standbys.map(NodeEntry::line)))
 }
 
+/// `CLUSTER COUNT-FAILURE-REPORTS`: replies with 0 for any known node, because servers send no failure reports.
 pub(super) fn failure_reports(
     server: &mut Server,
     session: &mut Session,

@@ -11,7 +11,7 @@ use super::{Response, Result, SYNTAX, array, catalog, find, find_by_name, is, ma
 use crate::client::session::Session;
 use crate::server::Server;
 
-/// Returns the commands with these names, or all without their subcommands if there are no names.
+/// Returns the command for each name, or `None` for an unknown one. Without names, returns all top-level commands.
 fn select_specs(names: &[&[u8]]) -> Vec<Option<&'static CommandSpec>> {
     match names {
         [] => specs()
@@ -30,7 +30,7 @@ pub(super) fn count(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     Ok(select_specs(&[]).len().into())
 }
 
-/// Writes one command after the other, so that the output limit applies if names are repeated.
+/// `COMMAND INFO`. Each command is written directly, so that the output limit stops a call that repeats many names.
 pub(super) fn info(_: &mut Server, session: &mut Session, names: &[&[u8]]) -> Result {
     let specs = select_specs(names);
     session.out().array(specs.len());
@@ -97,7 +97,7 @@ pub(super) fn getkeys<const WITH_FLAGS: bool>(
     )))
 }
 
-/// Returns the ten fields of a command. There are no tips.
+/// Returns the ten fields that `COMMAND INFO` has for a command. The field of command tips is always empty.
 fn describe(spec: &CommandSpec) -> Response {
     let KeyRange { first, last, step } = spec.key_range;
     let none = || Response::Set(Vec::new());

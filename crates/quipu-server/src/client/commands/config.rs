@@ -117,7 +117,8 @@ pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&
     OK
 }
 
-/// Returns a setting as the file must have it. The processes of a machine divide that file's `maxmemory`.
+/// Returns the value to write to the configuration file. There, `maxmemory` is the total of all processes of the
+/// machine.
 fn value_in_file(server: &Server, name: &str) -> Option<String> {
     let config = &server.global.config;
     match &config.ranges {

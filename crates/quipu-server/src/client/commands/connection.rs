@@ -1,4 +1,4 @@
-//! Commands that client libraries and tools send first.
+//! Commands about the connection, such as `HELLO`, `AUTH` and `SELECT`, and simple ones about the server.
 
 use quipu_store::Output;
 
@@ -55,7 +55,7 @@ pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]
     )))
 }
 
-/// Takes a snapshot of each shard, which compacts its WAL.
+/// Requests a snapshot of each shard, which compacts its WAL.
 pub(super) fn bgrewriteaof(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     for site in server.shards.sites_mut() {
         site.request_snapshot();
@@ -117,7 +117,7 @@ pub(super) fn auth(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
     }
 }
 
-/// Makes the client act as a user. `command` is named in the ACL log if the password is wrong.
+/// Authenticates the client as a user. A failure is recorded in `ACL LOG` under the name `command`.
 fn log_in(
     server: &mut Server,
     session: &mut Session,

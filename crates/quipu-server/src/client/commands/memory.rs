@@ -1,4 +1,4 @@
-//! `MEMORY` about the server. `MEMORY USAGE` is a command of the store.
+//! The subcommands of `MEMORY` that concern the whole server. The store implements `MEMORY USAGE`.
 
 use quipu_site::{DatabaseStats, KeyspaceStats, WalOffset};
 use quipu_store::DATABASES;
@@ -62,7 +62,7 @@ pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
     Ok(stats.and(databases))
 }
 
-/// Explains what takes more memory than it should.
+/// `MEMORY DOCTOR`: lists the likely causes of high memory use.
 pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
     let site = &server.shard(range)?.site;
@@ -121,7 +121,7 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
     }))
 }
 
-/// Frees the changes that are kept for other sites, which can read them from the disk.
+/// `MEMORY PURGE`: frees the frames that are cached for other sites. Links can still read them from the disk.
 pub(super) fn purge(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     for shard in server.shards.iter_mut() {
         shard.wal.free_frames(WalOffset::MAX);

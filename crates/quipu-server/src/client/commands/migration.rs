@@ -1,4 +1,4 @@
-//! Commands for moving from Redis and to it.
+//! Commands for migrating to and from Redis: `SAVE` and `SYNC` export RDB files, and `REPLICAOF` follows a Redis.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::migration::state::{Following, take_interruption};
 use crate::net::remote::Remote;
 use crate::server::{Server, sentinel};
 
-/// Replies when the `dump.rdb` of each shard is complete. Other clients are served meanwhile.
+/// `SAVE`: replies when the `dump.rdb` of each shard is complete. Other clients are served meanwhile.
 pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     session.save_all(&mut server.shards);
     Ok(Response::Written)
@@ -75,7 +75,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
     Ok(Response::Written)
 }
 
-/// Fails, because only `SYNC` is supported. Replicas then try that.
+/// `PSYNC`: marks the client as a replica, and fails. A replica then falls back to `SYNC`, which refuses it too.
 pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     session.mark_as_replica();
     Err("ERR this server has no replicas".into())

@@ -1,4 +1,4 @@
-//! `LATENCY`, `SLOWLOG` and `MONITOR`: observing commands.
+//! `LATENCY`, `SLOWLOG` and `MONITOR`: the commands that report on other commands.
 
 use super::{OK, Response, Result, array, integer, is, map, text, wrong_subcommand};
 use crate::client::session::Session;

@@ -68,8 +68,8 @@ pub(super) fn publish<const IS_SHARDED: bool>(
 
 /// `QUIPU.RELAY channel message`: delivers a message that another server has published.
 ///
-/// With the option `DROPPED`, the message lists the channels on which that server has dropped some. With
-/// `AFTER` it is a stamp, and the connection waits until this server has those writes.
+/// With the option `DROPPED`, the message lists the channels on which that server has dropped messages. With `AFTER`,
+/// it is a stamp, and the connection waits until this server has the writes of that stamp.
 pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     match args {
         [channel, payload] => Ok(server
@@ -92,7 +92,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             };
             let version = wire::decode(version).map_err(|_| SYNTAX)?;
 
-            // No client reads a range here that this server lacks, or is still loading.
+            // If this server lacks the range or is still loading it, no client can read stale data here.
             let shard = server
                 .shards
                 .get(range)

@@ -1,7 +1,7 @@
 //! `QUIPU.REPLAY`: the server's side of following a Redis and of importing its commands.
 //!
-//! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open.
-//! So no signal, crash or restart leaves keys that never expire.
+//! The TTLs of replayed commands are *held*, which means that their keys do not expire, only while a replaying
+//! connection is open. A signal, a crash or a restart therefore cannot leave keys that never expire.
 
 use quipu_site::Site;
 use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key};
@@ -56,7 +56,8 @@ fn first_error(results: impl Iterator<Item = Result<()>>) -> Result<()> {
     results.reduce(Result::and).unwrap_or(Ok(()))
 }
 
-/// Releases some TTLs, unless another client still replays. Returns true if there may be more.
+/// `QUIPU.REPLAY END`: unregisters the client as a replayer. Unless another client still replays, it then releases a
+/// limited number of held TTLs in each shard. Returns true if more may remain.
 fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     let Global {
         migration, clients, ..
@@ -93,7 +94,7 @@ fn route(
     };
 
     let command = find(args);
-    // The commands of newer servers begin with their key.
+    // An unknown command comes from a newer Redis. Assume that its first argument is its key.
     let keys = command.map_or_else(
         || args.get(1).copied().into_iter().collect(),
         |known| known.keys_of(args),
@@ -125,7 +126,8 @@ fn route(
         return run_in(server, first, args);
     }
 
-    // The keys are in several ranges, so the command cannot run. Its source is still removed.
+    // The keys are in several ranges, so the command cannot run. A command that moves data still removes it from its
+    // source key. Only the holder of the destination key reports the error.
     if let Some(removal) = command.and_then(|command| command.source_removal(&args[1..])) {
         run_in(server, first, &[removal.as_bytes(), args[1]])?;
     }

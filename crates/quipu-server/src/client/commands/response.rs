@@ -13,13 +13,13 @@ pub(super) const OK: Result = Ok(Response::status("OK"));
 
 /// A reply with the types of RESP3.
 pub(crate) enum Response {
-    /// Nothing: the handler has written the reply, or it follows later.
+    /// No value: the handler has written the reply itself, or the reply follows later.
     Written,
     Status(Cow<'static, str>),
     Integer(i64),
     Double(f64),
     Bulk(Vec<u8>),
-    /// A text that clients show as it is.
+    /// A verbatim string, which clients display without quoting.
     Text(String),
     Null,
     Array(Vec<Self>),
@@ -109,7 +109,7 @@ pub(crate) fn respond(result: Result, out: &mut Writer) {
     }
 }
 
-/// Lets values of some types become a response.
+/// Implements `From` for `Response` for several types with one expression.
 macro_rules! convert {
     ($($source:ty),* => |$value:ident| $response:expr) => {
         $(impl From<$source> for Response {

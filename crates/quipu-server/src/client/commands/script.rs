@@ -1,4 +1,5 @@
-//! `SCRIPT` and `FUNCTION`. The store runs code and has the libraries, which change at the home.
+//! `SCRIPT` and `FUNCTION`. The store has the script cache and the function libraries. Changes of the libraries run
+//! at the home.
 
 use quipu_store::Output;
 

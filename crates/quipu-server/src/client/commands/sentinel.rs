@@ -17,6 +17,7 @@ const SHARDED: &str =
 const NO_MASTER: &str =
     "ERR No such master with that name: this server names none now, so ask another site";
 
+/// `SENTINEL GET-MASTER-ADDR-BY-NAME`: replies with null if the name is unknown, or there is no master now.
 pub(super) fn address(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let is_known = args[0] == master_name(server)?.as_bytes();
     if is_known && let Some(master) = sentinel::master(server, session.client()) {
@@ -220,7 +221,8 @@ fn describe(
     )
 }
 
-/// Returns false if a site is known to be of no use to clients. Read replicas and witnesses cannot tell.
+/// Returns false if a site is known to be loading or unreachable. Read replicas and witnesses cannot observe other
+/// sites, and report them as up.
 fn is_up(server: &Server, member: &Member) -> bool {
     let site = &server.shards.first().site;
     if member.name == site.name().as_str() {

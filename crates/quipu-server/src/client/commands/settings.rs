@@ -1,4 +1,4 @@
-//! The settings that `CONFIG` and the configuration file know by name.
+//! The table of the settings that `CONFIG` and the configuration file can name, with their getters and setters.
 
 use std::path::PathBuf;
 
@@ -412,7 +412,7 @@ fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), Set
     Ok(())
 }
 
-/// Returns true for pairs of seconds and changes.
+/// Returns true if a value of `save` is valid: pairs of seconds and numbers of changes.
 fn is_save_points(value: &str) -> bool {
     let parts = || value.split_whitespace();
     parts().count().is_multiple_of(2) && parts().all(|word| word.parse::<u64>().is_ok())
@@ -456,6 +456,7 @@ fn display_path(file: Option<&PathBuf>) -> String {
     file.map_or_else(String::new, |file| file.display().to_string())
 }
 
+/// Parses an integer that is at least `min` and fits into `T`.
 fn number<T: TryFrom<i64>>(value: &str, min: i64) -> Result<T, SettingError> {
     let number = parse_integer(value.as_bytes()).filter(|number| *number >= min);
     number

@@ -80,7 +80,7 @@ pub(super) fn forget(
     Ok(counts.iter().sum::<usize>().into())
 }
 
-/// Waits for other sites to receive what this client wrote here, and replies with their number.
+/// `WAIT`: waits until other sites have received this client's writes, and replies with the number of those sites.
 pub(super) fn wait(
     server: &mut Server,
     session: &mut Session,
@@ -100,7 +100,7 @@ pub(super) fn wait(
     Ok(Response::Written)
 }
 
-/// Waits until what this client wrote here is on disk, at this site and at others. Replies with both counts.
+/// `WAITAOF`: waits until this client's writes are on disk, at this site and at others. Replies with both counts.
 pub(super) fn waitaof(
     server: &mut Server,
     session: &mut Session,
@@ -148,14 +148,14 @@ pub(super) fn waitaof(
     Ok(Response::Written)
 }
 
-/// Replies with a token for all changes that a client can have seen at this site, including its own.
+/// `QUIPU.TOKEN`: commits, and replies with an encoded version that covers all changes visible at this site.
 pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     shard.commit(global);
     Ok(hex(&wire::encode(&shard.site.frontier())).into())
 }
 
-/// Waits until this site has all changes of a token.
+/// `QUIPU.READ-AFTER`: waits until this site has all changes of a token.
 pub(super) fn read_after(
     server: &mut Server,
     session: &mut Session,
@@ -183,7 +183,8 @@ fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
         .collect()
 }
 
-/// Runs a move of a home that was rejected only because of the WAL. Returns false for any other command.
+/// Moves a home although the command was rejected because the WAL cannot be written, and writes the reply. Returns
+/// false, without a reply, for any other command or rejection, and if this site is not the home.
 ///
 /// The move is sent although the WAL lacks it. The directory is marked as behind, so after a crash the site learns of
 /// the move from its peers before it decides anything.

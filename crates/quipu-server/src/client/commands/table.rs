@@ -42,7 +42,7 @@ pub(crate) fn specs() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.iter().chain(TABLE.specs())
 }
 
-/// Returns all commands for the layers that must not know their handlers.
+/// Returns the specifications of all commands, for lower layers that must not depend on the handlers.
 pub(crate) fn catalog() -> &'static Catalog {
     static CATALOG: LazyLock<Catalog> = LazyLock::new(|| Catalog::new(specs()));
     &CATALOG
@@ -79,7 +79,7 @@ pub(crate) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
     }
 }
 
-/// The handler of containers. [`Spec::check`] refuses all their calls.
+/// The placeholder handler of containers, such as `CLIENT` without a subcommand. [`Spec::check`] refuses such calls.
 fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     Err(SYNTAX.into())
 }

@@ -76,7 +76,7 @@ impl TrackingOptions {
         Ok(options)
     }
 
-    /// Returns the new mode of a client. `old` is its current one.
+    /// Validates the options, and returns the client's new mode. `old` is its current one.
     fn mode(self, old: Option<&TrackingMode>) -> Result<TrackingMode> {
         let old = old.map(|old| &old.scope);
         if !self.broadcasts && !self.prefixes.is_empty() {
@@ -112,7 +112,8 @@ impl TrackingOptions {
     }
 }
 
-/// Adds prefixes to those that a client tracks. Fails if one is a prefix of another.
+/// Returns the prefixes of `old` together with `new`. If `new` is empty, the empty prefix is added, which matches all
+/// keys. Fails if a new prefix overlaps with another.
 fn add_prefixes(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
     let mut all = match old {
         Some(Scope::Prefixes(prefixes)) => prefixes.clone(),

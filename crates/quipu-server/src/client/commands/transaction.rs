@@ -1,4 +1,7 @@
 //! `MULTI`, `EXEC` and `WATCH`.
+//!
+//! A *batch* is a transaction that begins with `QUIPU.FROM`. That command advances the position of a source, and the
+//! rest of the transaction runs only if the position has changed. A retried batch thus runs once.
 
 use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
@@ -75,7 +78,8 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
     result
 }
 
-/// Runs the queued commands, here or at their home, unless something prevents it.
+/// Runs the queued commands here, or forwards them to their home. Replies with null if a watched key has changed.
+/// Fails if a command could not be queued, the shard is unavailable, or the keys are not served here.
 fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Result {
     let queue = session.take_queue()?;
     let shard = server.shard(range)?;
@@ -114,7 +118,8 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         }
         run_queue(server, session, range, queue, grows)?;
         if writes {
-            // After a spill, the last changes are in a later frame than their commands have recorded.
+            // A large transaction spills frames to the WAL. Its last changes are then in a later frame than the one
+            // that their commands have recorded.
             let (shard, global) = server.shard_mut(range)?;
             session.record_write(shard, global);
         }
@@ -122,7 +127,8 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     Ok(Response::Written)
 }
 
-/// Takes the large arguments, each with its index, so that the store and the frames need not copy them.
+/// Moves the large arguments into shared buffers, so that the store and the frames need not copy them. Returns each
+/// buffer with the index of its argument, which is left empty.
 fn share_large(args: &mut [Vec<u8>]) -> Vec<(usize, SharedBytes)> {
     let large = args
         .iter_mut()
@@ -168,7 +174,7 @@ fn run_queue(
         }
 
         let begin = session.out().bytes.len();
-        // A batch begins if its first command advances the position under its key.
+        // Watch the source's key, to see below whether `QUIPU.FROM` has advanced its position.
         let begins_batch = command.begins_batch(&args[1..]);
         if begins_batch {
             // If the database is missing, the command fails too.
@@ -193,7 +199,8 @@ fn run_queue(
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);
         if begins_batch && !session.transaction().has_changed_key(&shard.site) {
-            // The first command has failed, or the batch is counted already.
+            // Skip the other commands. If `QUIPU.FROM` has failed, its error is the reply. Otherwise the batch has run
+            // before, and the reply is null.
             if session.out().error_at(begin).is_some() {
                 session.out().bytes.drain(start..begin);
             } else {
@@ -218,7 +225,8 @@ fn run_queue(
     }
 }
 
-/// Ends the transaction of an outbox with the command that stores its errors. The client gets no reply to it.
+/// Runs the command that stores the errors of a batch, and discards its reply. Does nothing if there is no such
+/// command, or if the user may not run it.
 fn store_errors(
     server: &mut Server,
     session: &mut Session,

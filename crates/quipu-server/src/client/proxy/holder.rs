@@ -27,7 +27,7 @@ use crate::tasks::{isolate, spawn};
 /// The connection of one proxy.
 struct ServedProxy {
     server: ServerHandle,
-    /// The client that tracks keys. The queue counts as its output.
+    /// The client that tracks the keys of all requests. `queue` is charged to its output buffer.
     client: Rc<Client>,
     queue: FrameQueue,
     /// The number of running requests.
@@ -71,6 +71,7 @@ pub(in crate::client) async fn accept(
     Ok(())
 }
 
+/// Registers a new client for the proxy at `address`, and returns its session.
 fn open_session(server: &mut Server, address: &str) -> Session {
     let client = server
         .global
@@ -80,6 +81,7 @@ fn open_session(server: &mut Server, address: &str) -> Session {
 }
 
 impl ServedProxy {
+    /// Reads requests, and spawns a task for each. A request is not run if `maxclients` others are running.
     async fn read_all(self: &Rc<Self>, mut reader: BufReader<ReadEnd>) -> io::Result<Infallible> {
         loop {
             let request: ProxyRequest = receive_queued(&mut reader, MAX_MESSAGE).await?;
@@ -102,6 +104,7 @@ impl ServedProxy {
         }
     }
 
+    /// Passes the invalidations of tracked keys on to the proxy.
     async fn report_changes(&self, session: &mut Session) {
         while let Some(message) = session.next_message().await {
             self.client.buffers.remove_message(message.size());
@@ -114,7 +117,7 @@ impl ServedProxy {
 
     /// Runs a request in a session of its own.
     async fn run_request(&self, request: ProxyRequest) -> ProxyOutcome {
-        // Tokens act as the default user even if nobody can log in as that.
+        // Clients with a token act as the default user, even if that user is disabled.
         let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
         let may_run = self
             .server
@@ -169,7 +172,7 @@ impl ServedProxy {
         }
     }
 
-    /// Tracks the keys of a request before they are read. Returns false if this server lacks one's range.
+    /// Tracks the keys of a request before they are read. Returns false if this server lacks the range of any of them.
     fn track(&self, request: &ProxyRequest) -> bool {
         let Server { shards, global, .. } = &mut *self.server.borrow_mut();
         request.tracked.iter().all(|key| {

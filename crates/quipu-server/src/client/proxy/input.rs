@@ -1,4 +1,4 @@
-//! A client's input, divided into the parts that one server must run, and the replies to each part.
+//! Splits a client's input into *units*, each of which must run on a single server, and matches replies to them.
 
 use quipu_store::{CommandSpec, flag};
 
@@ -11,17 +11,18 @@ use crate::slots::{Range, slot};
 pub(super) struct InputUnit<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) calls: Vec<ParsedCall<'a>>,
-    /// The range of the first key. `None` if this server answers in any case.
+    /// The range of the first key. `None` if the unit has no key or can block, and so always runs on this server.
     pub(super) range: Option<u16>,
 }
 
-/// A command with its name. The specification of an unknown or incomplete one is `None`.
+/// A parsed command. `args` includes its name. `spec` is `None` if it is unknown or has the wrong number of arguments.
 pub(super) struct ParsedCall<'a> {
     pub(super) spec: Option<&'static CommandSpec>,
     pub(super) args: Vec<&'a [u8]>,
 }
 
-/// Splits an input into units. Returns `None` if it must stay at this server as a whole.
+/// Splits an input into units. Returns `None` if the whole input must run on this server: it has `WATCH`, an
+/// unfinished transaction, or anything other than complete RESP commands.
 pub(super) fn split_input<'a>(
     mut input: &'a [u8],
     ranges: Range,
@@ -48,7 +49,7 @@ pub(super) fn split_input<'a>(
             length += size;
         }
 
-        // A request to a holder cannot be withdrawn, so a pop would outlast its client.
+        // A request to a holder cannot be cancelled, so a blocking pop could take an element after its client has left.
         let waits =
             matches!(&calls[..], [ParsedCall { spec: Some(spec), args }] if spec.waits(&args[1..]));
         let key = if waits {
@@ -83,7 +84,8 @@ impl<'a> InputUnit<'a> {
             .flat_map(ParsedCall::keys)
     }
 
-    /// Takes the unit's replies from the beginning of `replies`, or what there is of them.
+    /// Removes the unit's replies from the front of `replies`, and returns them. Some are missing if `replies` ends
+    /// early.
     pub(super) fn take_replies<'b>(&self, replies: &mut &'b [u8]) -> Vec<&'b [u8]> {
         let mut taken = Vec::new();
         while taken.len() < self.calls.len() && !replies.is_empty() {
@@ -118,7 +120,7 @@ impl<'a> ParsedCall<'a> {
     }
 
     fn keys(&self) -> Vec<&'a [u8]> {
-        // The argument of a move is a prefix of keys in all ranges.
+        // The argument of a command that moves a home is a key prefix, which spans all ranges.
         let spec = self.spec.filter(|spec| !spec.has(flag::MOVES_HOME));
         spec.map(|spec| spec.keys_of(&self.args))
             .unwrap_or_default()

@@ -31,7 +31,8 @@ pub(super) enum RangeServer {
     Unavailable,
 }
 
-/// Returns the server for a range: the one that `MOVED` would name, or the next one if that is down.
+/// Returns the server for a range: the one that `MOVED` would name, or the next one if that is down. Starts a link to
+/// that server if there is none yet.
 pub(super) fn server_of(handle: &ServerHandle, range: u16) -> RangeServer {
     let Server {
         ranges,
@@ -63,7 +64,8 @@ pub(super) fn server_of(handle: &ServerHandle, range: u16) -> RangeServer {
     RangeServer::Unavailable
 }
 
-/// Sends the request of a client, and waits for its outcome. The client gets the invalidations that it asks for.
+/// Sends a client's request, and waits at most `http-timeout` for its outcome. Registers the client for invalidations
+/// of the request's tracked keys.
 pub(super) async fn request(
     server: &ServerHandle,
     link: &ProxyLink,
@@ -113,6 +115,7 @@ pub(super) fn invalidate_later(handle: &ServerHandle, range: u16, keys: &[&[u8]]
     }
 }
 
+/// Polls until a range has a server again, and then invalidates the keys that clients could not read.
 async fn wait_for_server(handle: ServerHandle, range: u16) {
     sleep(RETRY_INTERVAL).await;
     while matches!(server_of(&handle, range), RangeServer::Unavailable) {
@@ -146,7 +149,7 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
                     .global
                     .logger
                     .forget_link_state(&log_name);
-                // The next attempt to connect finds the reason, if it lasts.
+                // Errors are ignored here. If the cause persists, the next attempt to connect logs it.
                 tokio::select! {
                     _ = link.queue.write_all(writer, &|| {}) => {}
                     _ = read_all(&server, &link, BufReader::new(reader)) => {}
@@ -204,7 +207,8 @@ async fn read_all(
     }
 }
 
-/// Ends the requests of a link without a connection. Its readers would miss changes, so they read again.
+/// Marks a link as down, and ends its pending requests with `outcome`. Invalidates all keys that were read over it,
+/// because their changes can no longer be reported.
 fn abandon(server: &ServerHandle, link: &ProxyLink, outcome: fn() -> ProxyOutcome) {
     link.is_down.set(true);
     link.queue.clear();

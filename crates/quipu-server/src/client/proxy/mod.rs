@@ -1,7 +1,7 @@
-//! The commands of HTTP clients for the ranges of other servers. A page knows one address, and cannot follow
-//! `MOVED`, so the server at that address acts as a proxy of each range's holder.
+//! Forwards the commands of HTTP clients to the servers that hold their ranges. A web page knows one address and cannot
+//! follow `MOVED`, so the server at that address acts as a proxy for each range's holder.
 //!
-//! - `input.rs`: the commands that travel together. `route.rs`: their routes, and retries after a move.
+//! - `input.rs`: splits the input into units. `route.rs`: routes the units, and retries them after a move.
 //! - `link.rs`: the proxy's end of a connection. `holder.rs`: the other end. `wire.rs`: their messages.
 
 mod holder;

@@ -1,4 +1,4 @@
-//! The execution of a client's commands at the servers of their ranges, in their order.
+//! Runs a client's commands in order, each on the server that holds its range.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -45,7 +45,7 @@ pub(crate) fn is_unavailable(error: &[u8]) -> bool {
         .any(|code| error.starts_with(code.as_bytes()))
 }
 
-/// A client without a socket, which reaches the keys of all ranges.
+/// An executor for the commands of an HTTP client. It reaches the keys of all ranges, on this server or on others.
 pub(crate) struct AnyRange<'a> {
     pub(crate) server: &'a ServerHandle,
     pub(crate) session: &'a mut Session,
@@ -102,6 +102,8 @@ impl AnyRange<'_> {
             .bytes
     }
 
+    /// Runs the units one pipeline at a time, and returns their replies in the order of the input. Units that have not
+    /// run, for example because their range has moved, are retried after a delay.
     async fn execute_units(&mut self, units: &[InputUnit<'_>]) -> Vec<u8> {
         let mut answers = vec![Vec::new(); units.len()];
         let mut rest: VecDeque<Unanswered<'_>> = units.iter().enumerate().collect();
@@ -113,7 +115,7 @@ impl AnyRange<'_> {
             let outcome = self.send(&route, &pipeline, room).await;
             let may_retry = !matches!(route, UnitRoute::Range(RangeServer::Unavailable))
                 && retries < MAX_RETRIES
-                // A stream has other keys to read meanwhile.
+                // An event stream does not wait: it reads other keys, and gets an invalidation for this one.
                 && !self.is_stream();
             let (redirected, is_last) =
                 self.apply_outcome(&pipeline, &outcome, may_retry, &mut answers);
@@ -137,7 +139,8 @@ impl AnyRange<'_> {
         answers.concat()
     }
 
-    /// Takes the next units that have one route. Those that may not leave this server get their answers.
+    /// Takes the next units that share a route. A unit that this server refuses to forward is left out, and its error
+    /// replies are stored in `answers`.
     fn next_pipeline<'a>(
         &self,
         rest: &mut VecDeque<Unanswered<'a>>,
@@ -176,8 +179,8 @@ impl AnyRange<'_> {
         }
     }
 
-    /// Returns the replies to a unit if this server would refuse one of its commands. Users can differ between
-    /// servers, and the client has logged in at this one.
+    /// Checks a unit against this server's rate limit and ACL, and returns its replies if a command is refused. Users
+    /// can differ between servers, and the client has logged in at this one.
     fn rejection_replies(&self, unit: &InputUnit<'_>) -> Option<Vec<u8>> {
         let server = &mut *self.server.borrow_mut();
         let client = self.session.client();
@@ -266,7 +269,8 @@ impl AnyRange<'_> {
         link::request(self.server, link, self.session.client().id, request).await
     }
 
-    /// Gives the units of a pipeline their answers. Returns those to try again, and true if the input ends here.
+    /// Stores the replies to a pipeline's units in `answers`. Returns the units to retry, and true if no later command
+    /// may run.
     fn apply_outcome<'a>(
         &self,
         pipeline: &[Unanswered<'a>],

@@ -51,7 +51,7 @@ pub(super) enum HolderMessage {
     Stale(Option<Vec<ByteBuf>>),
 }
 
-/// Begins a connection at the proxy.
+/// Performs the proxy's side of the handshake: sends the greeting, proves the secret, and checks the holder's proof.
 pub(super) async fn initiate_handshake(
     server: &ServerHandle,
     reader: &mut ReadEnd,
@@ -78,7 +78,7 @@ pub(super) async fn initiate_handshake(
     require_accepted(answer == answer_to(ours, "holder", &server.borrow().global.config, reader))
 }
 
-/// Begins a connection at the holder, after the greeting.
+/// Performs the holder's side of the handshake, after the greeting: checks the proxy's proof, and then sends its own.
 pub(super) async fn accept_handshake(
     server: &ServerHandle,
     reader: &mut ReadEnd,

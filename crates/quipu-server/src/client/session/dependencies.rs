@@ -13,11 +13,13 @@ use crate::shard::Shard;
 pub(super) struct Dependencies {
     /// The shard of the latest command. It is kept after a handover, for `WAIT` and `EXEC`.
     latest: Dependency,
+    /// The shards of the commands before it.
     earlier: Vec<Dependency>,
     /// The range and the end of its WAL when the latest result of a home arrived.
     last_result: Option<(u16, WalOffset)>,
 }
 
+/// A client's use of one shard.
 #[derive(Clone, Copy, Default)]
 struct Dependency {
     range: u16,

@@ -1,4 +1,9 @@
-//! The execution of one command.
+//! The execution of one command, in these steps:
+//!
+//! 1. `execute` does the work around every command: push messages, `CLIENT REPLY` and the output limit.
+//! 2. `dispatch` chooses the shard and the home, and admits or queues the command.
+//! 3. `route` fans it out to several shards if necessary. `run` counts and observes it in each.
+//! 4. `perform` forwards it to its home, or calls its handler.
 
 use quipu_site::CommandClient;
 use quipu_store::{CommandSpec, Output, flag, reject_unknown};
@@ -14,7 +19,8 @@ use crate::registry::Client;
 use crate::server::Server;
 
 impl Session {
-    /// Executes a command and writes its reply. Fails if the pipeline must stop after it.
+    /// Executes a command and writes its reply. Returns a [`Stop`] if the pipeline must stop. With some stops the
+    /// command has not run, and must be executed again.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(in crate::client) fn execute(
@@ -70,7 +76,8 @@ impl Session {
         Err(Stop::Yield)
     }
 
-    /// Dispatches a command by its original name, which transactions and homes use. The server's own clients send that name.
+    /// Undoes `rename-command`, and dispatches the command by its original name, which transactions and homes use. The
+    /// server's own clients already send that name.
     #[inline(never)]
     fn dispatch_renamed(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let original;
@@ -137,7 +144,7 @@ impl Session {
         Ok(())
     }
 
-    /// Replies with an error, which also ends the transaction or makes it fail.
+    /// Replies with an error. A refused `EXEC` discards its transaction. Any other command makes a later `EXEC` fail.
     #[cold]
     fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
         server.command_stats.record_rejected(command);
@@ -185,7 +192,7 @@ impl Session {
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.record_failed(command);
             if self.transaction.is_running() {
-                // The reply to EXEC itself is a list.
+                // `execute` sees only the reply to `EXEC`, which is an array, so count the error here.
                 server.command_stats.record_error(error);
             }
         }
@@ -286,7 +293,7 @@ impl Session {
         }
 
         let now = shard.site.now();
-        // A script is shown before its commands.
+        // A script was already shown to monitors, before the commands that it has called.
         if !command.has(flag::UNMONITORED) && !command.is_script() {
             self.show_to_monitors(server, now, call);
         }

@@ -26,6 +26,7 @@ use crate::shard::Shard;
 type WatchDigests = Vec<(ByteBuf, [u8; 20])>;
 
 impl Session {
+    /// Returns true if forwarded commands still wait for their replies.
     pub(in crate::client) const fn has_forwarded(&self) -> bool {
         self.forwarder.has_pending()
     }
@@ -45,7 +46,7 @@ impl Session {
         self.forwarder.has_client_left()
     }
 
-    /// Records that the client has closed its end of the connection. It takes no more elements.
+    /// Records that the client has closed its end of the connection. Elements that are popped for it are put back.
     pub(in crate::client) const fn on_client_left(&mut self) {
         self.forwarder.on_client_left();
     }
@@ -62,7 +63,8 @@ impl Session {
         }
     }
 
-    /// Sets the destination of the running command. Returns false if the command has to wait.
+    /// Decides where the running command runs, and sets its destination. Returns false, and makes the pipeline stop,
+    /// if the command has to wait.
     #[inline(never)]
     pub(super) fn plan(&mut self, server: &Server, call: Routed<'_>) -> Result<bool> {
         let Routed {
@@ -98,7 +100,7 @@ impl Session {
         Ok(self.stop.is_none())
     }
 
-    /// Examines a later command in the input, which could carry the running one to the home.
+    /// Examines a later command in the input. If that goes to the home, the running one can be forwarded with it.
     pub(in crate::client) fn look_ahead(&mut self, server: &Server, args: &[&[u8]]) -> Lookahead {
         // An unknown command has no effect.
         let Some(command) = args.first().and_then(|_| commands::find(args)) else {
@@ -251,7 +253,7 @@ impl Session {
         }
     }
 
-    /// Makes the shard send a new request, and wake this client at its outcome.
+    /// Makes the shard send a new request, if there is one, and wake this client when its outcome arrives.
     fn register(&self, shard: &mut Shard, request: Option<SentRequest>) {
         if let Some(SentRequest { number, task }) = request {
             shard.requests.forward(number, &self.client, &task);
@@ -355,6 +357,7 @@ impl Session {
         self.record_write(shard, global);
     }
 
+    /// Writes one reply of a batch. The reply of one range in a fan-out is merged with the earlier ones instead.
     fn write_delivery(&mut self, server: &mut Server, range: u16, delivery: Delivery<'_>) {
         let start = self.out.bytes.len();
         match delivery {
@@ -413,7 +416,7 @@ impl Session {
         }
     }
 
-    /// Writes the reply to `EXEC` from the home's `elements`, and runs the commands that have stayed here.
+    /// Writes the reply to `EXEC` from the home's `elements`, and runs the queued commands that belong at this site.
     fn write_transaction(
         &mut self,
         server: &mut Server,
@@ -457,6 +460,7 @@ impl Session {
     }
 }
 
+/// Returns whether this site has a link to the leader of the elected home, or expects one.
 fn leader_of(shard: &Shard) -> LeaderStatus {
     if shard.election.linked_leader().is_some() {
         LeaderStatus::Linked

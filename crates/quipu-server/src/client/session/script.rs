@@ -1,4 +1,4 @@
-//! Scripts of clients. One that takes long pauses, so that other clients are served between its steps.
+//! Runs the scripts of clients. A long script is executed in steps, so that other clients are served in between.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -24,7 +24,8 @@ use crate::shard::{Global, Shard};
 /// The time after which a pipeline of scripts lets other clients run.
 const MAX_TURN: Duration = Duration::from_millis(50);
 
-/// The duration of a script from which the unread messages of other sites could be mistaken for silence.
+/// The script duration from which the liveness timers are reset. The messages of other sites stay unread during a
+/// script, so those sites would otherwise seem to have failed.
 const LONG_SCRIPT: Duration = Duration::from_secs(1);
 
 thread_local! {
@@ -169,7 +170,8 @@ impl ScriptHost for ScriptClient<'_> {
     }
 }
 
-/// Counts the time of a script that has not paused. Returns true if other clients must get their turn.
+/// Adds the run time of a script that has finished in one step to the current turn. Returns true, and begins a new
+/// turn, if the pipeline must yield to other clients.
 fn count_turn_time(time: Duration) -> bool {
     let total = TURN.take() + time;
     if total <= MAX_TURN {
@@ -179,7 +181,8 @@ fn count_turn_time(time: Duration) -> bool {
 }
 
 impl Session {
-    /// Executes a script, or its first part.
+    /// Forwards a script to its home, or runs it here. If it does not finish in its first step, the pipeline stops with
+    /// [`Stop::Script`]. In a transaction, it always runs to its end.
     pub(super) fn run_script(
         &mut self,
         server: &mut Server,

@@ -31,7 +31,7 @@ use crate::tasks::spawn;
 
 const MAX_CHANNELS: usize = 100;
 
-/// The bytes that a line may have beside its body. This is also the limit of a line before the first `auth`.
+/// The maximum size of a line without its body, in bytes. It is also the limit of a line before the first `auth`.
 const MAX_HEAD: usize = 64 << 10;
 
 /// The largest delta that is remembered so that it is not sent back to its writer, in bytes of base64.
@@ -42,7 +42,7 @@ const STATES: &str = "/v1/states/";
 const SOURCES: &str = "/v1/sources/";
 const PRESENCE: &str = "/v1/presence/";
 
-/// One tab's use of a socket.
+/// A channel: the state of one browser tab on a shared socket.
 #[derive(Default)]
 struct SocketChannel {
     /// The headers of the handshake, with the channel's credential.
@@ -54,6 +54,7 @@ struct SocketChannel {
     /// The number of further comparisons that are already charged to the rate limit.
     prepaid: usize,
     watch: Option<Sender<WatchUpdate>>,
+    /// The worker that runs the batches of the channel's [outbox](crate::http::sources).
     outbox: Option<SocketWorker>,
     /// The task of the latest batch of the outbox.
     batch: Option<JoinHandle<()>>,
@@ -62,6 +63,7 @@ struct SocketChannel {
 /// The status and the body of a reply.
 struct SocketReply(StatusCode, Bytes);
 
+/// All channels of one socket, and the replies that are not sent yet.
 pub(super) struct SocketChannels {
     gateway: Gateway,
     /// The headers of the handshake.
@@ -126,6 +128,7 @@ impl SocketChannels {
         ControlFlow::Continue(())
     }
 
+    /// Queues a line for the next [`Self::flush`].
     pub(super) fn reply_with(&mut self, line: &[u8]) {
         self.replies.extend_from_slice(line);
     }
@@ -151,7 +154,7 @@ impl SocketChannels {
         ))
     }
 
-    /// Returns the reply to a request, unless it has none or a worker sends it.
+    /// Executes a request, and returns its reply. Returns `None` if it has no reply, or if a worker sends it.
     async fn dispatch(&mut self, tag: Tag, verb: Verb<'_>) -> Result<Option<SocketReply>, Problem> {
         match verb {
             Verb::Auth { credential } => {
@@ -262,6 +265,7 @@ impl SocketChannel {
         parse_json(keys.as_bytes())
     }
 
+    /// Adds keys to the channel's watch, and starts the watch if none is running.
     async fn watch(
         &mut self,
         gateway: &Gateway,
@@ -322,7 +326,7 @@ impl SocketChannel {
         Ok(SocketReply::DONE)
     }
 
-    /// Starts a batch of an outbox.
+    /// Runs a batch of the outbox on the channel's worker, which sends the reply. Fails while the previous batch runs.
     fn submit(
         &mut self,
         gateway: &Gateway,
@@ -351,7 +355,8 @@ impl SocketChannel {
         Ok(())
     }
 
-    /// Asks what a version lacks. As with the keys of a stream, several comparisons count as one request.
+    /// Requests the changes of a state that `version` lacks. As with the keys of a stream, several comparisons count as
+    /// one request for the rate limit.
     async fn compare(
         &mut self,
         gateway: &Gateway,
@@ -380,7 +385,8 @@ impl SocketChannel {
         Ok(reply)
     }
 
-    /// Joins a delta into the selected state. The usual reply has no body.
+    /// Joins a delta into the selected state. The reply has no body if the state has changed and its generation is
+    /// the selected one.
     async fn upload(&self, gateway: &Gateway, delta: &str) -> Result<SocketReply, Problem> {
         let selected = self
             .selected

@@ -101,7 +101,8 @@ pub(super) struct LineBuffer {
 }
 
 impl LineBuffer {
-    /// Appends text that has no line feed, except at its end. Returns the line if it is complete.
+    /// Appends text that has no line feed, except at its end. Returns the line if it is complete. Of a line with more
+    /// than `limit` bytes, only the beginning is kept.
     pub(super) fn push(&mut self, piece: &str, limit: usize) -> Option<InputLine> {
         let ended = piece.strip_suffix('\n');
         if !self.is_too_long {

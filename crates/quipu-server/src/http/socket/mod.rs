@@ -112,7 +112,7 @@ async fn read(
         }
         buffers.set(Buffer::Input, buffer.size());
 
-        // A browser cannot see the progress of its upload, and would take a slow link for a dead one.
+        // A browser cannot see the progress of its upload, and would mistake a slow connection for a dead one.
         if buffer.size() > 0 {
             channels.reply_with(&KEEPALIVE);
         }
@@ -120,7 +120,8 @@ async fn read(
     }
 }
 
-/// Sends chunks of lines. Large ones are cut, so that the client sees progress on a slow link.
+/// Sends chunks of lines, or a keepalive when there are none. Large chunks are split, so that the client sees progress
+/// on a slow connection.
 async fn write(
     mut writer: impl Sink<Message, Error = Error> + Unpin,
     mut chunks: Receiver<Bytes>,
@@ -145,7 +146,7 @@ async fn write(
     Ok(())
 }
 
-/// A socket that counts for the metrics, until it is dropped.
+/// A guard that counts an open socket in the metrics until it is dropped.
 struct OpenSocket(ServerHandle);
 
 impl OpenSocket {

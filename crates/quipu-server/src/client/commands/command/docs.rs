@@ -73,6 +73,7 @@ struct Argument {
 }
 
 impl Argument {
+    /// Creates the argument for one word: a value if it has lowercase letters, and otherwise a keyword.
     fn word(name: &'static str) -> Self {
         let kind = if name.contains(char::is_lowercase) {
             "string"
