@@ -1,6 +1,6 @@
 (** * The order without its tree: how a character that arrives finds its place
 
-    Rust counterpart: [crates/quipu-crdt/src/text/order.rs], [Sequence::behind].
+    Rust counterpart: [crates/quipu-crdt/src/text/order.rs], [Sequence::place_right_child].
 
     The fast text keeps no tree. It keeps the characters in a line and knows of each its left and right origin. For a new one it
     looks at those between the origins, from the left, with one flag, [passing]. Here that loop is written down for a line of
@@ -8,7 +8,7 @@
     text of [Fugue.v].
 
     The Rust code takes this way only for a character that hangs right of its left origin, and stops at the first sibling that
-    comes later. For one that hangs left of its right origin it looks from the right ([Sequence::in_front_of]), which passes less.
+    comes later. For one that hangs left of its right origin it looks from the right ([Sequence::place_left_child]), which passes less.
     Both differences are tested against the reference implementation, not proved.
 
     That it may take a run of characters as one item is in [FugueItems.v]. Left out: the balanced tree of leaves that the

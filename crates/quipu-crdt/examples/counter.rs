@@ -47,10 +47,10 @@ impl Service {
         log.read_to_string(&mut text)?;
         // A last line without an end means that the process was killed while it wrote. Nobody has received a
         // reply to that change.
-        let whole = text.rfind('\n').map_or(0, |end| end + 1);
-        log.set_len(whole as u64)?;
+        let complete_len = text.rfind('\n').map_or(0, |end| end + 1);
+        log.set_len(complete_len as u64)?;
         let mut counter = PnCounter::default();
-        for line in text[..whole].lines() {
+        for line in text[..complete_len].lines() {
             counter.join(&serde_json::from_str(line)?);
         }
         // Nothing that was sent can be lost, so the id stays the same.
@@ -64,12 +64,12 @@ impl Service {
     /// Changes the counter and returns its value.
     fn add(&mut self, change: i64) -> Result<i128, Box<dyn Error>> {
         let delta = self.counter.clone().add(self.id, change)?;
-        self.take(&delta);
+        self.persist_and_join(&delta);
         Ok(self.counter.value())
     }
 
     /// Writes a delta to the disk, and only then joins it.
-    fn take(&mut self, delta: &PnCounter) {
+    fn persist_and_join(&mut self, delta: &PnCounter) {
         let missing = delta.difference(&self.counter);
         if missing.is_bottom() {
             return;
@@ -97,7 +97,7 @@ fn lock(service: &Mutex<Service>) -> MutexGuard<'_, Service> {
 fn answer(service: &Mutex<Service>, line: &str) -> Result<String, Box<dyn Error>> {
     let mut service = lock(service);
     if line.starts_with('{') {
-        service.take(&serde_json::from_str(line)?);
+        service.persist_and_join(&serde_json::from_str(line)?);
         return Ok(serde_json::to_string(&service.counter)?);
     }
     let change = if line.is_empty() { 0 } else { line.parse()? };
@@ -121,7 +121,7 @@ fn exchange(service: &Mutex<Service>, peer: &str) -> Result<(), Box<dyn Error>> 
     writeln!(&stream, "{ours}")?;
     let mut theirs = String::new();
     BufReader::new(&stream).read_line(&mut theirs)?;
-    lock(service).take(&serde_json::from_str(&theirs)?);
+    lock(service).persist_and_join(&serde_json::from_str(&theirs)?);
     Ok(())
 }
 

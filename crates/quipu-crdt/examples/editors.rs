@@ -48,7 +48,7 @@ impl Editor {
     }
 
     /// Types at the cursor, and returns the message for the other editor.
-    fn types(&mut self, typed: &str) -> Result<Vec<u8>, TextError> {
+    fn type_text(&mut self, typed: &str) -> Result<Vec<u8>, TextError> {
         let at = self.cursor();
         let delta = self.text.insert(self.id, Offset::Bytes(at), typed)?;
         self.screen.insert_str(at, typed);
@@ -84,13 +84,13 @@ impl Editor {
 fn main() -> Result<(), Box<dyn Error>> {
     let mut anna = Editor::new("anna")?;
     let mut ben = Editor::new("ben")?;
-    ben.receive(&anna.types("Buy milk.")?)?;
+    ben.receive(&anna.type_text("Buy milk.")?)?;
 
     anna.click("Buy")?;
-    let from_anna = anna.types(" oat")?;
+    let from_anna = anna.type_text(" oat")?;
     anna.show("Anna types");
     ben.click("milk")?;
-    let from_ben = ben.types(" and tea")?;
+    let from_ben = ben.type_text(" and tea")?;
     ben.show("Ben types");
 
     anna.receive(&from_ben)?;

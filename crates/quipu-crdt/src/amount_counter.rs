@@ -154,13 +154,13 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::AmountCounter;
-    use crate::amount::Declared;
+    use crate::amount::EncodedUnit;
     use crate::{PnCounter, Unit};
 
     #[derive(Serialize)]
     #[serde(bound = "U: Unit")]
     struct Written<'a, U> {
-        unit: Declared<U>,
+        unit: EncodedUnit<U>,
         minor: &'a PnCounter,
     }
 
@@ -168,7 +168,7 @@ mod wire {
     #[serde(bound = "U: Unit", deny_unknown_fields)]
     struct Read<U> {
         #[serde(rename = "unit")]
-        _unit: Declared<U>,
+        _unit: EncodedUnit<U>,
         minor: PnCounter,
     }
 
@@ -176,7 +176,7 @@ mod wire {
         /// Serializes with the unit in front: `{"unit": ["EUR", 2], "minor": {"n0@1f": [1234, 0]}}`.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             Written {
-                unit: Declared::<U>::UNIT,
+                unit: EncodedUnit::<U>::UNIT,
                 minor: &self.minor,
             }
             .serialize(serializer)

@@ -103,7 +103,7 @@ impl BoundedCounter {
     /// # Errors
     /// [`Overflow`] if the sum that this replica has added would exceed 2^64 - 1. Nothing is changed then.
     pub fn increment(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, Overflow> {
-        self.grow(replica, |row| {
+        self.update_row(replica, |row| {
             row.created = row.created.checked_add(amount).ok_or(Overflow)?;
             Ok(())
         })
@@ -119,7 +119,7 @@ impl BoundedCounter {
     pub fn decrement(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, RightsError> {
         self.check_rights(replica, amount)?;
 
-        let delta = self.grow(replica, |row| {
+        let delta = self.update_row(replica, |row| {
             row.consumed = row.consumed.checked_add(amount).ok_or(Overflow)?;
             Ok(())
         });
@@ -146,7 +146,7 @@ impl BoundedCounter {
         self.check_rights(replica, amount)?;
 
         let give = |Count(before): Count| before.checked_add(amount).map(Count).ok_or(Overflow);
-        Ok(self.grow(replica, |row| row.given.grow(to, give).map(drop))?)
+        Ok(self.update_row(replica, |row| row.given.grow(to, give).map(drop))?)
     }
 
     /// Gives all rights of `old`, an earlier incarnation of the caller's node, to `new`, the present one.
@@ -194,7 +194,7 @@ impl BoundedCounter {
     /// The amount that `replica` may take away, as far as known here. A replica knows its own rights exactly, except
     /// for incoming transfers that have not arrived yet.
     pub fn rights(&self, replica: ReplicaId) -> u128 {
-        let own = self.rows.get(&replica).map_or(0, Row::alone);
+        let own = self.rows.get(&replica).map_or(0, Row::own_balance);
         u128::try_from(own + self.gifts.total(replica).cast_signed()).unwrap_or(0)
     }
 
@@ -237,7 +237,7 @@ impl BoundedCounter {
         let covered = self
             .rows
             .get(&replica)
-            .is_some_and(|row| row.alone() >= i128::from(amount));
+            .is_some_and(|row| row.own_balance() >= i128::from(amount));
         if covered || self.rights(replica) >= u128::from(amount) {
             return Ok(());
         }
@@ -253,7 +253,7 @@ impl BoundedCounter {
 
     /// Changes one row and returns the delta: that row and the rows on which it depends. The delta is empty if the row
     /// did not change.
-    fn grow(
+    fn update_row(
         &mut self,
         replica: ReplicaId,
         change: impl FnOnce(&mut Row) -> Result<(), Overflow>,
@@ -265,12 +265,12 @@ impl BoundedCounter {
             return Ok(Self::default());
         }
 
-        self.put(replica, after);
-        Ok(self.with_support([replica]))
+        self.join_row(replica, after);
+        Ok(self.rows_with_dependencies([replica]))
     }
 
     /// Joins a row.
-    fn put(&mut self, replica: ReplicaId, row: Row) {
+    fn join_row(&mut self, replica: ReplicaId, row: Row) {
         self.gifts.update(replica, self.rows.get(&replica), &row);
         match self.rows.get_mut(&replica) {
             Some(known) => known.join(&row),
@@ -280,7 +280,7 @@ impl BoundedCounter {
 
     /// Returns the rows of `wanted` and the rows on which they depend. While a replica in the result is overdrawn, the
     /// rows of replicas that transferred rights to it are added, the largest transfer first.
-    fn with_support(&self, wanted: impl IntoIterator<Item = ReplicaId>) -> Self {
+    fn rows_with_dependencies(&self, wanted: impl IntoIterator<Item = ReplicaId>) -> Self {
         let mut part = Self::default();
         let mut balances = BTreeMap::new();
         // The replicas whose balance in `part` may still be negative.
@@ -291,8 +291,8 @@ impl BoundedCounter {
 
         while let Some(replica) = next.pop() {
             let row = &self.rows[&replica];
-            row.book(replica, &mut balances);
-            part.put(replica, row.clone());
+            row.add_to_balances(replica, &mut balances);
+            part.join_row(replica, row.clone());
             unchecked.insert(replica);
 
             // Find the next row to add: the row of a replica that transferred rights to an overdrawn replica.
@@ -322,7 +322,7 @@ impl BoundedCounter {
     fn balances(&self) -> BTreeMap<ReplicaId, i128> {
         let mut balances = BTreeMap::new();
         for (replica, row) in &self.rows {
-            row.book(*replica, &mut balances);
+            row.add_to_balances(*replica, &mut balances);
         }
         balances
     }
@@ -331,7 +331,7 @@ impl BoundedCounter {
 impl Lattice for BoundedCounter {
     fn join(&mut self, other: &Self) {
         for (replica, row) in &other.rows {
-            self.put(*replica, row.clone());
+            self.join_row(*replica, row.clone());
         }
     }
 
@@ -356,7 +356,7 @@ impl Lattice for BoundedCounter {
             .rows
             .iter()
             .filter(|(replica, row)| !known(*replica, row));
-        self.with_support(lacking.map(|(replica, _)| *replica))
+        self.rows_with_dependencies(lacking.map(|(replica, _)| *replica))
     }
 
     fn is_bottom(&self) -> bool {

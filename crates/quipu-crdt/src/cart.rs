@@ -126,7 +126,7 @@ impl<K: Clone + Ord> Cart<K> {
         product: K,
         quantity: u32,
     ) -> Result<Self, CartError> {
-        self.line(writer, product, |(added, _, _), writer| {
+        self.update_line(writer, product, |(added, _, _), writer| {
             Ok((
                 added.add(writer, quantity.into())?,
                 MvRegister::default(),
@@ -149,7 +149,7 @@ impl<K: Clone + Ord> Cart<K> {
             return Ok(self.remove(writer, &product));
         }
 
-        self.line(writer, product, |(added, set, _), writer| {
+        self.update_line(writer, product, |(added, set, _), writer| {
             let set = set.write(writer, quantity)?;
             Ok((added.reset(writer), set, MvRegister::default()))
         })
@@ -169,7 +169,7 @@ impl<K: Clone + Ord> Cart<K> {
             return Err(CartError::NotInCart);
         }
 
-        self.line(writer, product, |(_, _, notes), writer| {
+        self.update_line(writer, product, |(_, _, notes), writer| {
             Ok((
                 ResettableCounter::default(),
                 MvRegister::default(),
@@ -267,7 +267,7 @@ impl<K: Clone + Ord> Cart<K> {
     }
 
     /// Changes the line of a product and returns the delta.
-    fn line(
+    fn update_line(
         &mut self,
         writer: &mut Writer<'_>,
         product: K,
@@ -497,12 +497,12 @@ mod wire {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let OwnedParts { lines, orders } = OwnedParts::deserialize(deserializer)?;
 
-            if !lines.iter().all(|(_, line)| is_line(line)) {
+            if !lines.iter().all(|(_, line)| is_valid_line(line)) {
                 return Err(D::Error::custom(
                     "a line has a subtraction, a setting to 0, or a dot twice",
                 ));
             }
-            if !orders.iter().all(|(_, order)| is_order(order)) {
+            if !orders.iter().all(|(_, order)| is_valid_order(order)) {
                 return Err(D::Error::custom(
                     "an order has no lines, a line of 0, or products out of order",
                 ));
@@ -515,19 +515,19 @@ mod wire {
         }
     }
 
-    fn is_line(line: &Line) -> bool {
+    fn is_valid_line(line: &Line) -> bool {
         let (added, set, notes) = line;
-        !added.goes_down()
+        !added.has_decrements()
             && set.siblings().all(|(_, quantity)| *quantity > 0)
             && added.dots_within(&set.dots()).is_empty()
             && notes.dots_within(&quantity_dots(line)).is_empty()
     }
 
-    fn is_order<K: Ord>(order: &Order<K>) -> bool {
-        let is_line =
+    fn is_valid_order<K: Ord>(order: &Order<K>) -> bool {
+        let is_valid_line =
             |line: &OrderLine<K>| line.quantity > 0 && line.notes.is_sorted_by(|a, b| a < b);
         !order.lines.is_empty()
-            && order.lines.iter().all(is_line)
+            && order.lines.iter().all(is_valid_line)
             && order.lines.is_sorted_by(|a, b| a.product < b.product)
     }
 }

@@ -199,7 +199,7 @@ impl<'a> Writer<'a> {
     /// Returns the context of the delta: the dots created and removed so far.
     #[inline]
     pub fn finish(mut self) -> CausalContext {
-        self.collected()
+        self.take_context()
     }
 
     /// Like [`Writer::finish`], but does not move the writer.
@@ -208,18 +208,18 @@ impl<'a> Writer<'a> {
         reason = "a dot or context handed over in memory takes longer than all else here"
     )]
     #[inline(always)]
-    fn collected(&mut self) -> CausalContext {
+    fn take_context(&mut self) -> CausalContext {
         if self.others.is_empty() {
             CausalContext::span(self.replica, self.own.0, self.own.1)
         } else {
-            self.gather();
+            self.add_own_range();
             core::mem::take(&mut self.others)
         }
     }
 
     /// Adds the range of own dots to `others`.
     #[inline(never)]
-    fn gather(&mut self) {
+    fn add_own_range(&mut self) {
         let own = CausalContext::span(self.replica, self.own.0, self.own.1);
         self.others.join(&own);
     }
@@ -341,7 +341,7 @@ impl<S: DotStore> Causal<S> {
     pub(crate) fn end(writer: &mut Writer<'_>, store: S) -> Self {
         Self {
             store,
-            context: writer.collected(),
+            context: writer.take_context(),
         }
     }
 

@@ -302,17 +302,17 @@ impl CausalContext {
 
     /// Joins a context with several rows. New rows are appended, and sorted in at the end.
     fn join_many(&mut self, other: &Self) {
-        let known = self.rows.len();
+        let old_len = self.rows.len();
         let mut from = 0;
         for row in &other.rows {
             // Usually both sides have the same replicas. Otherwise the row is searched for.
-            if self.rows[from..known]
+            if self.rows[from..old_len]
                 .first()
                 .is_none_or(|mine| mine.replica != row.replica)
             {
-                from += self.rows[from..known].partition_point(|mine| mine.replica < row.replica);
+                from += self.rows[from..old_len].partition_point(|mine| mine.replica < row.replica);
             }
-            match self.rows[from..known].first_mut() {
+            match self.rows[from..old_len].first_mut() {
                 Some(mine) if mine.replica == row.replica => {
                     mine.seen.join(&row.seen);
                     from += 1;
@@ -321,7 +321,7 @@ impl CausalContext {
             }
         }
 
-        if self.rows.len() > known {
+        if self.rows.len() > old_len {
             // Two ascending runs, which the stable sort merges in one pass.
             sort_rows(&mut self.rows);
         }
@@ -555,7 +555,7 @@ mod wire {
                     Encoding::Readable => Some((a, b)),
                     Encoding::Compact => absolute(ranges.largest(), a, b),
                 };
-                if !bounds.is_some_and(|(first, last)| ranges.append(first, last, ())) {
+                if !bounds.is_some_and(|(first, last)| ranges.try_append(first, last, ())) {
                     return Err(A::Error::custom(format_args!(
                         "the range ({a}, {b}) is out of place"
                     )));
@@ -566,8 +566,8 @@ mod wire {
     }
 
     /// Converts the length of a gap, and the length of a range minus one, to the first and last number.
-    fn absolute(end: u64, skipped: u64, more: u64) -> Option<(u64, u64)> {
+    fn absolute(end: u64, skipped: u64, len_minus_one: u64) -> Option<(u64, u64)> {
         let first = end.checked_add(1)?.checked_add(skipped)?;
-        Some((first, first.checked_add(more)?))
+        Some((first, first.checked_add(len_minus_one)?))
     }
 }

@@ -14,7 +14,7 @@ pub use json::{Float, Json};
 use alloc::string::String;
 use core::fmt;
 
-use node::{Change, Node, in_fields, object};
+use node::{Change, Node, object, update_field};
 use position::Position;
 
 use crate::{Causal, CausalContext, Dot, DotStore, OrMap, Overflow, ReplicaId, Writer};
@@ -140,8 +140,8 @@ impl Document {
         path: &[Step<'_>],
         value: &Json,
     ) -> Result<Self, DocumentError> {
-        check(writer, path.len(), value)?;
-        self.descend(writer, path, true, &mut |node, writer| {
+        check_writable(writer, path.len(), value)?;
+        self.update_at(writer, path, true, &mut |node, writer| {
             node.assign(writer, value)
         })
     }
@@ -158,11 +158,11 @@ impl Document {
         path: &[Step<'_>],
         value: &Json,
     ) -> Result<Self, DocumentError> {
-        check(writer, path.len(), value)?;
+        check_writable(writer, path.len(), value)?;
         let Some((Step::At(index), list)) = path.split_last() else {
             return Err(DocumentError::NotAList);
         };
-        self.descend(writer, list, false, &mut |node, writer| {
+        self.update_at(writer, list, false, &mut |node, writer| {
             node.insert(writer, *index, value)
         })
     }
@@ -183,7 +183,7 @@ impl Document {
                 fields: self.fields.remove(writer, *key),
             }),
             [Step::Key(_)] => Err(DocumentError::NoSuchPlace),
-            [around @ .., last] => self.descend(writer, around, false, &mut |node, writer| {
+            [parent @ .., last] => self.update_at(writer, parent, false, &mut |node, writer| {
                 node.remove(writer, *last)
             }),
         }
@@ -200,7 +200,7 @@ impl Document {
         path: &[Step<'_>],
         step: i64,
     ) -> Result<Self, DocumentError> {
-        self.descend(writer, path, false, &mut |node, writer| {
+        self.update_at(writer, path, false, &mut |node, writer| {
             node.increment(writer, step)
         })
     }
@@ -251,13 +251,13 @@ impl Document {
     }
 
     /// Makes a change at the end of the path and returns the delta. The last step may create a field if
-    /// `creates` is true.
+    /// `may_create` is true.
     #[inline]
-    fn descend(
+    fn update_at(
         &mut self,
         writer: &mut Writer<'_>,
         path: &[Step<'_>],
-        creates: bool,
+        may_create: bool,
         change: &mut Change<'_>,
     ) -> Result<Self, DocumentError> {
         if path.len() > Self::MAX_DEPTH {
@@ -267,25 +267,25 @@ impl Document {
         let Some((Step::Key(key), rest)) = path.split_first() else {
             return Err(DocumentError::NotInRoot);
         };
-        let fields = in_fields(&mut self.fields, writer, key, rest, creates, change)?;
+        let fields = update_field(&mut self.fields, writer, key, rest, may_create, change)?;
         Ok(Self { fields })
     }
 }
 
 /// Checks that a value can be written at this depth, and that the replica has enough dots left for it.
 #[inline]
-fn check(writer: &Writer<'_>, depth: usize, value: &Json) -> Result<(), DocumentError> {
-    let changes = changes_of(depth, value)?;
+fn check_writable(writer: &Writer<'_>, depth: usize, value: &Json) -> Result<(), DocumentError> {
+    let changes = dots_needed(depth, value)?;
     Ok(writer.reserve(changes)?)
 }
 
 /// The number of dots that a value takes: one for each value in it, and one for the first step of a counter.
 #[inline]
-fn changes_of(depth: usize, value: &Json) -> Result<u64, DocumentError> {
+fn dots_needed(depth: usize, value: &Json) -> Result<u64, DocumentError> {
     if depth > Document::MAX_DEPTH {
         return Err(DocumentError::TooDeep);
     }
-    let add = |sum: u64, value| Ok(sum.saturating_add(changes_of(depth + 1, value)?));
+    let add = |sum: u64, value| Ok(sum.saturating_add(dots_needed(depth + 1, value)?));
     match value {
         Json::List(items) => items.iter().try_fold(1, add),
         Json::Object(fields) => fields.values().try_fold(1, add),

@@ -68,7 +68,7 @@ impl<V> DotRuns<V> {
     /// All runs with their values, in the order of dots.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Span, &V)> {
         self.rows()
-            .flat_map(|(replica, runs)| named(replica, runs.iter()))
+            .flat_map(|(replica, runs)| with_replica(replica, runs.iter()))
     }
 
     /// All dots.
@@ -90,7 +90,7 @@ impl<V> DotRuns<V> {
         let there = there.filter_map(|(replica, seen)| Some((replica, self.row(replica)?, seen)));
 
         here.chain(there)
-            .flat_map(|(replica, runs, seen)| named(replica, runs.within(seen)))
+            .flat_map(|(replica, runs, seen)| with_replica(replica, runs.within(seen)))
     }
 
     /// The parts of runs whose dots are in `context` and not in `other`.
@@ -101,7 +101,7 @@ impl<V> DotRuns<V> {
     ) -> impl Iterator<Item = (Span, &V)> {
         self.within(context)
             .flat_map(|((replica, first, last), value)| {
-                let lacking = lacking(other.row(replica), first, last);
+                let lacking = gaps_in(other.row(replica), first, last);
                 lacking.map(move |(first, last)| ((replica, first, last), value))
             })
     }
@@ -109,14 +109,14 @@ impl<V> DotRuns<V> {
     /// The parts of runs whose dots are not in `context`.
     pub(crate) fn outside(&self, context: &CausalContext) -> impl Iterator<Item = (Span, &V)> {
         self.iter().flat_map(|((replica, first, last), value)| {
-            let unseen = lacking(context.seen_of(replica), first, last);
+            let unseen = gaps_in(context.seen_of(replica), first, last);
             unseen.map(move |(first, last)| ((replica, first, last), value))
         })
     }
 }
 
 /// Turns the runs of one replica into spans.
-fn named<'a, V: 'a>(
+fn with_replica<'a, V: 'a>(
     replica: ReplicaId,
     runs: impl Iterator<Item = (u64, u64, &'a V)>,
 ) -> impl Iterator<Item = (Span, &'a V)> {
@@ -124,7 +124,7 @@ fn named<'a, V: 'a>(
 }
 
 /// The numbers from `first` to `last` that a replica's runs lack, if it has any.
-fn lacking<V>(runs: Option<&Runs<V>>, first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> {
+fn gaps_in<V>(runs: Option<&Runs<V>>, first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> {
     let all = runs.is_none().then_some((first, last));
     runs.into_iter()
         .flat_map(move |runs| runs.gaps(first, last))

@@ -27,7 +27,7 @@ use crate::{Dot, NodeName, ReplicaId};
 
 /// The number of a kind in release c777c60, if it differs from the current number.
 #[cfg(feature = "wire")]
-pub(crate) const fn number(kind: crate::wire::Kind) -> Option<u8> {
+pub(crate) const fn kind_number(kind: crate::wire::Kind) -> Option<u8> {
     match kind {
         crate::wire::Kind::Document => Some(14),
         _ => None,
@@ -87,7 +87,7 @@ impl<'de> Visitor<'de> for &mut Positions {
                 segments
             }
         };
-        self.relative(segments).map_err(A::Error::custom)
+        self.convert_path(segments).map_err(A::Error::custom)
     }
 }
 
@@ -113,7 +113,7 @@ impl fmt::Display for InvalidLegacyPosition {
 
 impl Positions {
     /// Converts a full path of release c777c60 to its prefix-compressed encoding.
-    fn relative(&mut self, segments: Vec<Segment>) -> Result<Written, InvalidLegacyPosition> {
+    fn convert_path(&mut self, segments: Vec<Segment>) -> Result<Written, InvalidLegacyPosition> {
         let mut path = Vec::new();
         for segment in segments {
             segment.convert(&mut path)?;
@@ -217,7 +217,7 @@ impl Segment {
             .checked_mul(2)
             .ok_or(InvalidLegacyPosition::RankOutOfRange)?;
         for chunk in digits.chunks(7) {
-            path.push((Some((rank + 1, between_ranks())), 0, 0));
+            path.push((Some((rank + 1, placeholder_run())), 0, 0));
             let mut bytes = [0; 8];
             bytes[1..=chunk.len()].copy_from_slice(chunk);
             rank = i64::from_be_bytes(bytes) * 2;
@@ -240,7 +240,7 @@ impl Segment {
 }
 
 /// The run of segments that only hold the digits of a rank.
-fn between_ranks() -> Dot {
+fn placeholder_run() -> Dot {
     Dot::new(ReplicaId::new(NodeName::new(""), 0), NonZeroU64::MIN)
 }
 

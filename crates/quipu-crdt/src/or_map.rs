@@ -119,7 +119,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         self.reindex(&key, &dots, &live);
 
         let mut delta = Self::default();
-        delta.put(key, changed?);
+        delta.insert_new(key, changed?);
         Ok(delta)
     }
 
@@ -204,7 +204,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
     }
 
     /// Inserts a value, unless it is empty.
-    pub(crate) fn put(&mut self, key: K, value: S) {
+    pub(crate) fn insert_new(&mut self, key: K, value: S) {
         if !value.is_empty() {
             value
                 .dots()
@@ -343,7 +343,7 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
         let mut unknown = Self::default();
         for key in keys {
             if let Some(value) = self.entries.get(key) {
-                unknown.put(key.clone(), value.unknown_to(context));
+                unknown.insert_new(key.clone(), value.unknown_to(context));
             }
         }
         unknown
@@ -432,7 +432,7 @@ pub(crate) mod wire {
 
     impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         /// Validates a decoded entry and adds it.
-        pub(crate) fn admit(&mut self, key: K, value: S) -> Result<(), InvalidEntry> {
+        pub(crate) fn insert_decoded(&mut self, key: K, value: S) -> Result<(), InvalidEntry> {
             if self.entries.get(&key).is_some() {
                 return Err(InvalidEntry::DuplicateKey);
             }
@@ -489,7 +489,9 @@ pub(crate) mod wire {
             let mut decoded = OrMap::default();
             while let Some(key) = map.next_key_seed(Key::<K>::NEXT)? {
                 let value = map.next_value_seed(self.value)?;
-                decoded.admit(key, value).map_err(A::Error::custom)?;
+                decoded
+                    .insert_decoded(key, value)
+                    .map_err(A::Error::custom)?;
             }
             Ok(decoded)
         }

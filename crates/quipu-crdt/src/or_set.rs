@@ -77,14 +77,14 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
 
         // The new dot replaces the dots of this element that were seen here.
         let hash = hash_of(&element);
-        self.take(writer, hash, &element);
+        self.remove_dots_of(writer, hash, &element);
 
         let delta = Self {
             elements: DotFun::of(dot, element.clone()),
             index: None,
         };
 
-        let row = self.elements.put(dot, element);
+        let row = self.elements.insert_with_row(dot, element);
         match &mut self.index {
             Some(index) => index.insert_new(hash, row, dot.counter),
             None => self.update_repr(),
@@ -98,7 +98,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     where
         T: Borrow<Q>,
     {
-        self.take(writer, hash_of(element), element);
+        self.remove_dots_of(writer, hash_of(element), element);
         self.update_repr();
         Self::default()
     }
@@ -129,7 +129,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     pub fn len(&self) -> usize {
         self.index
             .as_ref()
-            .map_or_else(|| self.iter().count(), |index| index.elements())
+            .map_or_else(|| self.iter().count(), |index| index.element_count())
     }
 
     /// True if there is no element.
@@ -159,7 +159,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     {
         let mut dots: SmallVec<[Dot; 1]> = match (self.elements.rows(), &self.index) {
             (Some(rows), Some(index)) => index.dots_of(&rows, hash_of(element), element).collect(),
-            _ => self.few_dots_of(element).collect(),
+            _ => self.scan_for_dots(element).collect(),
         };
         dots.sort_unstable();
         dots.into_iter()
@@ -168,16 +168,16 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     /// True if `dot` is the smallest live dot of `element`.
     fn is_first(&self, dot: Dot, element: &T) -> bool {
         match (self.elements.rows(), &self.index) {
-            (Some(_), Some(index)) if index.elements() == self.elements.len() => true,
+            (Some(_), Some(index)) if index.element_count() == self.elements.len() => true,
             (Some(rows), Some(index)) => index
                 .dots_of(&rows, hash_of(element), element)
                 .all(|other| dot <= other),
-            _ => self.few_dots_of(element).all(|other| dot <= other),
+            _ => self.scan_for_dots(element).all(|other| dot <= other),
         }
     }
 
     /// The dots of an element, found by a scan. Only small sets, which have no index, use it.
-    fn few_dots_of<Q: Eq + ?Sized>(&self, element: &Q) -> impl Iterator<Item = Dot>
+    fn scan_for_dots<Q: Eq + ?Sized>(&self, element: &Q) -> impl Iterator<Item = Dot>
     where
         T: Borrow<Q>,
     {
@@ -190,31 +190,31 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     /// Removes an element from the store and the index. The caller must then insert an element or call
     /// [`OrSet::update_repr`].
     #[inline]
-    fn take<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
+    fn remove_dots_of<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
     where
         T: Borrow<Q>,
     {
         // Usually the element is not in the set.
         match (self.elements.rows(), &self.index) {
             (Some(rows), Some(index)) if !index.contains(&rows, hash, element) => {}
-            _ => self.take_found(writer, hash, element),
+            _ => self.remove_dots_slow(writer, hash, element),
         }
     }
 
-    /// The slow path of [`OrSet::take`], for an element that may be in the set.
+    /// The slow path of [`OrSet::remove_dots_of`], for an element that may be in the set.
     #[inline(never)]
-    fn take_found<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
+    fn remove_dots_slow<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
     where
         T: Borrow<Q>,
     {
         let dots: SmallVec<[Dot; 1]> = match (self.elements.rows(), &mut self.index) {
             (Some(rows), Some(index)) => index.take(&rows, hash, element),
-            _ => self.few_dots_of(element).collect(),
+            _ => self.scan_for_dots(element).collect(),
         };
 
         for dot in dots {
             writer.forget(dot);
-            self.elements.take(dot);
+            self.elements.remove_keeping_rows(dot);
         }
     }
 
@@ -223,13 +223,13 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     fn update_repr(&mut self) {
         self.elements.shrink_repr();
         if self.elements.rows().is_some() != self.index.is_some() {
-            self.rebuild();
+            self.rebuild_index();
         }
     }
 
     /// Builds the index if the store has rows, and drops it otherwise.
     #[inline(never)]
-    fn rebuild(&mut self) {
+    fn rebuild_index(&mut self) {
         let elements = &self.elements;
         let index = elements
             .rows()

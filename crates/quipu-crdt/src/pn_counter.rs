@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_two_counts_of_a_slot_travel_together_or_not_at_all() {
+    fn the_difference_of_a_slot_has_both_counts_or_neither() {
         let slot = Tally { added: 3, taken: 1 };
         for (added, taken) in [(2, 1), (3, 0), (2, 5), (0, 0)] {
             assert_eq!(slot.difference(&Tally { added, taken }), slot);

@@ -35,8 +35,8 @@ impl Ranges {
 
     /// The members among the 64 numbers from 64 * `page` on, as bits, the lowest number first.
     #[inline]
-    pub(crate) fn word(&self, page: u64) -> u64 {
-        let found = self.between((page * 64).max(1), page * 64 + 63);
+    pub(crate) fn page_bits(&self, page: u64) -> u64 {
+        let found = self.clipped_to((page * 64).max(1), page * 64 + 63);
         found.fold(0, |bits, (first, last, ())| {
             bits | bits_between(first, last)
         })

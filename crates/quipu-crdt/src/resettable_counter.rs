@@ -93,8 +93,8 @@ impl ResettableCounter {
         if step != 0 {
             let Dot { replica, counter } = writer.dot()?;
             let span = (replica, counter.get(), counter.get());
-            self.put(span, step);
-            delta.put(span, step);
+            self.insert_steps(span, step);
+            delta.insert_steps(span, step);
         }
         Ok(delta)
     }
@@ -113,7 +113,7 @@ impl ResettableCounter {
         if self.total.steps <= u64::MAX.into() {
             self.total.sum
         } else {
-            self.limited_sum()
+            self.saturating_sum()
         }
     }
 
@@ -134,12 +134,12 @@ impl ResettableCounter {
 
     /// True if some live step goes down.
     #[cfg(feature = "serde")]
-    pub(crate) fn goes_down(&self) -> bool {
+    pub(crate) fn has_decrements(&self) -> bool {
         self.steps.iter().any(|(_, step)| *step < 0)
     }
 
     /// The sum of the live steps, computed run by run with saturation.
-    fn limited_sum(&self) -> i128 {
+    fn saturating_sum(&self) -> i128 {
         let all = || {
             self.steps
                 .iter()
@@ -150,7 +150,7 @@ impl ResettableCounter {
     }
 
     /// Adds new steps.
-    fn put(&mut self, span: Span, step: i64) {
+    fn insert_steps(&mut self, span: Span, step: i64) {
         let Total { sum, steps } = Total::of(span, step);
         self.total.sum = self.total.sum.wrapping_add(sum);
         self.total.steps = self.total.steps.saturating_add(steps);
@@ -158,7 +158,7 @@ impl ResettableCounter {
     }
 
     /// Removes live steps.
-    fn take(&mut self, span: Span, step: i64) {
+    fn remove_steps(&mut self, span: Span, step: i64) {
         let Total { sum, steps } = Total::of(span, step);
         self.total.sum = self.total.sum.wrapping_sub(sum);
         self.total.steps = self.total.steps.saturating_sub(steps);
@@ -187,14 +187,14 @@ impl DotStore for ResettableCounter {
         let gone = self.steps.within_but_not_in(theirs, &other.steps);
         let gone: Vec<(Span, i64)> = gone.map(|(span, step)| (span, *step)).collect();
         for (span, step) in gone {
-            self.take(span, step);
+            self.remove_steps(span, step);
         }
 
         // Add the steps that were never seen here.
         other
             .steps
             .outside(ours)
-            .for_each(|(span, step)| self.put(span, *step));
+            .for_each(|(span, step)| self.insert_steps(span, *step));
     }
 
     fn is_empty(&self) -> bool {
@@ -221,7 +221,7 @@ impl DotStore for ResettableCounter {
     fn unknown_to(&self, context: &CausalContext) -> Self {
         let mut unknown = Self::default();
         for (span, step) in self.steps.outside(context) {
-            unknown.put(span, *step);
+            unknown.insert_steps(span, *step);
         }
         unknown
     }
@@ -329,7 +329,7 @@ mod wire {
                 }
 
                 for (first, last, step) in runs.iter() {
-                    counter.put((replica, first, last), *step);
+                    counter.insert_steps((replica, first, last), *step);
                 }
                 last = Some(replica);
             }
@@ -363,7 +363,8 @@ mod wire {
                     Encoding::Readable => Some((a, b)),
                     Encoding::Compact => absolute(runs.largest(), a, b),
                 };
-                if step == 0 || !bounds.is_some_and(|(first, last)| runs.append(first, last, step))
+                if step == 0
+                    || !bounds.is_some_and(|(first, last)| runs.try_append(first, last, step))
                 {
                     return Err(A::Error::custom(format_args!(
                         "the run ({a}, {b}, {step}) is out of place"
@@ -375,8 +376,8 @@ mod wire {
     }
 
     /// Converts the length of a gap, and the length of a run minus one, to the first and last number.
-    fn absolute(end: u64, skipped: u64, more: u64) -> Option<(u64, u64)> {
+    fn absolute(end: u64, skipped: u64, len_minus_one: u64) -> Option<(u64, u64)> {
         let first = end.checked_add(1)?.checked_add(skipped)?;
-        Some((first, first.checked_add(more)?))
+        Some((first, first.checked_add(len_minus_one)?))
     }
 }

@@ -56,7 +56,9 @@ impl<S: DotStore> Causal<S> {
     /// [`StillAlive`] if a value that the replica wrote is alive here or at a member. Nothing is changed
     /// then.
     pub fn forget(&mut self, ended: ReplicaId, members: &[Version]) -> Result<(), StillAlive> {
-        if self.version().is_alive(ended) || members.iter().any(|member| member.is_alive(ended)) {
+        if self.version().has_live_dots(ended)
+            || members.iter().any(|member| member.has_live_dots(ended))
+        {
             return Err(StillAlive(ended));
         }
         self.context.forget(ended);

@@ -125,7 +125,7 @@ impl<V> Runs<V> {
 
     /// The runs that overlap `first..=last`, clipped to that range.
     #[inline]
-    pub(crate) fn between(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64, &V)> {
+    pub(crate) fn clipped_to(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64, &V)> {
         self.overlapping(first, last)
             .map(move |(start, end, value)| (start.max(first), end.min(last), value))
     }
@@ -139,7 +139,7 @@ impl<V> Runs<V> {
         let runs = is_shorter.then(|| self.iter()).into_iter().flatten();
         let by_run = runs.flat_map(|(first, last, value)| {
             numbers
-                .between(first, last)
+                .clipped_to(first, last)
                 .map(move |(first, last, ())| (first, last, value))
         });
 
@@ -148,7 +148,7 @@ impl<V> Runs<V> {
             .into_iter()
             .flatten();
 
-        by_run.chain(ranges.flat_map(|(first, last)| self.between(first, last)))
+        by_run.chain(ranges.flat_map(|(first, last)| self.clipped_to(first, last)))
     }
 
     /// The ranges from `first` to `last` that are in no run.
@@ -185,14 +185,14 @@ impl<V: Clone + PartialEq> Runs<V> {
                 run.last = run.last.max(last);
             }
             Some(run) if first <= run.last => self.insert_within(first, last, value),
-            _ => self.put(first, last, value),
+            _ => self.insert_disjoint(first, last, value),
         }
     }
 
     /// Appends a run after all others. Returns false and changes nothing if the run is not after them, or
     /// would have to be merged with the last one.
     #[cfg(feature = "serde")]
-    pub(crate) fn append(&mut self, first: u64, last: u64, value: V) -> bool {
+    pub(crate) fn try_append(&mut self, first: u64, last: u64, value: V) -> bool {
         let is_beyond = match &self.last {
             Some(run) if run.value == value => {
                 run.last.checked_add(1).is_some_and(|next| next < first)
@@ -203,7 +203,7 @@ impl<V: Clone + PartialEq> Runs<V> {
 
         let fits = is_beyond && first <= last;
         if fits {
-            self.put(first, last, value);
+            self.insert_disjoint(first, last, value);
         }
         fits
     }
@@ -214,36 +214,36 @@ impl<V: Clone + PartialEq> Runs<V> {
         let mut start = first;
         let mut end = last;
         // Neighbours that touch the new run become part of it if they have its value.
-        for (from, to, other) in self.take((first - 1).max(1), last.saturating_add(1)) {
+        for (from, to, other) in self.take_overlapping((first - 1).max(1), last.saturating_add(1)) {
             if other == value {
                 start = start.min(from);
                 end = end.max(to);
             } else {
-                self.put_around((from, to), (first, last), other);
+                self.reinsert_outside((from, to), (first, last), other);
             }
         }
-        self.put(start, end, value);
+        self.insert_disjoint(start, end, value);
     }
 
     /// Removes the numbers from `first` to `last`.
     pub(crate) fn remove(&mut self, first: u64, last: u64) {
-        for (from, to, value) in self.take(first, last) {
-            self.put_around((from, to), (first, last), value);
+        for (from, to, value) in self.take_overlapping(first, last) {
+            self.reinsert_outside((from, to), (first, last), value);
         }
     }
 
     /// Puts back the parts of a run that are outside of a range.
-    fn put_around(&mut self, (from, to): (u64, u64), (first, last): (u64, u64), value: V) {
+    fn reinsert_outside(&mut self, (from, to): (u64, u64), (first, last): (u64, u64), value: V) {
         if from < first {
-            self.put(from, to.min(first - 1), value.clone());
+            self.insert_disjoint(from, to.min(first - 1), value.clone());
         }
         if last < to {
-            self.put(from.max(last + 1), to, value);
+            self.insert_disjoint(from.max(last + 1), to, value);
         }
     }
 
     /// Removes and returns the runs that overlap `first..=last`.
-    fn take(&mut self, first: u64, last: u64) -> SmallVec<[(u64, u64, V); 2]> {
+    fn take_overlapping(&mut self, first: u64, last: u64) -> SmallVec<[(u64, u64, V); 2]> {
         let starts: SmallVec<[u64; 2]> = self
             .overlapping(first, last)
             .map(|(start, ..)| start)
@@ -278,7 +278,7 @@ impl<V: Clone + PartialEq> Runs<V> {
     }
 
     /// Inserts a run that does not overlap another one and need not be merged with one.
-    fn put(&mut self, first: u64, last: u64, value: V) {
+    fn insert_disjoint(&mut self, first: u64, last: u64, value: V) {
         let Some(start) = NonZeroU64::new(first) else {
             return;
         };

@@ -131,7 +131,7 @@ impl<T> RwSet<T> {
 
     /// The elements in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = &T> + '_ {
-        self.of_kind(true)
+        self.elements_by_presence(true)
     }
 
     /// The elements in ascending order.
@@ -141,11 +141,11 @@ impl<T> RwSet<T> {
 
     /// The elements whose removal is remembered. They are not in the set.
     pub fn removed(&self) -> impl Iterator<Item = &T> + '_ {
-        self.of_kind(false)
+        self.elements_by_presence(false)
     }
 
     /// The marked elements that are in the set, or those that are not.
-    fn of_kind(&self, present: bool) -> impl Iterator<Item = &T> + '_ {
+    fn elements_by_presence(&self, present: bool) -> impl Iterator<Item = &T> + '_ {
         let is_wanted =
             move |marks: &[(Dot, bool)]| marks.iter().all(|(_, added)| *added) == present;
         self.dots

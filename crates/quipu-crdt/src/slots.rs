@@ -165,7 +165,7 @@ impl<V: Slot> Slots<V> {
     fn join_one(&mut self, replica: ReplicaId, value: V) {
         match (self.find(replica), &mut self.lists) {
             (Ok(_), Lists::One(_, slot)) => slot.join(&value),
-            (Ok(at), Lists::Any(lists)) => lists.total += raise(&mut lists.values[at], value),
+            (Ok(at), Lists::Any(lists)) => lists.total += join_slot(&mut lists.values[at], value),
             (Ok(at) | Err(at), lists) => lists.insert(at, replica, value),
         }
     }
@@ -173,22 +173,22 @@ impl<V: Slot> Slots<V> {
     /// Joins slots in place up to the first one that is missing here. Returns the index at which it belongs
     /// here, and its index in `other`.
     fn join_common(&mut self, other: &Self) -> Option<(usize, usize)> {
-        let sparse = self.outnumbers(other);
-        let lists = self.lists.many();
+        let sparse = self.is_much_larger_than(other);
+        let lists = self.lists.make_many();
         let mut at = 0;
         for (from, (replica, value)) in other.iter().enumerate() {
-            at += steps_to(&lists.ids[at..], replica, sparse);
+            at += count_before(&lists.ids[at..], replica, sparse);
             if lists.ids.get(at) != Some(&replica) {
                 return Some((at, from));
             }
-            lists.total += raise(&mut lists.values[at], value);
+            lists.total += join_slot(&mut lists.values[at], value);
         }
         None
     }
 
     /// Merges the slots from the given indexes on into new vectors, in one pass.
     fn merge(&mut self, other: &Self, mut at: usize, from: usize) {
-        let ours = self.lists.many();
+        let ours = self.lists.make_many();
         let hinted = ours.ids.get(ours.hint).copied();
         let capacity = ours.ids.len() + other.len() - from;
 
@@ -210,7 +210,7 @@ impl<V: Slot> Slots<V> {
                 slot = ours.values[at];
                 at += 1;
             }
-            ours.total += raise(&mut slot, value);
+            ours.total += join_slot(&mut slot, value);
             ids.push(replica);
             values.push(slot);
         }
@@ -231,20 +231,20 @@ impl<V: Slot> Slots<V> {
 
     /// True if `other` has so few slots, compared with this map, that searching for each is faster than a
     /// scan.
-    fn outnumbers(&self, other: &Self) -> bool {
+    fn is_much_larger_than(&self, other: &Self) -> bool {
         let steps = self.len().checked_ilog2().unwrap_or(0) as usize;
         other.len().saturating_mul(2 * steps) < self.len()
     }
 
     /// The values here for the replicas of `other`, in the same order.
     fn values_for<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = V> + 'a {
-        let sparse = self.outnumbers(other);
+        let sparse = self.is_much_larger_than(other);
         let ids = self.lists.ids();
         let values = self.lists.values();
 
         let mut from = 0;
         other.lists.ids().iter().map(move |replica| {
-            from += steps_to(&ids[from..], *replica, sparse);
+            from += count_before(&ids[from..], *replica, sparse);
             if ids.get(from) == Some(replica) {
                 values[from]
             } else {
@@ -268,7 +268,7 @@ fn grow_slot<V: Slot>(
 
 /// Joins `value` into a slot and returns the amount by which the total grows.
 #[inline]
-fn raise<V: Slot>(slot: &mut V, value: V) -> V::Total {
+fn join_slot<V: Slot>(slot: &mut V, value: V) -> V::Total {
     let before = *slot;
     slot.join(&value);
     slot.gain(before)
@@ -287,7 +287,7 @@ fn search(ids: &[ReplicaId], replica: ReplicaId) -> Result<usize, usize> {
 
 /// The number of `ids` before `replica`. Searches if the replicas are `sparse`, otherwise scans.
 #[inline]
-fn steps_to(ids: &[ReplicaId], replica: ReplicaId, sparse: bool) -> usize {
+fn count_before(ids: &[ReplicaId], replica: ReplicaId, sparse: bool) -> usize {
     if sparse {
         ids.partition_point(|id| *id < replica)
     } else {
@@ -349,13 +349,13 @@ impl<V: Slot> Lattice for Slots<V> {
             Lists::Any(_) => {}
         }
 
-        let lists = self.lists.many();
+        let lists = self.lists.make_many();
 
         // Replicas that have exchanged states have the same ids, so their values line up.
         if ids_equal(&lists.ids, other.lists.ids()) {
             let mut gained = V::Total::default();
             for (slot, value) in lists.values.iter_mut().zip(other.lists.values()) {
-                gained += raise(slot, *value);
+                gained += join_slot(slot, *value);
             }
             lists.total += gained;
         } else if let Some((at, from)) = self.join_common(other) {
@@ -507,7 +507,7 @@ mod wire {
     }
 
     /// Sorts replicas with their indices, or returns one that occurs twice. All types of slot share this sort.
-    fn order(ids: Vec<ReplicaId>) -> Result<Vec<(ReplicaId, usize)>, ReplicaId> {
+    fn sorted_with_indexes(ids: Vec<ReplicaId>) -> Result<Vec<(ReplicaId, usize)>, ReplicaId> {
         let mut order: Vec<_> = ids.into_iter().zip(0..).collect();
         order.sort_unstable();
         match order.windows(2).find(|pair| pair[0].0 == pair[1].0) {
@@ -519,12 +519,12 @@ mod wire {
     /// Sorts the slots by replica, or returns a replica that has two.
     fn sort<V: Slot>(slots: &mut Slots<V>) -> Result<(), ReplicaId> {
         let (ids, values): (Vec<ReplicaId>, Vec<V>) = slots.iter().unzip();
-        let (ids, values) = order(ids)?
+        let (ids, values) = sorted_with_indexes(ids)?
             .into_iter()
             .map(|(replica, index)| (replica, values[index]))
             .unzip();
 
-        let lists = slots.lists.many();
+        let lists = slots.lists.make_many();
         lists.ids = ids;
         lists.values = values;
         Ok(())

@@ -34,7 +34,7 @@ pub(crate) enum SmallMap<K, V> {
 impl<K: Ord, V> SmallMap<K, V> {
     /// Sets the value of a key.
     pub(crate) fn insert(&mut self, key: K, value: V) {
-        self.grow();
+        self.make_room();
         match self {
             Self::Few(few) => match search(few, &key) {
                 Ok(at) => few[at].1 = value,
@@ -51,7 +51,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         V: Default,
     {
-        self.grow();
+        self.make_room();
         match self {
             Self::Few(few) => {
                 let at = search(few, &key).unwrap_or_else(|at| {
@@ -126,7 +126,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     }
 
     /// Converts a full vector to a tree, so that there is room for one more entry.
-    fn grow(&mut self) {
+    fn make_room(&mut self) {
         if let Self::Few(few) = self
             && few.len() == FEW
         {

@@ -133,7 +133,7 @@ impl Version {
     }
 
     /// True if a change of `replica` is alive.
-    pub(crate) fn is_alive(&self, replica: ReplicaId) -> bool {
+    pub(crate) fn has_live_dots(&self, replica: ReplicaId) -> bool {
         self.alive.contains_key(&replica)
     }
 
@@ -145,7 +145,7 @@ impl Version {
             let none = Vec::new();
             let ours = ours.get(replica).unwrap_or(&none);
             let theirs = &self.alive[replica];
-            for (first, last) in differing(ours, theirs) {
+            for (first, last) in differing_ranges(ours, theirs) {
                 outdated.join(&CausalContext::span(*replica, first, last).intersection(&self.seen));
             }
         }
@@ -175,7 +175,7 @@ fn blocks(alive: &CausalContext) -> Blocks {
 ///
 /// A run that begins in a block may end in a later one, but not after the next run that both replicas have.
 /// So a range begins with a block that differs and ends with the next one that does not.
-fn differing(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(u64, u64)> {
+fn differing_ranges(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(u64, u64)> {
     let mut all: Vec<&(u64, [u8; 8])> = ours.iter().chain(theirs).collect();
     all.sort_unstable();
 

@@ -116,7 +116,7 @@ impl Kind {
             Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version,
         ];
         all.into_iter()
-            .find(|kind| *kind as u8 == number || legacy::number(*kind) == Some(number))
+            .find(|kind| *kind as u8 == number || legacy::kind_number(*kind) == Some(number))
     }
 }
 
@@ -168,7 +168,7 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
         let found = *rest
             .get(at)
             .ok_or(DecodeError::Malformed { at: bytes.len() })?;
-        if found != *kind as u8 && Some(found) != legacy::number(*kind) {
+        if found != *kind as u8 && Some(found) != legacy::kind_number(*kind) {
             return Err(DecodeError::Kind {
                 expected: *kind,
                 found,
@@ -187,12 +187,12 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
 
     let mut deserializer = postcard::Deserializer::from_bytes(body);
     let state = T::deserialize(&mut deserializer);
-    let left = deserializer.finalize().map_or(0, <[u8]>::len);
+    let unread = deserializer.finalize().map_or(0, <[u8]>::len);
     match state {
         Err(_) => Err(DecodeError::Malformed {
-            at: bytes.len() - left,
+            at: bytes.len() - unread,
         }),
-        Ok(_) if left > 0 => Err(DecodeError::Trailing { bytes: left }),
+        Ok(_) if unread > 0 => Err(DecodeError::Trailing { bytes: unread }),
         Ok(state) => Ok(state),
     }
 }

@@ -13,7 +13,7 @@ use core::marker::PhantomData;
 pub use split::NoWeight;
 pub use text::ParseAmountError;
 #[cfg(feature = "serde")]
-pub(crate) use wire::Declared;
+pub(crate) use wire::EncodedUnit;
 
 /// The unit of an amount: a currency, or any other unit with decimals.
 pub trait Unit: 'static {

@@ -29,7 +29,7 @@ impl<U: Unit> Amount<U> {
 
         (0..parts.get()).map(move |part| {
             let extra = u128::from(u128::from(part) < remainder);
-            self.with_sign_of(share + extra)
+            self.with_magnitude(share + extra)
         })
     }
 
@@ -60,24 +60,24 @@ impl<U: Unit> Amount<U> {
             .enumerate()
             .collect();
         by_remainder.sort_by_key(|(part, remainder)| (*remainder, *part));
-        let left = self.minor.unsigned_abs() - shares.iter().sum::<u128>();
+        let undistributed = self.minor.unsigned_abs() - shares.iter().sum::<u128>();
         // Each remainder is below one unit, so fewer units are left than there are remainders above zero.
-        for (_, (part, _)) in (0..left).zip(by_remainder) {
+        for (_, (part, _)) in (0..undistributed).zip(by_remainder) {
             shares[part] += 1;
         }
 
         Ok(shares
             .into_iter()
-            .map(|share| self.with_sign_of(share))
+            .map(|share| self.with_magnitude(share))
             .collect())
     }
 
-    /// Creates an amount with the magnitude `size` and the sign of `self`.
-    fn with_sign_of(self, size: u128) -> Self {
+    /// Creates an amount with the magnitude `magnitude` and the sign of `self`.
+    fn with_magnitude(self, magnitude: u128) -> Self {
         let minor = if self.minor < 0 {
-            0_i128.checked_sub_unsigned(size)
+            0_i128.checked_sub_unsigned(magnitude)
         } else {
-            0_i128.checked_add_unsigned(size)
+            0_i128.checked_add_unsigned(magnitude)
         };
         Self::from_minor(minor.expect("a part is no larger than the whole"))
     }

@@ -12,19 +12,19 @@ use super::{Amount, Unit};
 use crate::encoding::{self, Number};
 
 /// The encoded unit: `["EUR", 2]`. Decoding rejects any unit other than `U`.
-pub(crate) struct Declared<U>(PhantomData<fn() -> U>);
+pub(crate) struct EncodedUnit<U>(PhantomData<fn() -> U>);
 
-impl<U> Declared<U> {
+impl<U> EncodedUnit<U> {
     pub(crate) const UNIT: Self = Self(PhantomData);
 }
 
-impl<U: Unit> Serialize for Declared<U> {
+impl<U: Unit> Serialize for EncodedUnit<U> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         (U::CODE, U::SCALE).serialize(serializer)
     }
 }
 
-impl<'de, U: Unit> Deserialize<'de> for Declared<U> {
+impl<'de, U: Unit> Deserialize<'de> for EncodedUnit<U> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (_, scale): (Code<U>, u8) = Deserialize::deserialize(deserializer)?;
         if scale != U::SCALE {
@@ -69,7 +69,7 @@ impl<U: Unit> Serialize for Amount<U> {
         if serializer.is_human_readable() {
             return serializer.collect_str(self);
         }
-        (Declared::<U>::UNIT, Number(self.minor())).serialize(serializer)
+        (EncodedUnit::<U>::UNIT, Number(self.minor())).serialize(serializer)
     }
 }
 
@@ -104,7 +104,7 @@ impl<'de, U: Unit> Visitor<'de> for AmountVisitor<U> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Amount<U>, A::Error> {
-        let _: Declared<U> = seq
+        let _: EncodedUnit<U> = seq
             .next_element()?
             .ok_or_else(|| A::Error::invalid_length(0, &self))?;
         let Number(minor) = seq

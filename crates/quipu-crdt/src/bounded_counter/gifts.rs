@@ -9,10 +9,10 @@ use crate::slots::Count;
 
 /// The rights that each replica has received from others. The index is derived from the rows.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Gifts(BTreeMap<ReplicaId, Got>);
+pub(super) struct Gifts(BTreeMap<ReplicaId, ReceivedGifts>);
 
 #[derive(Clone, Debug, Default)]
-struct Got {
+struct ReceivedGifts {
     total: u128,
     /// The gifts, the smallest first. No gift is 0.
     from: BTreeSet<Gift>,
@@ -28,17 +28,17 @@ impl Gifts {
         for (to, Count(amount)) in after.given.iter() {
             let known = before.map_or(0, |row| row.given.get(to).0);
             if known < amount {
-                let got = self.0.entry(to).or_default();
-                got.total += u128::from(amount - known);
-                got.from.remove(&(known, giver));
-                got.from.insert((amount, giver));
+                let received = self.0.entry(to).or_default();
+                received.total += u128::from(amount - known);
+                received.from.remove(&(known, giver));
+                received.from.insert((amount, giver));
             }
         }
     }
 
     /// The sum of all gifts to `replica`.
     pub(super) fn total(&self, replica: ReplicaId) -> u128 {
-        self.0.get(&replica).map_or(0, |got| got.total)
+        self.0.get(&replica).map_or(0, |received| received.total)
     }
 
     /// The largest transfer to `replica` that sorts before `last`, or the largest of all if `last` is `None`.

@@ -17,13 +17,17 @@ pub(super) struct Row {
 
 impl Row {
     /// The balance of this row, ignoring incoming transfers. It is below 0 if the replica has spent transferred rights.
-    pub(super) fn alone(&self) -> i128 {
+    pub(super) fn own_balance(&self) -> i128 {
         i128::from(self.created) - i128::from(self.consumed) - self.given.total().cast_signed()
     }
 
     /// Adds the effects of this row, which belongs to `owner`, to the rights of each replica.
-    pub(super) fn book(&self, owner: ReplicaId, balances: &mut BTreeMap<ReplicaId, i128>) {
-        *balances.entry(owner).or_default() += self.alone();
+    pub(super) fn add_to_balances(
+        &self,
+        owner: ReplicaId,
+        balances: &mut BTreeMap<ReplicaId, i128>,
+    ) {
+        *balances.entry(owner).or_default() += self.own_balance();
         for (to, Count(amount)) in self.given.iter() {
             *balances.entry(to).or_default() += i128::from(amount);
         }

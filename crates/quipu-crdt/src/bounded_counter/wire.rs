@@ -74,7 +74,7 @@ impl<'de> Visitor<'de> for RowsVisitor {
                 return Err(A::Error::custom(format_args!("{replica} has two rows")));
             }
 
-            counter.put(replica, row);
+            counter.join_row(replica, row);
             last = Some(replica);
         }
         Ok(counter)

@@ -23,7 +23,7 @@ pub(super) type Inner = (
 );
 
 /// Positions up to this depth do not share memory, because sharing would not pay off.
-const DEEP: u32 = 4;
+const MAX_UNSHARED_DEPTH: u32 = 4;
 
 /// The values at one location.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -79,7 +79,7 @@ impl Node {
                 for (key, value) in fields {
                     let mut node = Self::default();
                     node.build(writer, value)?;
-                    inner.0.put(key.clone(), node);
+                    inner.0.insert_new(key.clone(), node);
                 }
             }
             Json::List(items) => {
@@ -89,7 +89,7 @@ impl Node {
                     let position = position.ok_or(DocumentError::Overflow)?;
                     let mut node = Self::default();
                     node.build(writer, value)?;
-                    inner.1.put(position.clone(), node);
+                    inner.1.insert_new(position.clone(), node);
                     last = Some(position);
                 }
             }
@@ -105,13 +105,13 @@ impl Node {
     }
 
     /// Makes a change at the end of the path and returns the delta for this node. The last step may create a
-    /// field if `creates` is true.
+    /// field if `may_create` is true.
     #[inline]
-    pub(super) fn descend(
+    pub(super) fn update_at(
         &mut self,
         writer: &mut Writer<'_>,
         path: &[Step<'_>],
-        creates: bool,
+        may_create: bool,
         change: &mut Change<'_>,
     ) -> Result<Self, DocumentError> {
         let Some((step, rest)) = path.split_first() else {
@@ -120,15 +120,17 @@ impl Node {
 
         let mut inner = self.take_inner();
         let delta = match step {
-            Step::Key(key) if self.holds(&Mark::Object, !inner.0.is_empty()) => {
-                let fields = in_fields(&mut inner.0, writer, key, rest, creates, change);
+            Step::Key(key) if self.has_container(&Mark::Object, !inner.0.is_empty()) => {
+                let fields = update_field(&mut inner.0, writer, key, rest, may_create, change);
                 fields.map(|fields| {
-                    Self::of((fields, OrMap::default(), ResettableCounter::default()))
+                    Self::from_inner((fields, OrMap::default(), ResettableCounter::default()))
                 })
             }
-            Step::At(index) if self.holds(&Mark::List, !inner.1.is_empty()) => {
-                let items = in_items(&mut inner.1, writer, *index, rest, creates, change);
-                items.map(|items| Self::of((OrMap::default(), items, ResettableCounter::default())))
+            Step::At(index) if self.has_container(&Mark::List, !inner.1.is_empty()) => {
+                let items = update_item(&mut inner.1, writer, *index, rest, may_create, change);
+                items.map(|items| {
+                    Self::from_inner((OrMap::default(), items, ResettableCounter::default()))
+                })
             }
             Step::Key(_) => Err(DocumentError::NotAnObject),
             Step::At(_) => Err(DocumentError::NotAList),
@@ -146,7 +148,7 @@ impl Node {
         value: &Json,
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
-        let delta = if !self.holds(&Mark::List, !inner.1.is_empty()) {
+        let delta = if !self.has_container(&Mark::List, !inner.1.is_empty()) {
             Err(DocumentError::NotAList)
         } else if index > inner.1.len() {
             Err(DocumentError::NoSuchPlace)
@@ -154,7 +156,7 @@ impl Node {
             insert_item(&mut inner.1, writer, index, value)
         };
         self.set_inner(inner);
-        delta.map(|items| Self::of((OrMap::default(), items, ResettableCounter::default())))
+        delta.map(|items| Self::from_inner((OrMap::default(), items, ResettableCounter::default())))
     }
 
     /// Removes the field or item at `step`.
@@ -171,7 +173,7 @@ impl Node {
                 true
             }
             Step::Key(_) => false,
-            Step::At(index) => match around(&inner.1, index)[1].cloned() {
+            Step::At(index) => match positions_around(&inner.1, index)[1].cloned() {
                 Some(position) => {
                     inner.1.remove(writer, &position);
                     true
@@ -196,13 +198,13 @@ impl Node {
         step: i64,
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
-        let delta = if self.holds(&Mark::Counter, !inner.2.is_empty()) {
+        let delta = if self.has_container(&Mark::Counter, !inner.2.is_empty()) {
             inner.2.add(writer, step).map_err(DocumentError::from)
         } else {
             Err(DocumentError::NotACounter)
         };
         self.set_inner(inner);
-        delta.map(|steps| Self::of((OrMap::default(), OrMap::default(), steps)))
+        delta.map(|steps| Self::from_inner((OrMap::default(), OrMap::default(), steps)))
     }
 
     /// The node at the end of the path.
@@ -223,7 +225,7 @@ impl Node {
     #[inline]
     pub(super) fn items(&self) -> Option<impl DoubleEndedIterator<Item = &Self>> {
         let items = self.inner.as_deref().map(|(_, items, _)| items.iter());
-        let is_list = self.holds(
+        let is_list = self.has_container(
             &Mark::List,
             items.as_ref().is_some_and(|items| items.len() > 0),
         );
@@ -238,14 +240,14 @@ impl Node {
 
         // Containers come first, in the order that `Json::resolved` prefers.
         let mut values = Vec::new();
-        if self.holds(&Mark::Object, !fields.is_empty()) {
+        if self.has_container(&Mark::Object, !fields.is_empty()) {
             values.push(object(fields));
         }
         values.extend(
             self.items()
                 .map(|items| Json::List(items.map(Self::value).collect())),
         );
-        if self.holds(&Mark::Counter, !steps.is_empty()) {
+        if self.has_container(&Mark::Counter, !steps.is_empty()) {
             values.push(Json::Counter(steps.value()));
         }
 
@@ -262,7 +264,7 @@ impl Node {
     }
 
     #[inline]
-    fn of(inner: Inner) -> Self {
+    fn from_inner(inner: Inner) -> Self {
         let mut node = Self::default();
         node.set_inner(inner);
         node
@@ -270,7 +272,7 @@ impl Node {
 
     /// True if this node has a container of this kind: its mark or some of its content is alive.
     #[inline]
-    fn holds(&self, mark: &Mark, has_content: bool) -> bool {
+    fn has_container(&self, mark: &Mark, has_content: bool) -> bool {
         has_content || self.marks.iter().any(|(_, alive)| alive == mark)
     }
 
@@ -301,38 +303,38 @@ pub(super) fn object(fields: &OrMap<String, Node>) -> Json {
 
 /// Makes a change at a field or below it.
 #[inline]
-pub(super) fn in_fields(
+pub(super) fn update_field(
     fields: &mut OrMap<String, Node>,
     writer: &mut Writer<'_>,
     key: &str,
     rest: &[Step<'_>],
-    creates: bool,
+    may_create: bool,
     change: &mut Change<'_>,
 ) -> Result<OrMap<String, Node>, DocumentError> {
-    let may_be_new = creates && rest.is_empty();
+    let may_be_new = may_create && rest.is_empty();
     if !may_be_new && !fields.contains_key(key) {
         return Err(DocumentError::NoSuchPlace);
     }
     fields.update(writer, key.into(), |node, writer| {
-        node.descend(writer, rest, creates, change)
+        node.update_at(writer, rest, may_create, change)
     })
 }
 
 /// Makes a change at an item or below it.
 #[inline]
-fn in_items(
+fn update_item(
     items: &mut OrMap<Position, Node>,
     writer: &mut Writer<'_>,
     index: usize,
     rest: &[Step<'_>],
-    creates: bool,
+    may_create: bool,
     change: &mut Change<'_>,
 ) -> Result<OrMap<Position, Node>, DocumentError> {
-    let position = around(items, index)[1]
+    let position = positions_around(items, index)[1]
         .cloned()
         .ok_or(DocumentError::NoSuchPlace)?;
     items.update(writer, position, |node, writer| {
-        node.descend(writer, rest, creates, change)
+        node.update_at(writer, rest, may_create, change)
     })
 }
 
@@ -344,7 +346,7 @@ fn insert_item(
     index: usize,
     value: &Json,
 ) -> Result<OrMap<Position, Node>, DocumentError> {
-    let [left, right] = around(items, index);
+    let [left, right] = positions_around(items, index);
     let position = Position::between(left, right, writer.next_dot()?);
     let position = position.ok_or(DocumentError::Overflow)?;
     items.update(writer, position, |node, writer| node.assign(writer, value))
@@ -352,7 +354,7 @@ fn insert_item(
 
 /// The positions before and at an index, searched from the nearer end.
 #[inline]
-fn around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2] {
+fn positions_around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2] {
     let mut keys = items.keys();
     if index <= items.len() / 2 {
         let left = index.checked_sub(1).and_then(|left| keys.nth(left));
@@ -370,7 +372,10 @@ fn around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2]
 /// Copies items so that their positions share memory with the positions in `known`, the list that they will be joined
 /// with.
 #[inline]
-fn sharing(items: &OrMap<Position, Node>, known: &OrMap<Position, Node>) -> OrMap<Position, Node> {
+fn with_shared_prefixes(
+    items: &OrMap<Position, Node>,
+    known: &OrMap<Position, Node>,
+) -> OrMap<Position, Node> {
     let mut shared = OrMap::default();
     let mut last = None;
     for (position, item) in items.iter() {
@@ -379,11 +384,11 @@ fn sharing(items: &OrMap<Position, Node>, known: &OrMap<Position, Node>) -> OrMa
             .into_iter()
             .chain([last.as_ref()])
             .flatten();
-        let nearest = near.max_by_key(|near| position.common(near));
-        let position = nearest.map_or(position.clone(), |near| position.sharing(near));
+        let nearest = near.max_by_key(|near| position.common_prefix_len(near));
+        let position = nearest.map_or(position.clone(), |near| position.sharing_prefix_with(near));
 
         last = Some(position.clone());
-        shared.put(position, item.clone());
+        shared.insert_new(position, item.clone());
     }
     shared
 }
@@ -426,11 +431,20 @@ impl DotStore for Node {
         if self.inner.is_some() || other.inner.is_some() {
             let mut inner = self.take_inner();
             match &other.inner {
-                Some(other) if other.1.keys().any(|position| position.depth() > DEEP) => {
+                Some(other)
+                    if other
+                        .1
+                        .keys()
+                        .any(|position| position.depth() > MAX_UNSHARED_DEPTH) =>
+                {
                     let (fields, items, steps) = &**other;
                     inner.join(
                         ours,
-                        &(fields.clone(), sharing(items, &inner.1), steps.clone()),
+                        &(
+                            fields.clone(),
+                            with_shared_prefixes(items, &inner.1),
+                            steps.clone(),
+                        ),
                         theirs,
                     );
                 }
@@ -479,7 +493,7 @@ impl DotStore for Node {
             .unwrap_or_default();
         Self {
             marks: self.marks.unknown_to(context),
-            ..Self::of(inner)
+            ..Self::from_inner(inner)
         }
     }
 }

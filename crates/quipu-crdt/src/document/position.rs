@@ -62,7 +62,7 @@ struct Path {
     /// The path without the last segment, if there is more than one.
     rest: Option<Position>,
     /// A jump pointer to a shorter prefix of the path. The prefix's depth depends only on the path's own depth.
-    leap: Option<Position>,
+    jump: Option<Position>,
     depth: u32,
     /// The digest of the path. Different paths almost certainly have different digests.
     digest: u128,
@@ -105,27 +105,28 @@ impl Position {
         let fits = |new: &Self| {
             left.is_none_or(|left| left < new) && right.is_none_or(|right| new < right)
         };
-        let beside = |neighbour: Option<&Self>, other: Option<&Self>, side| {
-            let neighbour = neighbour.filter(|neighbour| !neighbour.is_answered_by(other))?;
+        let continue_run = |neighbour: Option<&Self>, other: Option<&Self>, side| {
+            let neighbour =
+                neighbour.filter(|neighbour| !neighbour.has_newer_neighbour_run(other))?;
             neighbour.next_in_run(dot, side).filter(fits)
         };
 
         // Continue the run of a neighbour if that is possible. Otherwise start a new run.
-        beside(left, right, Side::Right)
-            .or_else(|| beside(right, left, Side::Left))
+        continue_run(left, right, Side::Right)
+            .or_else(|| continue_run(right, left, Side::Left))
             .or_else(|| Self::new_run(left, right, dot))
     }
 
     /// True if this item is a run by itself, and another replica inserted its neighbour `other` later. The next item
     /// then starts a new run. If it continued this run, a third replica that inserts between the two items would have
     /// to go a segment deeper.
-    fn is_answered_by(&self, other: Option<&Self>) -> bool {
+    fn has_newer_neighbour_run(&self, other: Option<&Self>) -> bool {
         let last = self.0.last;
         let depth = self.0.depth - 1;
         let is_newer =
             |other: &Segment| other.run.replica != last.run.replica && room::is_newer(other, &last);
         other.is_some_and(|other| {
-            other.segment(depth).is_some_and(is_newer) && self.common(other) == depth
+            other.segment(depth).is_some_and(is_newer) && self.common_prefix_len(other) == depth
         })
     }
 
@@ -140,7 +141,7 @@ impl Position {
         Some(Self::new(
             self.0.rest.clone(),
             Segment {
-                way: last.way.then(side)?,
+                way: last.way.with_step(side)?,
                 number,
                 ..last
             },
@@ -151,7 +152,7 @@ impl Position {
     fn new_run(left: Option<&Self>, right: Option<&Self>, dot: Dot) -> Option<Self> {
         let common = left
             .zip(right)
-            .map_or(0, |(left, right)| left.common(right));
+            .map_or(0, |(left, right)| left.common_prefix_len(right));
         let segment_in = |path: Option<&Self>, depth| path?.segment(depth).copied();
 
         // The first depth, from this one on, at which there is room after everything that hangs below `left`.
@@ -175,9 +176,9 @@ impl Position {
         };
 
         // The segments above that depth are copied from a neighbour.
-        let around = left.filter(|left| left.0.depth >= depth).or(right);
-        let rest = match around {
-            Some(path) if depth > 0 => Some(path.beginning(depth).clone()),
+        let neighbour = left.filter(|left| left.0.depth >= depth).or(right);
+        let rest = match neighbour {
+            Some(path) if depth > 0 => Some(path.prefix(depth).clone()),
             _ => None,
         };
         Some(Self::new(
@@ -195,12 +196,12 @@ impl Position {
     fn new(rest: Option<Self>, last: Segment) -> Self {
         let depth = |path: Option<&Self>| path.map_or(0, |path| path.0.depth);
 
-        // Two consecutive leaps of equal length combine into one, so `beginning` takes O(log d) steps.
-        let leap = rest.as_ref().and_then(|rest| {
-            let far = rest.0.leap.as_ref();
-            let farther = far.and_then(|far| far.0.leap.as_ref());
-            let is_even = rest.0.depth - depth(far) == depth(far) - depth(farther);
-            if is_even { farther } else { Some(rest) }.cloned()
+        // Two consecutive leaps of equal length combine into one, so `prefix` takes O(log d) steps.
+        let jump = rest.as_ref().and_then(|rest| {
+            let far = rest.0.jump.as_ref();
+            let farther = far.and_then(|far| far.0.jump.as_ref());
+            let are_equal_jumps = rest.0.depth - depth(far) == depth(far) - depth(farther);
+            if are_equal_jumps { farther } else { Some(rest) }.cloned()
         });
 
         let digest = last.digest(rest.as_ref().map_or(0, |rest| rest.0.digest));
@@ -208,18 +209,18 @@ impl Position {
         Self(Arc::new(Path {
             last,
             rest,
-            leap,
+            jump,
             depth,
             digest,
         }))
     }
 
     /// The first `depth` segments. The path must have as many, and `depth` must be at least 1.
-    fn beginning(&self, depth: u32) -> &Self {
+    fn prefix(&self, depth: u32) -> &Self {
         let mut path = self;
         while path.0.depth > depth {
-            let leap = path.0.leap.as_ref().filter(|leap| leap.0.depth >= depth);
-            let Some(shorter) = leap.or(path.0.rest.as_ref()) else {
+            let jump = path.0.jump.as_ref().filter(|jump| jump.0.depth >= depth);
+            let Some(shorter) = jump.or(path.0.rest.as_ref()) else {
                 break;
             };
             path = shorter;
@@ -229,24 +230,24 @@ impl Position {
 
     /// The segment after the first `depth` ones.
     fn segment(&self, depth: u32) -> Option<&Segment> {
-        (depth < self.0.depth).then(|| &self.beginning(depth + 1).0.last)
+        (depth < self.0.depth).then(|| &self.prefix(depth + 1).0.last)
     }
 
     /// The length of the common prefix of both paths, in segments.
-    pub(super) fn common(&self, other: &Self) -> u32 {
+    pub(super) fn common_prefix_len(&self, other: &Self) -> u32 {
         let depth = self.0.depth.min(other.0.depth);
-        let mut one = self.beginning(depth);
-        let mut other = other.beginning(depth);
+        let mut one = self.prefix(depth);
+        let mut other = other.prefix(depth);
         if one == other {
             return depth;
         }
 
         // From here on, both paths have the same length and differ.
         loop {
-            let leaps = one.0.leap.as_ref().zip(other.0.leap.as_ref());
+            let jumps = one.0.jump.as_ref().zip(other.0.jump.as_ref());
             let rests = one.0.rest.as_ref().zip(other.0.rest.as_ref());
             let differ = |pair: &(&Self, &Self)| pair.0 != pair.1;
-            let Some(shorter) = leaps.filter(differ).or(rests.filter(differ)) else {
+            let Some(shorter) = jumps.filter(differ).or(rests.filter(differ)) else {
                 return one.0.depth - 1;
             };
             (one, other) = shorter;
@@ -262,9 +263,9 @@ impl Position {
     }
 
     /// Returns an equal position that shares the memory of its common prefix with `other`.
-    pub(super) fn sharing(&self, other: &Self) -> Self {
-        let common = self.common(other);
-        let rest = (common > 0).then(|| other.beginning(common).clone());
+    pub(super) fn sharing_prefix_with(&self, other: &Self) -> Self {
+        let common = self.common_prefix_len(other);
+        let rest = (common > 0).then(|| other.prefix(common).clone());
         let more = self.segments().into_iter().skip(common as usize);
         more.fold(rest, |rest, segment| Some(Self::new(rest, segment)))
             .unwrap_or_else(|| self.clone())
@@ -298,7 +299,7 @@ impl Segment {
 
 impl Way {
     /// The way with one more step, if the step follows the pattern.
-    fn then(self, side: Side) -> Option<Self> {
+    fn with_step(self, side: Side) -> Option<Self> {
         let steps = self.steps + 1;
         match self.steps {
             MAX_STEPS => None,
@@ -348,7 +349,7 @@ impl Ord for Position {
         if self == other {
             return Ordering::Equal;
         }
-        let common = self.common(other);
+        let common = self.common_prefix_len(other);
         self.segment(common).cmp(&other.segment(common))
     }
 }
@@ -433,40 +434,43 @@ pub(super) mod wire {
 
     impl Position {
         /// Encodes this position relative to the one before it.
-        pub(in super::super) fn written(&self, before: Option<&Self>) -> Written {
-            let common = before.map_or(0, |before| before.common(self));
-            let mut beside = before
+        pub(in super::super) fn encode(&self, before: Option<&Self>) -> Written {
+            let common = before.map_or(0, |before| before.common_prefix_len(self));
+            let mut previous_run = before
                 .and_then(|before| before.segment(common))
-                .map(Segment::of_run);
+                .map(Segment::rank_and_run);
 
             let segments = self.segments().into_iter().skip(common as usize);
             let written = segments.map(|segment| {
-                let run = Some(segment.of_run()).filter(|run| beside.take() != Some(*run));
-                (run, segment.way.written(), segment.number)
+                let run =
+                    Some(segment.rank_and_run()).filter(|run| previous_run.take() != Some(*run));
+                (run, segment.way.encode(), segment.number)
             });
             Written(common, written.collect())
         }
 
         /// Decodes a position relative to the one before it.
-        pub(in super::super) fn read(
+        pub(in super::super) fn decode(
             written: Written,
             before: Option<&Self>,
         ) -> Result<Self, InvalidPosition> {
             let Written(common, segments) = written;
             let mut path = match before {
                 _ if common == 0 => None,
-                Some(before) if before.depth() >= common => Some(before.beginning(common).clone()),
+                Some(before) if before.depth() >= common => Some(before.prefix(common).clone()),
                 _ => return Err(InvalidPosition::MissingPrefix),
             };
 
-            let mut beside = before
+            let mut previous_run = before
                 .and_then(|before| before.segment(common))
-                .map(Segment::of_run);
+                .map(Segment::rank_and_run);
 
             for (run, way, number) in segments {
-                let (rank, run) = run.or(beside.take()).ok_or(InvalidPosition::MissingRun)?;
-                beside = None;
-                let way = Way::read(way).ok_or(InvalidPosition::InvalidWay)?;
+                let (rank, run) = run
+                    .or(previous_run.take())
+                    .ok_or(InvalidPosition::MissingRun)?;
+                previous_run = None;
+                let way = Way::decode(way).ok_or(InvalidPosition::InvalidWay)?;
                 if !(-MAX_RANK..=MAX_RANK).contains(&rank) {
                     return Err(InvalidPosition::RankOutOfRange);
                 }
@@ -485,19 +489,19 @@ pub(super) mod wire {
     }
 
     impl Segment {
-        fn of_run(&self) -> (i64, Dot) {
+        fn rank_and_run(&self) -> (i64, Dot) {
             (self.rank, self.run)
         }
     }
 
     impl Way {
-        fn written(self) -> u64 {
+        fn encode(self) -> u64 {
             self.steps << 2
                 | u64::from(self.odd == Side::Right) << 1
                 | u64::from(self.even == Side::Right)
         }
 
-        fn read(written: u64) -> Option<Self> {
+        fn decode(written: u64) -> Option<Self> {
             let side = |bit: u64| {
                 if written & bit == 0 {
                     Side::Left

@@ -53,7 +53,7 @@ impl Serialize for Items<'_> {
         let items = self
             .0
             .iter()
-            .map(|(position, node)| (position.written(before.replace(position)), node));
+            .map(|(position, node)| (position.encode(before.replace(position)), node));
         serializer.collect_seq(items)
     }
 }
@@ -189,9 +189,11 @@ impl<'de> Visitor<'de> for ItemsSeed {
             positions: &mut positions,
             value: self.value,
         })? {
-            let position = Position::read(written, before.as_ref()).map_err(A::Error::custom)?;
+            let position = Position::decode(written, before.as_ref()).map_err(A::Error::custom)?;
             before = Some(position.clone());
-            items.admit(position, node).map_err(A::Error::custom)?;
+            items
+                .insert_decoded(position, node)
+                .map_err(A::Error::custom)?;
         }
         Ok(items)
     }

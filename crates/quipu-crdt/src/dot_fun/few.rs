@@ -64,16 +64,16 @@ impl<V> Few<V> {
     /// Calls `visit` with the dots that are in `context`.
     #[inline]
     pub(super) fn words_within(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
-        self.words(|dot| context.contains(dot), visit);
+        self.words_where(|dot| context.contains(dot), visit);
     }
 
     /// Calls `visit` with the dots that are not in `context`.
     #[inline]
     pub(super) fn words_outside(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
-        self.words(|dot| !context.contains(dot), visit);
+        self.words_where(|dot| !context.contains(dot), visit);
     }
 
-    fn words(&self, is_wanted: impl Fn(Dot) -> bool, visit: &mut dyn FnMut(Word)) {
+    fn words_where(&self, is_wanted: impl Fn(Dot) -> bool, visit: &mut dyn FnMut(Word)) {
         for (row, (dot, _)) in (0..).zip(&self.0) {
             if is_wanted(*dot) {
                 let page = page_of(dot.counter);
@@ -89,7 +89,7 @@ impl<V> Few<V> {
     }
 
     /// The live dots of a replica on a page, as bits.
-    pub(super) fn live(&self, replica: ReplicaId, page: u64) -> u64 {
+    pub(super) fn live_bits(&self, replica: ReplicaId, page: u64) -> u64 {
         let first = NonZeroU64::new(page * 64).unwrap_or(NonZeroU64::MIN);
         let from = self
             .0

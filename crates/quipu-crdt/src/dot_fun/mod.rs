@@ -139,7 +139,7 @@ impl<V> DotFun<V> {
     /// Inserts a value under a new dot.
     #[inline]
     pub fn insert(&mut self, dot: Dot, value: V) {
-        self.put(dot, value);
+        self.insert_with_row(dot, value);
     }
 
     /// The dot and the value, if the store is a list with exactly one entry.
@@ -162,7 +162,7 @@ impl<V> DotFun<V> {
 
     /// Like [`DotFun::insert`], but returns the number of the row; 0 if there are no rows.
     #[inline]
-    pub(crate) fn put(&mut self, dot: Dot, value: V) -> u32 {
+    pub(crate) fn insert_with_row(&mut self, dot: Dot, value: V) -> u32 {
         // Fast path: the previous value usually went into the same row. This avoids a call that passes the dot in
         // memory.
         if let Repr::Many(pages) = &mut self.repr
@@ -170,15 +170,15 @@ impl<V> DotFun<V> {
         {
             return pages.insert_hinted(dot.counter, value);
         }
-        self.put_slow(dot, value)
+        self.insert_slow(dot, value)
     }
 
-    /// The slow path of [`DotFun::put`].
-    fn put_slow(&mut self, dot: Dot, value: V) -> u32 {
+    /// The slow path of [`DotFun::insert_with_row`].
+    fn insert_slow(&mut self, dot: Dot, value: V) -> u32 {
         match &mut self.repr {
             Repr::Few(few) => match few.insert(dot, value, FEW) {
                 Ok(()) => 0,
-                Err(value) => self.outgrow(dot, value),
+                Err(value) => self.convert_and_insert(dot, value),
             },
             Repr::Many(pages) => pages.insert(dot, value),
         }
@@ -186,12 +186,12 @@ impl<V> DotFun<V> {
 
     /// Converts a full list to pages, and inserts the value there.
     #[inline(never)]
-    fn outgrow(&mut self, dot: Dot, value: V) -> u32 {
-        self.paged().insert(dot, value)
+    fn convert_and_insert(&mut self, dot: Dot, value: V) -> u32 {
+        self.convert_to_pages().insert(dot, value)
     }
 
     /// The pages. A list is converted to pages first.
-    fn paged(&mut self) -> &mut Pages<V> {
+    fn convert_to_pages(&mut self) -> &mut Pages<V> {
         if let Repr::Few(few) = &mut self.repr {
             self.repr = Repr::Many(Box::new(Pages::from(core::mem::take(few))));
         }
@@ -203,13 +203,13 @@ impl<V> DotFun<V> {
 
     /// Removes the value under a dot and returns it.
     pub fn remove(&mut self, dot: Dot) -> Option<V> {
-        let value = self.take(dot);
+        let value = self.remove_keeping_rows(dot);
         self.shrink_repr();
         value
     }
 
     /// Like [`DotFun::remove`], but rows keep their numbers. Call [`DotFun::shrink_repr`] after the last removal.
-    pub(crate) fn take(&mut self, dot: Dot) -> Option<V> {
+    pub(crate) fn remove_keeping_rows(&mut self, dot: Dot) -> Option<V> {
         match &mut self.repr {
             Repr::Few(few) => few.remove(dot),
             Repr::Many(pages) => pages
@@ -298,7 +298,7 @@ impl<V> DotFun<V> {
     }
 
     /// Returns the value of `dot`, which must be one of the dots in `word`.
-    fn found(&self, word: Word, dot: Dot) -> Option<&V> {
+    fn get_in_word(&self, word: Word, dot: Dot) -> Option<&V> {
         match &self.repr {
             Repr::Few(few) => few.entries().get(word.row as usize).map(|(_, value)| value),
             Repr::Many(pages) => pages.get(word.row, dot.counter),
@@ -322,17 +322,17 @@ impl<V> DotFun<V> {
     }
 
     /// The live dots of a replica on a page, as bits.
-    fn live(&self, replica: ReplicaId, page: u64) -> u64 {
+    fn live_bits(&self, replica: ReplicaId, page: u64) -> u64 {
         match &self.repr {
-            Repr::Few(few) => few.live(replica, page),
-            Repr::Many(pages) => pages.live(replica, page),
+            Repr::Few(few) => few.live_bits(replica, page),
+            Repr::Many(pages) => pages.live_bits(replica, page),
         }
     }
 
     /// True only if the same dots are alive. Compares at most one digest for each replica.
-    fn has_dots_of(&self, other: &Self) -> bool {
+    fn has_same_dots(&self, other: &Self) -> bool {
         match (&self.repr, &other.repr) {
-            (Repr::Many(pages), Repr::Many(others)) => pages.has_dots_of(others),
+            (Repr::Many(pages), Repr::Many(others)) => pages.has_same_dots(others),
             _ => false,
         }
     }
@@ -366,12 +366,12 @@ impl<V: Clone> DotFun<V> {
         mut watch: impl FnMut(&Self, Step<'_, V>),
     ) {
         // Equal states are recognised by their digests, without visiting a dot.
-        if self.has_dots_of(other) && ours == theirs {
+        if self.has_same_dots(other) && ours == theirs {
             return;
         }
 
         // Remove the dots that the other side has seen and no longer holds.
-        let gone = self.words_gone(other, theirs);
+        let gone = self.words_removed_by(other, theirs);
         if !gone.is_empty() {
             watch(
                 self,
@@ -384,15 +384,15 @@ impl<V: Clone> DotFun<V> {
         // Start at the end, so that few entries are moved.
         for word in gone.into_iter().rev() {
             for dot in word.dots().rev() {
-                self.take_found(word, dot);
+                self.remove_in_word(word, dot);
             }
         }
 
         // Add the dots that were never seen here.
         other.words_outside(ours, &mut |word| {
             for dot in word.dots() {
-                if let Some(value) = other.found(word, dot) {
-                    let row = self.put(dot, value.clone());
+                if let Some(value) = other.get_in_word(word, dot) {
+                    let row = self.insert_with_row(dot, value.clone());
                     watch(self, Step::Arrived(Entry { dot, row, value }));
                 }
             }
@@ -402,10 +402,10 @@ impl<V: Clone> DotFun<V> {
     }
 
     /// The dots that are alive here, and that the other side has seen and removed.
-    fn words_gone(&self, other: &Self, theirs: &CausalContext) -> SmallVec<[Word; 2]> {
+    fn words_removed_by(&self, other: &Self, theirs: &CausalContext) -> SmallVec<[Word; 2]> {
         let mut gone = SmallVec::new();
         self.words_within(theirs, &mut |mut word| {
-            word.bits &= !other.live(word.replica, word.page);
+            word.bits &= !other.live_bits(word.replica, word.page);
             if word.bits != 0 {
                 gone.push(word);
             }
@@ -414,7 +414,7 @@ impl<V: Clone> DotFun<V> {
     }
 
     /// Removes `dot`, which must be one of the dots in `word`, and returns its value.
-    fn take_found(&mut self, word: Word, dot: Dot) -> Option<V> {
+    fn remove_in_word(&mut self, word: Word, dot: Dot) -> Option<V> {
         match &mut self.repr {
             Repr::Few(few) => few.remove(dot),
             Repr::Many(pages) => pages.remove(word.row, dot.counter),
@@ -427,7 +427,7 @@ impl<'a, V> Leaving<'a, V> {
         let store = self.store;
         self.words.iter().flat_map(move |word| {
             let found = move |dot| {
-                store.found(*word, dot).map(|value| Entry {
+                store.get_in_word(*word, dot).map(|value| Entry {
                     dot,
                     row: word.row,
                     value,
@@ -495,7 +495,7 @@ impl<V: Clone + PartialEq> DotStore for DotFun<V> {
         let mut unknown = Self::default();
         self.words_outside(context, &mut |word| {
             for dot in word.dots() {
-                if let Some(value) = self.found(word, dot) {
+                if let Some(value) = self.get_in_word(word, dot) {
                     unknown.insert(dot, value.clone());
                 }
             }

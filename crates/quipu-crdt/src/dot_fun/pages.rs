@@ -121,21 +121,21 @@ impl<V> Pages<V> {
     }
 
     /// The live dots of a replica on a page, as bits.
-    pub(super) fn live(&self, replica: ReplicaId, page: u64) -> u64 {
+    pub(super) fn live_bits(&self, replica: ReplicaId, page: u64) -> u64 {
         self.row_of(replica)
-            .map_or(0, |row| self.rows[row as usize].live(page))
+            .map_or(0, |row| self.rows[row as usize].live_bits(page))
     }
 
     /// True if the same dots are alive. It can be wrong with the probability that [`super::digest`] states.
-    pub(super) fn has_dots_of(&self, other: &Self) -> bool {
+    pub(super) fn has_same_dots(&self, other: &Self) -> bool {
         self.len == other.len
             && self
-                .pairs(other)
-                .is_some_and(|mut rows| rows.all(|(a, b)| a.has_dots_of(b)))
+                .paired_rows(other)
+                .is_some_and(|mut rows| rows.all(|(a, b)| a.has_same_dots(b)))
     }
 
     /// Pairs up the non-empty rows of both stores. Returns `None` if the stores have different numbers of such rows.
-    fn pairs<'a>(
+    fn paired_rows<'a>(
         &'a self,
         other: &'a Self,
     ) -> Option<impl Iterator<Item = (&'a Row<V>, &'a Row<V>)>> {
@@ -189,7 +189,7 @@ impl<V: PartialEq> PartialEq for Pages<V> {
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len
             && self
-                .pairs(other)
+                .paired_rows(other)
                 .is_some_and(|mut rows| rows.all(|(a, b)| a == b))
     }
 }

@@ -116,7 +116,7 @@ impl<V> Row<V> {
 
     /// The live dots on a page, as bits.
     #[inline]
-    pub(super) fn live(&self, number: u64) -> u64 {
+    pub(super) fn live_bits(&self, number: u64) -> u64 {
         self.find(number).map_or(0, |at| self.pages[at].live)
     }
 
@@ -135,7 +135,8 @@ impl<V> Row<V> {
     pub(super) fn within(&self, seen: &Ranges, mut visit: impl FnMut(u64, u64)) {
         // Iterate over the pages or the ranges, whichever are fewer.
         if self.pages.len() <= seen.count() {
-            return self.masked(seen, |page, mask| visit(page.number, page.live & mask));
+            return self
+                .for_each_page_with_mask(seen, |page, mask| visit(page.number, page.live & mask));
         }
 
         for (first, last) in seen.ranges() {
@@ -156,18 +157,18 @@ impl<V> Row<V> {
     /// Calls `visit` with the live dots that are not in `seen`, page by page.
     #[inline]
     pub(super) fn outside(&self, seen: &Ranges, mut visit: impl FnMut(u64, u64)) {
-        self.masked(seen, |page, mask| visit(page.number, page.live & !mask));
+        self.for_each_page_with_mask(seen, |page, mask| visit(page.number, page.live & !mask));
     }
 
     /// Calls `visit` with each page, and the counters of that page that are in `seen`, as bits.
-    fn masked(&self, seen: &Ranges, mut visit: impl FnMut(&Page<V>, u64)) {
+    fn for_each_page_with_mask(&self, seen: &Ranges, mut visit: impl FnMut(&Page<V>, u64)) {
         self.pages
             .iter()
-            .for_each(|page| visit(page, seen.word(page.number)));
+            .for_each(|page| visit(page, seen.page_bits(page.number)));
     }
 
     /// True if the same dots are alive. It can be wrong with the probability that [`Digest`] states.
-    pub(super) fn has_dots_of(&self, other: &Self) -> bool {
+    pub(super) fn has_same_dots(&self, other: &Self) -> bool {
         self.replica == other.replica && self.digest == other.digest
     }
 
@@ -195,7 +196,7 @@ impl<V> Row<V> {
 impl<V: PartialEq> PartialEq for Row<V> {
     fn eq(&self, other: &Self) -> bool {
         let live = |row: &Self| row.pages.len() - row.vacant;
-        self.has_dots_of(other) && live(self) == live(other) && {
+        self.has_same_dots(other) && live(self) == live(other) && {
             let mine = self.pages.iter().filter(|page| page.live != 0);
             let theirs = other.pages.iter().filter(|page| page.live != 0);
             mine.zip(theirs).all(|(mine, theirs)| {

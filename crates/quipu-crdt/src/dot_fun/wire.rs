@@ -41,7 +41,7 @@ impl<V: Serialize> Serialize for DotFun<V> {
                             },
                         )
                     });
-                collect(serializer, rows)
+                serialize_rows(serializer, rows)
             }
             Repr::Many(pages) => {
                 let rows = pages.rows().map(|(_, row)| {
@@ -54,14 +54,14 @@ impl<V: Serialize> Serialize for DotFun<V> {
                         },
                     )
                 });
-                collect(serializer, rows)
+                serialize_rows(serializer, rows)
             }
         }
     }
 }
 
 /// Writes a map. The length is counted first, because binary formats need it.
-fn collect<S: Serializer>(
+fn serialize_rows<S: Serializer>(
     serializer: S,
     rows: impl Iterator<Item = (ReplicaId, impl Serialize)> + Clone,
 ) -> Result<S::Ok, S::Error> {

@@ -61,7 +61,7 @@ fn model_of<'a>(parts: impl IntoIterator<Item = (Span, &'a u8)>) -> Model {
 }
 
 /// Makes the same random changes to both. `insert_new` only accepts dots without a key.
-fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
+fn random_runs_and_model(rng: &mut Rng) -> (DotRuns<u8>, Model) {
     let mut index = DotRuns::default();
     let mut model = Model::new();
     for _ in 0..rng.usize(..30) {
@@ -94,11 +94,11 @@ fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
 }
 
 #[test]
-fn it_says_what_a_map_from_each_dot_says() {
+fn runs_match_a_map_from_each_dot_to_its_value() {
     for seed in 0..2_000 {
         let mut rng = Rng::with_seed(seed);
-        let (index, model) = changed(&mut rng);
-        let (other, theirs) = changed(&mut rng);
+        let (index, model) = random_runs_and_model(&mut rng);
+        let (other, theirs) = random_runs_and_model(&mut rng);
         let context = other.dots();
         assert!(dots(&context).eq(theirs.keys().copied()), "seed {seed}");
         let (inside, outside): (Model, Model) = model

@@ -20,7 +20,7 @@ type Decoder = fn(&[u8]) -> Option<Result<Box<dyn Erased>, DecodeError>>;
 /// Builds a [`Decoder`] for each line `name: type => its plain value`.
 macro_rules! decoders {
     ($($name:literal: $type:ty => $value:expr;)+) => {
-        &[$(|bytes| Fixed::<$type> { name: $name, value: $value }.decode(bytes),)+ Sum::decode]
+        &[$(|bytes| StaticClass::<$type> { name: $name, value: $value }.decode(bytes),)+ AmountClass::decode]
     };
 }
 
@@ -66,12 +66,12 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
 
 /// A class that is one type of this crate.
 #[derive(Clone)]
-struct Fixed<T> {
+struct StaticClass<T> {
     name: &'static str,
     value: fn(&T, u64) -> Json,
 }
 
-impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> Fixed<T> {
+impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> StaticClass<T> {
     fn decode(self, bytes: &[u8]) -> Option<Result<Box<dyn Erased>, DecodeError>> {
         match wire::decode(bytes) {
             Err(DecodeError::Kind { .. } | DecodeError::Parameters) => None,
@@ -80,7 +80,7 @@ impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> Fixed<T> 
     }
 }
 
-impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> Codec for Fixed<T> {
+impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> Codec for StaticClass<T> {
     type State = T;
 
     fn class(&self) -> Class<'_> {
@@ -110,9 +110,9 @@ impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> Codec for
 /// An [`AmountCounter`](crate::AmountCounter) of any unit. Its encoding is the unit, then a counter of minor
 /// units.
 #[derive(Clone)]
-struct Sum(Currency);
+struct AmountClass(Currency);
 
-impl Sum {
+impl AmountClass {
     const HEAD: [u8; 2] = [VERSION, Kind::AmountCounter as u8];
 
     fn decode(bytes: &[u8]) -> Option<Result<Box<dyn Erased>, DecodeError>> {
@@ -134,7 +134,7 @@ impl Sum {
     }
 }
 
-impl Codec for Sum {
+impl Codec for AmountClass {
     type State = PnCounter;
 
     fn class(&self) -> Class<'_> {

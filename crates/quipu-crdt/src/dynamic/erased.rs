@@ -22,7 +22,7 @@ pub(super) type Currency = (String, u8);
 /// A state of one type. Methods with two states require equal classes, and otherwise treat `other` as empty.
 pub(super) trait Erased: Any + Send + Sync {
     fn class(&self) -> Class<'_>;
-    fn boxed(&self) -> Box<dyn Erased>;
+    fn clone_box(&self) -> Box<dyn Erased>;
     fn empty(&self) -> Box<dyn Erased>;
     fn equals(&self, other: &dyn Erased) -> bool;
     fn is_bottom(&self) -> bool;
@@ -63,7 +63,7 @@ impl<C: Codec> Typed<C> {
         Box::new(Self { codec, state })
     }
 
-    fn with(&self, state: C::State) -> Box<dyn Erased> {
+    fn with_state(&self, state: C::State) -> Box<dyn Erased> {
         Self::erased(self.codec.clone(), state)
     }
 
@@ -79,12 +79,12 @@ impl<C: Codec> Erased for Typed<C> {
         self.codec.class()
     }
 
-    fn boxed(&self) -> Box<dyn Erased> {
-        self.with(self.state.clone())
+    fn clone_box(&self) -> Box<dyn Erased> {
+        self.with_state(self.state.clone())
     }
 
     fn empty(&self) -> Box<dyn Erased> {
-        self.with(C::State::default())
+        self.with_state(C::State::default())
     }
 
     fn equals(&self, other: &dyn Erased) -> bool {
@@ -111,8 +111,8 @@ impl<C: Codec> Erased for Typed<C> {
 
     fn difference(&self, other: &dyn Erased) -> Box<dyn Erased> {
         self.state_of(other).map_or_else(
-            || self.boxed(),
-            |known| self.with(self.state.difference(known)),
+            || self.clone_box(),
+            |known| self.with_state(self.state.difference(known)),
         )
     }
 
@@ -125,7 +125,7 @@ impl<C: Codec> Erased for Typed<C> {
     }
 
     fn since(&self, version: &[u8]) -> Result<Box<dyn Erased>, DecodeError> {
-        Ok(self.with(self.state.since(&self.codec.decode_version(version)?)))
+        Ok(self.with_state(self.state.since(&self.codec.decode_version(version)?)))
     }
 
     fn value(&self, now_ms: u64) -> Json {
@@ -155,7 +155,7 @@ impl Class<'_> {
 
 impl Clone for Box<dyn Erased> {
     fn clone(&self) -> Self {
-        self.boxed()
+        self.clone_box()
     }
 }
 

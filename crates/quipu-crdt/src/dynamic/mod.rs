@@ -175,9 +175,9 @@ impl AnyState {
     pub fn delta_from(&self, other: &Self) -> Result<Option<Self>, AnyError> {
         self.check(other)?;
 
-        let delta = other.map(|name, theirs| match self.part(name) {
+        let delta = other.map_parts(|name, theirs| match self.part(name) {
             Some(ours) => Ok(theirs.difference(ours)),
-            None => Ok(theirs.boxed()),
+            None => Ok(theirs.clone_box()),
         })?;
         Ok((!delta.is_bottom()).then_some(delta))
     }
@@ -222,10 +222,10 @@ impl AnyState {
             Shape::Single(state) => Ok(Self(Shape::Single(state.since(version)?))),
             Shape::Named(_) => {
                 let versions = Named::decode(version)?;
-                self.map(|name, part| {
+                self.map_parts(|name, part| {
                     versions
                         .bytes(name)
-                        .map_or_else(|| Ok(part.boxed()), |version| part.since(version))
+                        .map_or_else(|| Ok(part.clone_box()), |version| part.since(version))
                 })
             }
         }
@@ -233,12 +233,12 @@ impl AnyState {
 
     /// The encoded version of this state, for a peer's `since`.
     pub fn version(&self) -> Vec<u8> {
-        self.write(Erased::version)
+        self.encode_parts(Erased::version)
     }
 
     /// Encodes the state. Equal states have equal bytes once their deleted text is dropped.
     pub fn encode(&self) -> Vec<u8> {
-        self.write(Erased::encode)
+        self.encode_parts(Erased::encode)
     }
 
     /// The value as JSON. Windowed counters count the window that ends at `now_ms`, in Unix time.
@@ -306,7 +306,7 @@ impl AnyState {
     }
 
     /// Transforms each part, and leaves out those that become empty.
-    fn map(
+    fn map_parts(
         &self,
         transform: impl Fn(&str, &dyn Erased) -> Result<Box<dyn Erased>, DecodeError>,
     ) -> Result<Self, AnyError> {
@@ -325,7 +325,7 @@ impl AnyState {
         Ok(Self(Shape::Named(results)))
     }
 
-    fn write(&self, encode: fn(&dyn Erased) -> Vec<u8>) -> Vec<u8> {
+    fn encode_parts(&self, encode: fn(&dyn Erased) -> Vec<u8>) -> Vec<u8> {
         match &self.0 {
             Shape::Single(state) => encode(&**state),
             Shape::Named(parts) => parts
@@ -343,7 +343,7 @@ fn merge(ours: &mut Box<dyn Erased>, theirs: &dyn Erased) -> bool {
         Ordering::Equal => ours.join(theirs),
         Ordering::Greater => false,
         Ordering::Less => {
-            *ours = theirs.boxed();
+            *ours = theirs.clone_box();
             true
         }
     }

@@ -82,7 +82,7 @@ impl<const PRECISION: u8> Dense<PRECISION> {
         reason = "a precision is at most 18 bits"
     )]
     #[inline]
-    pub(super) fn has(&self, hash: u64) -> bool {
+    pub(super) fn covers_hash(&self, hash: u64) -> bool {
         let index = (hash >> (64 - PRECISION)) as u32;
         let block = &self.blocks[(index / LANES) as usize];
         let lane = index % LANES;
@@ -109,7 +109,7 @@ impl<const PRECISION: u8> Dense<PRECISION> {
         }
 
         if raised != 0 {
-            self.harmonic = self.count();
+            self.harmonic = self.compute_harmonic();
         }
     }
 
@@ -134,7 +134,7 @@ impl<const PRECISION: u8> Dense<PRECISION> {
     }
 
     /// Computes the sums over all registers, eight at a time, each in a byte.
-    fn count(&self) -> Harmonic<PRECISION> {
+    fn compute_harmonic(&self) -> Harmonic<PRECISION> {
         let mut sum = 0;
         let mut above_zero = 0;
         let mut full = 0;
@@ -143,7 +143,7 @@ impl<const PRECISION: u8> Dense<PRECISION> {
         for blocks in self.blocks.chunks(63) {
             let mut above_zero_by_byte = 0;
             let mut below_full_by_byte = 0;
-            for word in blocks.iter().flat_map(bytes) {
+            for word in blocks.iter().flat_map(registers_as_bytes) {
                 sum += sum_of_terms::<PRECISION>(word);
                 above_zero_by_byte += ones_above_zero(word);
                 below_full_by_byte +=
@@ -177,7 +177,7 @@ const LOWEST_FOUR: u64 = 0x0f0f_0f0f_0f0f_0f0f;
 
 /// The registers of a block, each in a byte, in a different order.
 #[inline]
-fn bytes([first, second, upper]: &Block) -> [u64; 4] {
+fn registers_as_bytes([first, second, upper]: &Block) -> [u64; 4] {
     let halves = [
         (first, upper & LOWEST_TWO),
         (second, upper >> 2 & LOWEST_TWO),

@@ -126,8 +126,8 @@ impl<const PRECISION: u8, const KEY: u64> HyperLogLog<PRECISION, KEY> {
         // nothing. Only this test and the delta are inlined, so that callers who ignore the delta do not pay
         // for it.
         let raised = match &mut self.registers {
-            Registers::All(all) if all.has(hash) => None,
-            registers => registers.raise_by(hash),
+            Registers::All(all) if all.covers_hash(hash) => None,
+            registers => registers.raise_for_hash(hash),
         };
         Self {
             registers: Registers::Listed(raised.map_or_else(Sparse::default, Sparse::of)),
@@ -167,10 +167,10 @@ impl<const PRECISION: u8> Registers<PRECISION> {
 
     /// Raises the register of a hash. Returns the new entry if the register was lower.
     #[inline]
-    fn raise_by(&mut self, hash: u64) -> Option<Entry> {
+    fn raise_for_hash(&mut self, hash: u64) -> Option<Entry> {
         let entry = Entry::of_hash(hash, PRECISION);
         let is_added = if let Self::Listed(list) = self {
-            list.add(entry)
+            list.try_add_fast(entry)
         } else {
             false
         };

@@ -97,9 +97,9 @@ impl<const PRECISION: u8> Sparse<PRECISION> {
     /// Adds an entry on the fast path: only if there is a table and the entry's home slot is free. Returns
     /// true if it was added.
     #[inline]
-    pub(super) fn add(&mut self, entry: Entry) -> bool {
+    pub(super) fn try_add_fast(&mut self, entry: Entry) -> bool {
         if let Self::Many(table) = self {
-            table.add(entry)
+            table.try_add_fast(entry)
         } else {
             false
         }

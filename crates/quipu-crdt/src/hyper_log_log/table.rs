@@ -46,7 +46,7 @@ impl<const PRECISION: u8> Table<PRECISION> {
 
     /// Adds an entry if its home is free and the table need not grow. Returns true if it was added.
     #[inline]
-    pub(super) fn add(&mut self, entry: Entry) -> bool {
+    pub(super) fn try_add_fast(&mut self, entry: Entry) -> bool {
         let home = self.home(entry.index());
         let is_free = self.slots[home].is_none() && !self.is_half_full();
         if is_free {

@@ -280,7 +280,7 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for All<PRECISION> {
                 if ranks.len() < Registers::<PRECISION>::COUNT {
                     return Err(A::Error::invalid_length(ranks.len(), &self));
                 }
-                all_of(ranks)
+                dense_from_ranks(ranks)
             }
 
             fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Self::Value, E> {
@@ -288,7 +288,7 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for All<PRECISION> {
                     return Err(E::invalid_length(bytes.len(), &self));
                 }
 
-                all_of((0..Registers::<PRECISION>::COUNT).map(|index| {
+                dense_from_ranks((0..Registers::<PRECISION>::COUNT).map(|index| {
                     let byte = index * BITS / 8;
                     let shift = index * BITS % 8;
                     let pair = [bytes[byte], bytes.get(byte + 1).copied().unwrap_or(0)];
@@ -302,7 +302,7 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for All<PRECISION> {
 }
 
 /// Builds all registers from their ranks. Rejects registers that no replica stores in this representation.
-fn all_of<const PRECISION: u8, E: Error>(
+fn dense_from_ranks<const PRECISION: u8, E: Error>(
     ranks: impl IntoIterator<Item = u8>,
 ) -> Result<All<PRECISION>, E> {
     let mut all = Dense::new();

@@ -53,7 +53,7 @@ impl Index {
         index
     }
 
-    pub(super) const fn elements(&self) -> usize {
+    pub(super) const fn element_count(&self) -> usize {
         self.elements
     }
 
@@ -69,7 +69,7 @@ impl Index {
             .locations
             .find(spread(hash), |location| location.hash == hash);
         first.is_some_and(|location| {
-            location.holds(rows, hash, element) || self.contains_slow(rows, hash, element)
+            location.refers_to(rows, hash, element) || self.contains_slow(rows, hash, element)
         })
     }
 
@@ -161,7 +161,7 @@ impl Index {
     ) -> impl Iterator<Item = &Location> {
         self.locations
             .iter_hash(spread(hash))
-            .filter(move |location| location.holds(rows, hash, element))
+            .filter(move |location| location.refers_to(rows, hash, element))
     }
 
     #[inline]
@@ -229,7 +229,7 @@ impl Location {
     }
 
     #[inline]
-    fn holds<T: Borrow<Q>, Q: Eq + ?Sized>(
+    fn refers_to<T: Borrow<Q>, Q: Eq + ?Sized>(
         &self,
         rows: &Rows<'_, T>,
         hash: u32,

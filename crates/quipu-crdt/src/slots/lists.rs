@@ -54,7 +54,7 @@ impl<V: Slot> Lists<V> {
         match self {
             Self::Empty => *self = Self::One(replica, value),
             lists => {
-                let lists = lists.many();
+                let lists = lists.make_many();
                 lists.ids.insert(at, replica);
                 lists.values.insert(at, value);
                 lists.total += value.gain(V::default());
@@ -64,7 +64,7 @@ impl<V: Slot> Lists<V> {
     }
 
     /// Converts to vectors, so that entries can be added.
-    pub(super) fn many(&mut self) -> &mut Many<V> {
+    pub(super) fn make_many(&mut self) -> &mut Many<V> {
         if let Self::Empty = self {
             *self = Self::Any(Many::default());
         } else if let Self::One(id, value) = self {

@@ -59,7 +59,7 @@ fn both_representations_match_a_tree_map() {
 }
 
 #[test]
-fn it_is_a_vector_of_few_and_a_tree_of_more_until_it_is_empty() {
+fn a_map_that_outgrows_the_vector_stays_a_tree_until_it_is_empty() {
     let mut map = SmallMap::default();
     let is_tree = |map: &SmallMap<u8, ()>| matches!(map, SmallMap::Many(_));
     for key in 0..12 {

@@ -59,8 +59,11 @@ impl Sequence {
         let (gap, cursor) = self.gap_at(at)?;
         let chars = cursor.start.chars + gap.offset as usize;
         let (character, before) = match bias {
-            Bias::Left => (self.visible(chars), self.visible(chars.saturating_sub(1))),
-            Bias::Right => (self.visible(chars + 1), None),
+            Bias::Left => (
+                self.visible_char(chars),
+                self.visible_char(chars.saturating_sub(1)),
+            ),
+            Bias::Right => (self.visible_char(chars + 1), None),
         };
         Ok(Anchor {
             character,
@@ -70,13 +73,13 @@ impl Sequence {
     }
 
     /// The visible character with this number, counted from 1.
-    fn visible(&self, number: usize) -> Option<Dot> {
+    fn visible_char(&self, number: usize) -> Option<Dot> {
         let (gap, _) = self.gap_at(Offset::Chars(number)).ok()?;
         if number == 0 {
             return None;
         }
 
-        let id = self.replicas.global(self.before(gap))?;
+        let id = self.replicas.global_id(self.char_before(gap))?;
         Some(Dot::new(id.replica, NonZeroU64::new(id.seq.into())?))
     }
 
@@ -90,11 +93,11 @@ impl Sequence {
             return Some(end.in_unit(unit));
         };
 
-        let (start, size) = self.around(character)?;
+        let (start, size) = self.start_and_size(character)?;
         let position = match (size, anchor.bias, anchor.before) {
             (Some(size), Bias::Left, _) => start.plus(size),
             (None, Bias::Left, None) => Measure::default(),
-            (None, Bias::Left, Some(before)) => match self.around(before) {
+            (None, Bias::Left, Some(before)) => match self.start_and_size(before) {
                 Some((start, Some(size))) => start.plus(size),
                 _ => start,
             },
@@ -104,7 +107,7 @@ impl Sequence {
     }
 
     /// The size of the visible text before a character, and the character's own size if it is visible.
-    fn around(&self, character: Dot) -> Option<(Measure, Option<Measure>)> {
+    fn start_and_size(&self, character: Dot) -> Option<(Measure, Option<Measure>)> {
         let id = Id {
             replica: character.replica,
             seq: u32::try_from(character.counter.get()).ok()?,

@@ -90,7 +90,7 @@ impl Run {
     }
 
     /// Appends `next` if it continues this run. Otherwise returns false and changes nothing.
-    pub(super) fn extend(&mut self, next: &Self) -> bool {
+    pub(super) fn try_append(&mut self, next: &Self) -> bool {
         let follows = next.id == self.id.plus(self.chars)
             && next.origins == [Origin::Own(self.end() - 1), self.origins[1]];
         if !follows {
@@ -225,7 +225,7 @@ impl Change {
         }
     }
 
-    pub(super) fn insert(&self) -> Option<&Run> {
+    pub(super) fn inserted_run(&self) -> Option<&Run> {
         match self {
             Self::Insert(run) => Some(run),
             Self::Delete(_) => None,
@@ -262,7 +262,7 @@ impl Ranges {
 
     /// True if these ranges contain all characters of `run`.
     #[cfg(feature = "serde")]
-    pub(super) fn cover(&self, run: &Run) -> bool {
+    pub(super) fn covers(&self, run: &Run) -> bool {
         let ranges = self.as_slice();
         let first = ranges
             .partition_point(|range| (range.replica, range.end) <= (run.id.replica, run.id.seq));
@@ -327,11 +327,11 @@ impl Snippet {
 
     #[inline(never)]
     pub(super) fn new(text: &str) -> Self {
-        Self::of_parts(text, "").unwrap_or_else(|| Self::Heap(text.into()))
+        Self::concat_inline(text, "").unwrap_or_else(|| Self::Heap(text.into()))
     }
 
     /// Concatenates two texts. Returns `None` if the result is too long to be stored inline.
-    fn of_parts(text: &str, more: &str) -> Option<Self> {
+    fn concat_inline(text: &str, more: &str) -> Option<Self> {
         let mut bytes = [0; INLINE + 1];
         let (kept, rest) = bytes[..INLINE].split_at_mut_checked(text.len())?;
         kept.copy_from_slice(text.as_bytes());
@@ -355,7 +355,7 @@ impl Snippet {
             return;
         }
         let text = self.as_str();
-        *self = Self::of_parts(text, more).unwrap_or_else(|| {
+        *self = Self::concat_inline(text, more).unwrap_or_else(|| {
             let mut whole = String::with_capacity(2 * INLINE + more.len());
             whole.push_str(text);
             whole.push_str(more);

@@ -12,32 +12,32 @@ use super::tree::{Cursor, LEAF, NONE};
 use crate::ReplicaId;
 
 /// Consecutive characters of one replica: the first one, and their number.
-type Part = (Local, u32);
+type LocalRange = (Local, u32);
 
 /// The parts of a deletion.
-pub(super) type Deleted = SmallVec<[Part; 4]>;
+pub(super) type Deleted = SmallVec<[LocalRange; 4]>;
 
 /// Adds a part. Merges it with the last one if they touch, because sorting many parts is slow.
 #[inline]
-fn add(parts: &mut SmallVec<impl Array<Item = Part>>, part: Part) {
-    if !parts.last_mut().is_some_and(|last| extend(last, part)) {
+fn push_merged(parts: &mut SmallVec<impl Array<Item = LocalRange>>, part: LocalRange) {
+    if !parts.last_mut().is_some_and(|last| try_merge(last, part)) {
         parts.push(part);
     }
 }
 
 /// Sorts parts by their ids, and merges those that touch.
-fn sort(parts: &mut SmallVec<impl Array<Item = Part>>) {
+fn sort_and_merge(parts: &mut SmallVec<impl Array<Item = LocalRange>>) {
     // The key is a function, so all sizes of vector share one copy of the sort.
-    fn id((first, _): &Part) -> u64 {
+    fn id((first, _): &LocalRange) -> u64 {
         u64::from(first.replica) << 32 | u64::from(first.seq)
     }
     parts.sort_unstable_by_key(id);
-    parts.dedup_by(|next, last| extend(last, *next));
+    parts.dedup_by(|next, last| try_merge(last, *next));
 }
 
 /// Merges `next` into `last` if they touch, and returns whether they do.
 #[inline]
-fn extend((last, whole): &mut Part, (next, count): Part) -> bool {
+fn try_merge((last, whole): &mut LocalRange, (next, count): LocalRange) -> bool {
     let touch = last.replica == next.replica && last.seq + *whole == next.seq;
     if touch {
         *whole += count;
@@ -89,7 +89,7 @@ impl Sequence {
 
         // The span can grow only if its right origin still follows it, and nothing was written since its text.
         let stored = span.text + span.bytes as usize;
-        if self.after(Gap {
+        if self.char_after(Gap {
             leaf,
             index,
             offset: span.chars,
@@ -104,7 +104,7 @@ impl Sequence {
 
         let size = Measure::of(text);
         let end = next.seq.checked_add(narrow(size.chars))?;
-        author.write(text);
+        author.push_text(text);
         author.next = end;
         author.leaves.set(next.seq, end, leaf);
         self.tree.spans_mut(leaf)[index].grow(size);
@@ -124,7 +124,12 @@ impl Sequence {
 
     /// The delta of an insertion.
     #[inline]
-    pub(super) fn change(&self, inserted: &Inserted, replica: ReplicaId, text: &str) -> Change {
+    pub(super) fn insertion_delta(
+        &self,
+        inserted: &Inserted,
+        replica: ReplicaId,
+        text: &str,
+    ) -> Change {
         // Reading the fields one by one is faster than copying them together right after they were written.
         let Inserted {
             id,
@@ -171,7 +176,7 @@ impl Sequence {
         let size = Measure::of(text);
         let next = self
             .replicas
-            .number(replica)
+            .find_and_remember(replica)
             .map_or(1, |number| self.replicas.get(number).next);
         if next.checked_add(narrow(size.chars)).is_none() {
             return Err(TextError::Exhausted { replica });
@@ -181,10 +186,10 @@ impl Sequence {
             replica: self.replicas.number_or_new(replica),
             seq: next,
         };
-        let left = self.before(gap);
-        let right = self.after(gap);
-        let span = self.write(id, left, right, text, size);
-        self.put_at(gap, cursor.start, span);
+        let left = self.char_before(gap);
+        let right = self.char_after(gap);
+        let span = self.store_text(id, left, right, text, size);
+        self.insert_span_at(gap, cursor.start, span);
         Ok(Some(Inserted {
             id,
             chars: narrow(size.chars),
@@ -221,44 +226,44 @@ impl Sequence {
             let from = narrow(start - cursor.start.chars);
             // Whole spans are deleted together. A part of a span needs a split.
             if from == 0 && span.chars as usize <= left {
-                let index = self.hide_all(cursor.leaf, cursor.index, left, &mut deleted);
+                let index = self.delete_whole_spans(cursor.leaf, cursor.index, left, &mut deleted);
                 self.cursor = Cursor { index, ..cursor };
                 continue;
             }
             let count = (span.chars - from).min(narrow(left.min(span.chars as usize)));
-            add(&mut deleted, (span.at(from), count));
-            self.hide(cursor, from, from + count);
+            push_merged(&mut deleted, (span.at(from), count));
+            self.delete_in_span(cursor, from, from + count);
         }
         Ok(deleted)
     }
 
     /// The delta of a deletion.
     #[inline]
-    pub(super) fn without(&self, deleted: Deleted) -> Change {
+    pub(super) fn deletion_delta(&self, deleted: Deleted) -> Change {
         if let [(first, count)] = *deleted {
-            return Change::Delete(Ranges::One(self.range(first, count)));
+            return Change::Delete(Ranges::One(self.id_range(first, count)));
         }
-        self.without_parts(deleted)
+        self.deletion_delta_slow(deleted)
     }
 
     #[inline(never)]
-    fn without_parts(&self, mut deleted: Deleted) -> Change {
+    fn deletion_delta_slow(&self, mut deleted: Deleted) -> Change {
         // Comparing global ids is slow, and usually all are of one replica.
-        sort(&mut deleted);
+        sort_and_merge(&mut deleted);
         let ranges = || {
             deleted
                 .iter()
-                .map(|(first, count)| self.range(*first, *count))
+                .map(|(first, count)| self.id_range(*first, *count))
                 .collect()
         };
         Change::Delete(match *deleted {
-            [(first, count)] => Ranges::One(self.range(first, count)),
+            [(first, count)] => Ranges::One(self.id_range(first, count)),
             [(first, _), .., (last, _)] if first.replica == last.replica => Ranges::Many(ranges()),
             _ => Ranges::of(ranges()),
         })
     }
 
-    fn range(&self, first: Local, count: u32) -> IdRange {
+    fn id_range(&self, first: Local, count: u32) -> IdRange {
         IdRange {
             replica: self.replicas.get(first.replica).id,
             start: first.seq,
@@ -268,7 +273,7 @@ impl Sequence {
 
     /// Appends a text to the buffer of its replica and returns a visible span for it.
     #[inline]
-    pub(super) fn write(
+    pub(super) fn store_text(
         &mut self,
         id: Local,
         left: Local,
@@ -278,7 +283,7 @@ impl Sequence {
     ) -> Span {
         let replica = self.replicas.get_mut(id.replica);
         let start = replica.text.len();
-        replica.write(text);
+        replica.push_text(text);
         replica.next = replica.next.max(id.seq + narrow(size.chars));
         Span {
             id,
@@ -294,26 +299,26 @@ impl Sequence {
 
     /// Inserts a new span into a gap. `start` is the visible size of the text before the gap's span.
     #[inline]
-    pub(super) fn put_at(&mut self, gap: Gap, start: Measure, span: Span) {
+    pub(super) fn insert_span_at(&mut self, gap: Gap, start: Measure, span: Span) {
         let Gap {
             leaf,
             index,
             offset,
         } = gap;
         if offset == 0 {
-            let (leaf, index) = self.put(leaf, index, span, NONE);
+            let (leaf, index) = self.insert_span(leaf, index, span, NONE);
             self.cursor = Cursor { leaf, index, start };
             return;
         }
 
         let here = &mut self.tree.spans_mut(leaf)[index];
-        if offset == here.chars && here.can_take(&span) {
-            here.take(&span);
+        if offset == here.chars && here.can_merge(&span) {
+            here.merge(&span);
             self.replicas
                 .get_mut(span.id.replica)
                 .leaves
                 .set(span.id.seq, span.end(), leaf);
-            self.tree.resize(leaf, span.visible());
+            self.tree.resize(leaf, span.visible_size());
             self.cursor = Cursor { leaf, index, start };
             return;
         }
@@ -328,18 +333,18 @@ impl Sequence {
         };
 
         let (leaf, index) = if offset == here.chars {
-            self.put(leaf, index + 1, span, NONE)
+            self.insert_span(leaf, index + 1, span, NONE)
         } else {
-            let tail = self.tree.spans_mut(leaf)[index].cut(head);
-            self.shrink(leaf, tail.visible());
-            self.put_two(leaf, index + 1, [span, tail], NONE)
+            let tail = self.tree.spans_mut(leaf)[index].split_off(head);
+            self.shrink(leaf, tail.visible_size());
+            self.insert_two_spans(leaf, index + 1, [span, tail], NONE)
         };
         self.cursor = Cursor { leaf, index, start };
     }
 
     /// Deletes the characters `from..to` of a visible span, and returns their size.
     #[inline]
-    pub(super) fn hide(&mut self, cursor: Cursor, from: u32, to: u32) -> Measure {
+    pub(super) fn delete_in_span(&mut self, cursor: Cursor, from: u32, to: u32) -> Measure {
         let Cursor { leaf, index, start } = cursor;
         // Copying a span that has just changed is slow.
         let span = self.tree.span(leaf, index);
@@ -348,11 +353,11 @@ impl Sequence {
         let at = match (from == 0, to == span.chars) {
             (true, true) => (
                 leaf,
-                self.hide_all(leaf, index, to as usize, &mut Deleted::new()),
+                self.delete_whole_spans(leaf, index, to as usize, &mut Deleted::new()),
             ),
-            (true, false) => self.hide_first(leaf, index, after),
-            (false, true) => self.hide_last(leaf, index, before),
-            (false, false) => self.hide_middle(leaf, index, before, after),
+            (true, false) => self.delete_prefix(leaf, index, after),
+            (false, true) => self.delete_suffix(leaf, index, before),
+            (false, false) => self.delete_middle(leaf, index, before, after),
         };
 
         // The characters before `from` are in front of any other span.
@@ -371,7 +376,7 @@ impl Sequence {
 
     /// Deletes whole visible spans of a leaf from `index` on, up to `max_chars` characters in total, and adds them to
     /// `deleted`. Returns the index of a span that has no visible text between itself and the first deleted span.
-    fn hide_all(
+    fn delete_whole_spans(
         &mut self,
         leaf: u32,
         index: usize,
@@ -386,7 +391,7 @@ impl Sequence {
                 if gone.chars + span.chars as usize > max_chars {
                     break;
                 }
-                add(deleted, (span.id, span.chars));
+                push_merged(deleted, (span.id, span.chars));
                 gone = gone.plus(span.measure());
                 span.deleted = true;
             }
@@ -397,7 +402,7 @@ impl Sequence {
         let mut last = index.saturating_sub(1);
         end = spans.len().min(end + 1);
         for next in last + 1..end {
-            if spans[last].can_take(&spans[next]) {
+            if spans[last].can_merge(&spans[next]) {
                 let size = spans[next].measure();
                 spans[last].grow(size);
                 continue;
@@ -415,36 +420,36 @@ impl Sequence {
     // The three `hide_*` functions return the leaf and index of one of these spans: the span right after the deleted
     // characters, the span that contains them, or the span that was passed in.
 
-    fn hide_first(&mut self, leaf: u32, index: usize, gone: Measure) -> (u32, usize) {
+    fn delete_prefix(&mut self, leaf: u32, index: usize, gone: Measure) -> (u32, usize) {
         let spans = self.tree.spans_mut(leaf);
-        let tail = spans[index].cut(gone);
+        let tail = spans[index].split_off(gone);
         spans[index].deleted = true;
-        if index > 0 && spans[index - 1].can_take(&spans[index]) {
+        if index > 0 && spans[index - 1].can_merge(&spans[index]) {
             spans[index - 1].grow(gone);
             spans[index] = tail;
             self.shrink(leaf, gone);
             return (leaf, index);
         }
-        self.shrink(leaf, gone.plus(tail.visible()));
-        self.put(leaf, index + 1, tail, leaf)
+        self.shrink(leaf, gone.plus(tail.visible_size()));
+        self.insert_span(leaf, index + 1, tail, leaf)
     }
 
-    fn hide_last(&mut self, leaf: u32, index: usize, before: Measure) -> (u32, usize) {
+    fn delete_suffix(&mut self, leaf: u32, index: usize, before: Measure) -> (u32, usize) {
         let spans = self.tree.spans_mut(leaf);
-        let mut tail = spans[index].cut(before);
+        let mut tail = spans[index].split_off(before);
         let gone = tail.measure();
         tail.deleted = true;
-        if index + 1 < spans.len() && tail.can_take(&spans[index + 1]) {
-            tail.take(&spans[index + 1]);
+        if index + 1 < spans.len() && tail.can_merge(&spans[index + 1]) {
+            tail.merge(&spans[index + 1]);
             spans[index + 1] = tail;
             self.shrink(leaf, gone);
             return (leaf, index);
         }
         self.shrink(leaf, gone);
-        self.put(leaf, index + 1, tail, leaf)
+        self.insert_span(leaf, index + 1, tail, leaf)
     }
 
-    fn hide_middle(
+    fn delete_middle(
         &mut self,
         leaf: u32,
         index: usize,
@@ -452,11 +457,11 @@ impl Sequence {
         after: Measure,
     ) -> (u32, usize) {
         let here = &mut self.tree.spans_mut(leaf)[index];
-        let mut middle = here.cut(before);
-        let tail = middle.cut(after.minus(before));
+        let mut middle = here.split_off(before);
+        let tail = middle.split_off(after.minus(before));
         middle.deleted = true;
         self.shrink(leaf, middle.measure().plus(tail.measure()));
-        self.put_two(leaf, index + 1, [middle, tail], leaf)
+        self.insert_two_spans(leaf, index + 1, [middle, tail], leaf)
     }
 
     /// Subtracts from the visible size of a leaf.
@@ -467,18 +472,18 @@ impl Sequence {
 
     /// Inserts a span before the one at `index` and returns its location. `was_in` is the leaf in which its
     /// characters are recorded, if any.
-    fn put(&mut self, leaf: u32, index: usize, span: Span, was_in: u32) -> (u32, usize) {
+    fn insert_span(&mut self, leaf: u32, index: usize, span: Span, was_in: u32) -> (u32, usize) {
         let (leaf, index) = self.make_room(leaf, index, 1);
         self.tree.insert(leaf, index, span);
         if leaf != was_in {
-            self.record(&span, leaf);
+            self.record_leaf(&span, leaf);
         }
         (leaf, index)
     }
 
-    /// Inserts two spans, like [`Sequence::put`], and returns the location of the first. The characters of the second
+    /// Inserts two spans, like [`Sequence::insert_span`], and returns the location of the first. The characters of the second
     /// span are already recorded as being in `leaf`.
-    fn put_two(
+    fn insert_two_spans(
         &mut self,
         leaf: u32,
         index: usize,
@@ -489,7 +494,7 @@ impl Sequence {
         self.tree.insert_two(new_leaf, index, spans);
         for (span, was_in) in spans.iter().zip([first_was_in, leaf]) {
             if new_leaf != was_in {
-                self.record(span, new_leaf);
+                self.record_leaf(span, new_leaf);
             }
         }
         (new_leaf, index)
@@ -497,7 +502,7 @@ impl Sequence {
 
     /// Records that the characters of a span are in this leaf.
     #[inline]
-    fn record(&mut self, span: &Span, leaf: u32) {
+    fn record_leaf(&mut self, span: &Span, leaf: u32) {
         self.replicas
             .get_mut(span.id.replica)
             .leaves
@@ -511,12 +516,12 @@ impl Sequence {
         if count + more <= LEAF {
             (leaf, index)
         } else {
-            self.split(leaf, index, count)
+            self.split_leaf(leaf, index, count)
         }
     }
 
     #[inline(never)]
-    fn split(&mut self, leaf: u32, index: usize, count: usize) -> (u32, usize) {
+    fn split_leaf(&mut self, leaf: u32, index: usize, count: usize) -> (u32, usize) {
         // Typing continues after the new span. So few spans move, and the leaves before it stay full.
         let at = if index == count {
             count
@@ -526,11 +531,11 @@ impl Sequence {
         let new = self.tree.split(leaf, at);
 
         // Text that was typed together usually moves together, though other text may be within it.
-        let mut moved = SmallVec::<[Part; LEAF / 2]>::new();
+        let mut moved = SmallVec::<[LocalRange; LEAF / 2]>::new();
         for span in &self.tree.leaf(new).spans {
-            add(&mut moved, (span.id, span.chars));
+            push_merged(&mut moved, (span.id, span.chars));
         }
-        sort(&mut moved);
+        sort_and_merge(&mut moved);
         for (first, count) in moved {
             self.replicas
                 .get_mut(first.replica)

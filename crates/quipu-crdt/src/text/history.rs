@@ -195,7 +195,7 @@ impl<K: Clone + PartialEq> History<K> {
             return Ok(None);
         };
 
-        if !step.is_visible(self.replica, text) {
+        if !step.has_visible_effect(self.replica, text) {
             // The step may have replaced characters by equal characters with new ids. The next older step must revert
             // those too.
             if let Some((_, below)) = stack.iter_mut().rfind(|(other, _)| *other == key) {
@@ -220,7 +220,7 @@ impl<K: Clone + PartialEq> History<K> {
             .flatten()
             .filter(|(other, _)| *other == key)
         {
-            other.follow(&reversal.renames);
+            other.apply_renames(&reversal.renames);
         }
 
         self.stacks[direction.opposite() as usize].push_back((key.clone(), reversal.inverse));

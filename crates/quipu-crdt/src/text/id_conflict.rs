@@ -38,14 +38,14 @@ impl Sequence {
         let mut rest = run;
         while rest.chars > 0 {
             let part;
-            if let Some((ours, is_deleted)) = self.known(rest.id, rest.end()) {
+            if let Some((ours, is_deleted)) = self.known_part(rest.id, rest.end()) {
                 (part, rest) = rest.split(ours.chars);
                 let same_text = is_deleted || ours.text == part.text || part.text.is_none();
                 if !same_text || (ours.left, ours.right) != (part.left, part.right) {
                     visit_winners(part, ours, is_deleted, visit);
                 }
             } else {
-                let (_, until) = self.knows(rest.id, rest.end());
+                let (_, until) = self.known_until(rest.id, rest.end());
                 (part, rest) = rest.split(until - rest.id.seq);
                 visit(part, false);
             }
@@ -54,7 +54,7 @@ impl Sequence {
 
     /// Returns the known characters from `id` on, ending at the sequence number `end` or earlier, and whether they are
     /// deleted.
-    fn known(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
+    fn known_part(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
         if let Some(gap) = self.gap_before(Local {
@@ -71,14 +71,14 @@ impl Sequence {
 
         // The character is not in the document, but it may be waiting for its origins.
         let run = self.pending.run_at(id)?.part();
-        let (is_deleted, until) = self.pending.deleted_at(id, end);
+        let (is_deleted, until) = self.pending.deleted_until(id, end);
         let (_, rest) = run.split(id.seq - run.id.seq);
         let (part, _) = rest.split(until - id.seq);
         Some((part, is_deleted))
     }
 
     /// Replaces known contents by those of `winners`.
-    pub(super) fn replace(&mut self, winners: &[Run], log: &mut Log) {
+    pub(super) fn replace_conflicting(&mut self, winners: &[Run], log: &mut Log) {
         if winners.is_empty() {
             return;
         }
@@ -87,20 +87,20 @@ impl Sequence {
         let mut rebuilt = Self::default();
         let mut silent = Log::default();
         for range in self.deleted() {
-            rebuilt.take_deleted(range, &mut silent);
+            rebuilt.join_deleted(range, &mut silent);
         }
         for run in winners {
-            rebuilt.take_unknown(run, &mut silent);
+            rebuilt.join_unknown(run, &mut silent);
         }
 
         // This adds only the contents that have not been replaced.
         for run in self.runs() {
-            rebuilt.take_parts(&run, &mut silent, &mut Vec::new());
+            rebuilt.join_new_parts(&run, &mut silent, &mut Vec::new());
         }
 
         if log.unit.is_some() {
             let text = |sequence: &Self| sequence.slices().collect::<String>();
-            log.rewritten(&text(self), &text(&rebuilt));
+            log.record_rewrite(&text(self), &text(&rebuilt));
         }
         *self = rebuilt;
     }

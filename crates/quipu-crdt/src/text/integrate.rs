@@ -10,7 +10,7 @@ use super::tree::Cursor;
 
 impl Sequence {
     /// Joins deleted characters, known or not.
-    pub(super) fn take_deleted(&mut self, range: IdRange, log: &mut Log) {
+    pub(super) fn join_deleted(&mut self, range: IdRange, log: &mut Log) {
         let IdRange {
             replica,
             start,
@@ -29,7 +29,7 @@ impl Sequence {
                 // These characters have not arrived yet. Their deletion waits for them.
                 let placed = self.replicas.get(number).leaves.first_from(seq);
                 let until = placed.map_or(end, |placed| placed.min(end));
-                self.pending.keep_deleted(IdRange {
+                self.pending.insert_deleted(IdRange {
                     replica,
                     start: seq,
                     end: until,
@@ -48,44 +48,44 @@ impl Sequence {
                     index: gap.index,
                     start,
                 };
-                let gone = self.hide(cursor, gap.offset, until - span.id.seq);
-                log.deleted(at, gone);
+                let gone = self.delete_in_span(cursor, gap.offset, until - span.id.seq);
+                log.record_delete(at, gone);
             }
             seq = until;
         }
     }
 
     /// Joins a run, parts of which may be known. Its deletions must have been joined before.
-    pub(super) fn take_run(&mut self, run: &Run, log: &mut Log) {
+    pub(super) fn join_run(&mut self, run: &Run, log: &mut Log) {
         let mut winners = Vec::new();
-        self.take_parts(run, log, &mut winners);
-        self.replace(&winners, log);
+        self.join_new_parts(run, log, &mut winners);
+        self.replace_conflicting(&winners, log);
     }
 
     /// Joins the unknown parts of a run, and collects those that must replace known content under the same
     /// ids.
-    pub(super) fn take_parts(&mut self, run: &Run, log: &mut Log, winners: &mut Vec<Run>) {
+    pub(super) fn join_new_parts(&mut self, run: &Run, log: &mut Log, winners: &mut Vec<Run>) {
         let number = self.replicas.number_or_new(run.id.replica);
         // A run beyond all known numbers of its replica is entirely new, which is the usual case.
         if run.id.seq >= self.replicas.get(number).next {
-            return self.take_unknown(run, log);
+            return self.join_unknown(run, log);
         }
 
         let mut unknown = Vec::new();
-        self.for_each_new_part(run.part(), &mut |part, is_known| {
-            if is_known {
+        self.for_each_new_part(run.part(), &mut |part, is_conflict| {
+            if is_conflict {
                 winners.push(part.to_run());
             } else {
                 unknown.push(part.to_run());
             }
         });
         for part in &unknown {
-            self.take_unknown(part, log);
+            self.join_unknown(part, log);
         }
     }
 
     /// Joins an unknown run, and all runs that waited for it.
-    pub(super) fn take_unknown(&mut self, run: &Run, log: &mut Log) {
+    pub(super) fn join_unknown(&mut self, run: &Run, log: &mut Log) {
         match self.origins(run) {
             Ok(origins) if self.pending.is_empty() && run.chars <= MAX_CHARS => {
                 return self.integrate_piece(run, origins, false, log);
@@ -102,7 +102,7 @@ impl Sequence {
                     let known = self.replicas.get_mut(known);
                     known.next = known.next.max(id.seq.saturating_add(1));
                 }
-                return self.pending.keep(run.clone(), missing);
+                return self.pending.insert_run(run.clone(), missing);
             }
         }
 
@@ -110,7 +110,7 @@ impl Sequence {
         let mut ready = self.pending.release(run.id.replica, run.id.seq, run.end());
         while let Some(run) = ready.pop() {
             if let Err(missing) = self.origins(&run) {
-                self.pending.keep(run, missing);
+                self.pending.insert_run(run, missing);
             } else {
                 self.integrate_run(&run, log);
                 ready.extend(self.pending.release(run.id.replica, run.id.seq, run.end()));
@@ -142,7 +142,7 @@ impl Sequence {
                 replica: self.replicas.find(id.replica).ok_or(id)?,
                 seq: id.seq,
             };
-            if self.after(gap) != right && self.replicas.leaf_of(right).is_none() {
+            if self.char_after(gap) != right && self.replicas.leaf_of(right).is_none() {
                 return Err(id);
             }
         }
@@ -158,7 +158,7 @@ impl Sequence {
             let (deleted, until) = if self.pending.is_empty() {
                 (false, max_end)
             } else {
-                self.pending.deleted_at(run.id.plus(from), max_end)
+                self.pending.deleted_until(run.id.plus(from), max_end)
             };
 
             let to = until - run.id.seq;
@@ -169,7 +169,7 @@ impl Sequence {
             if deleted {
                 let replica = run.id.replica;
                 let start = run.id.seq + from;
-                self.pending.forget_deleted(IdRange {
+                self.pending.remove_deleted(IdRange {
                     replica,
                     start,
                     end: until,
@@ -192,15 +192,15 @@ impl Sequence {
         };
 
         // Other text is between the origins, so the order of concurrent insertions decides.
-        if self.after(gap) != right {
-            gap = self.among_others(left, right, run.id, gap);
+        if self.char_after(gap) != right {
+            gap = self.place_concurrent(left, right, run.id, gap);
         }
 
         let start = self.start_of(gap.leaf, gap.index);
         let text = run.text.as_ref().map(Snippet::as_str);
         let mut size = text.map(Measure::of).unwrap_or_default();
         size.chars = run.chars as usize;
-        let mut span = self.write(id, left, right, text.unwrap_or_default(), size);
+        let mut span = self.store_text(id, left, right, text.unwrap_or_default(), size);
         span.deleted = deleted || text.is_none();
         if text.is_none() {
             span.text = Span::DROPPED;
@@ -214,12 +214,12 @@ impl Sequence {
             } else {
                 self.measure(&here, offset)
             };
-            log.inserted(start.plus(within), text.unwrap_or_default());
+            log.record_insert(start.plus(within), text.unwrap_or_default());
         } else if !span.deleted {
-            log.inserted(start, text.unwrap_or_default());
+            log.record_insert(start, text.unwrap_or_default());
         }
 
-        self.put_at(gap, start, span);
+        self.insert_span_at(gap, start, span);
     }
 }
 

@@ -45,7 +45,7 @@ impl Parts {
             end,
         } = range;
         while start < end {
-            let (is_known, until) = known.deletes(
+            let (is_known, until) = known.deleted_until(
                 Id {
                     replica,
                     seq: start,
@@ -66,19 +66,19 @@ impl Parts {
 
 impl Sequence {
     /// Joins a small part, and logs the resulting edits.
-    pub(super) fn take_change(&mut self, change: &Change, log: &mut Log) {
+    pub(super) fn join_change(&mut self, change: &Change, log: &mut Log) {
         for range in change.deleted() {
-            self.take_deleted(*range, log);
+            self.join_deleted(*range, log);
         }
-        if let Some(run) = change.insert() {
-            self.take_run(run, log);
+        if let Some(run) = change.inserted_run() {
+            self.join_run(run, log);
         }
     }
 
     /// Joins another document, and logs the resulting edits.
-    pub(super) fn take_all(&mut self, other: &Self, log: &mut Log) {
+    pub(super) fn join_sequence(&mut self, other: &Self, log: &mut Log) {
         for range in other.deleted() {
-            self.take_deleted(range, log);
+            self.join_deleted(range, log);
         }
 
         let mut winners = Vec::new();
@@ -86,10 +86,10 @@ impl Sequence {
             let mut is_new = false;
             self.for_each_new_part(part, &mut |_, _| is_new = true);
             if is_new {
-                self.take_parts(&part.to_run(), log, &mut winners);
+                self.join_new_parts(&part.to_run(), log, &mut winners);
             }
         }
-        self.replace(&winners, log);
+        self.replace_conflicting(&winners, log);
     }
 
     /// The parts of this document that `known` lacks.
@@ -132,17 +132,17 @@ impl Sequence {
     /// True if a join with `other` would change nothing.
     pub(super) fn includes(&self, other: &Self) -> bool {
         other.parts().all(|part| self.includes_run(part))
-            && other.deleted().all(|range| self.deletes_all(range))
+            && other.deleted().all(|range| self.is_all_deleted(range))
     }
 
     pub(super) fn includes_change(&self, change: &Change) -> bool {
         change
-            .insert()
+            .inserted_run()
             .is_none_or(|run| self.includes_run(run.part()))
             && change
                 .deleted()
                 .iter()
-                .all(|range| self.deletes_all(*range))
+                .all(|range| self.is_all_deleted(*range))
     }
 
     fn includes_run(&self, run: Part<'_>) -> bool {
@@ -152,12 +152,12 @@ impl Sequence {
     }
 
     /// True if all characters of a range are known as deleted.
-    pub(super) fn deletes_all(&self, range: IdRange) -> bool {
+    pub(super) fn is_all_deleted(&self, range: IdRange) -> bool {
         let mut id = Id {
             replica: range.replica,
             seq: range.start,
         };
-        while let (true, until) = self.deletes(id, range.end) {
+        while let (true, until) = self.deleted_until(id, range.end) {
             if until == range.end {
                 return true;
             }
@@ -175,7 +175,7 @@ impl Sequence {
         };
         let mut count = 0;
         while id.seq < range.end {
-            let (is_deleted, until) = self.deletes(id, range.end);
+            let (is_deleted, until) = self.deleted_until(id, range.end);
             let local = self
                 .replicas
                 .find(id.replica)
@@ -200,7 +200,7 @@ impl Sequence {
                 whole = Some(run);
                 true
             }
-            Some(whole) => whole.extend(&run),
+            Some(whole) => whole.try_append(&run),
         };
 
         let one_run = self
@@ -216,7 +216,7 @@ impl Sequence {
         let mut version = VersionVector::default();
         for (_, replica) in self.replicas.in_order() {
             let mut end = 1;
-            while let (true, until) = self.knows(
+            while let (true, until) = self.known_until(
                 Id {
                     replica: replica.id,
                     seq: end,
@@ -296,14 +296,14 @@ impl Sequence {
     pub(super) fn runs(&self) -> Vec<Run> {
         let mut runs: Vec<Run> = self.parts().map(Part::to_run).collect();
         Run::sort(&mut runs);
-        runs.dedup_by(|next, last| last.extend(next));
+        runs.dedup_by(|next, last| last.try_append(next));
         runs
     }
 
     /// The characters of a span from `offset` on, with global ids.
     pub(super) fn part(&self, span: &Span, offset: u32) -> Part<'_> {
-        let left = self.replicas.global(span.left_of(offset));
-        let right = self.replicas.global(span.right);
+        let left = self.replicas.global_id(span.left_origin_at(offset));
+        let right = self.replicas.global_id(span.right);
         let text = (span.text != Span::DROPPED)
             .then(|| &self.replicas.text(span)[self.measure(span, offset).bytes..]);
         Part {
@@ -329,8 +329,8 @@ impl Sequence {
             let names = |this: &Self, span: &Span| {
                 (
                     this.id_of(span),
-                    this.replicas.global(span.left),
-                    this.replicas.global(span.right),
+                    this.replicas.global_id(span.left),
+                    this.replicas.global_id(span.right),
                 )
             };
             let same_text = a.deleted || self.replicas.text(&a) == other.replicas.text(&b);
@@ -347,7 +347,7 @@ impl Sequence {
 
 /// Cuts a copy of a span after `count` characters and returns the rest of it.
 fn cut_after(sequence: &Sequence, span: &mut Span, count: u32) -> Option<Span> {
-    (count < span.chars).then(|| span.cut(sequence.measure(span, count)))
+    (count < span.chars).then(|| span.split_off(sequence.measure(span, count)))
 }
 
 impl PartialEq for Sequence {

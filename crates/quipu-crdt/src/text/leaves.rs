@@ -44,7 +44,7 @@ impl Leaves {
         if seq >= self.end {
             return None;
         }
-        let (chunk, index) = self.after(seq);
+        let (chunk, index) = self.position_after(seq);
         let leaf = self.chunks[chunk][..index].last()?.leaf;
         (leaf != NONE).then_some(leaf)
     }
@@ -110,7 +110,7 @@ impl Leaves {
 
     /// Sets the leaf of characters that begin before the end of the index.
     fn overwrite(&mut self, start: u32, end: u32, leaf: u32) {
-        let (chunk, index) = self.after(start - 1);
+        let (chunk, index) = self.position_after(start - 1);
         let before = self.chunks[chunk][..index].last().map(|entry| entry.leaf);
 
         // The leaf of the characters from `end` on. It comes from the last overwritten entry or, if there is none, from
@@ -181,14 +181,14 @@ impl Leaves {
 
     /// The chunk and index of the first entry that starts after `seq`. The index is 0 only in the first chunk.
     #[inline]
-    fn after(&self, seq: u32) -> (usize, usize) {
+    fn position_after(&self, seq: u32) -> (usize, usize) {
         let chunk = self.starts.partition_point(|start| *start <= seq);
         let index = self.chunks[chunk].partition_point(|entry| entry.start <= seq);
         (chunk, index)
     }
 
     fn entries_after(&self, seq: u32) -> impl Iterator<Item = &Entry> {
-        let (chunk, index) = self.after(seq);
+        let (chunk, index) = self.position_after(seq);
         self.chunks[chunk][index..]
             .iter()
             .chain(self.chunks[chunk + 1..].iter().flatten())
@@ -203,7 +203,7 @@ mod tests {
 
     /// Compares random ranges with a list that has one entry for each number.
     #[test]
-    fn a_range_overwrites_what_was_there() {
+    fn a_range_overwrites_earlier_entries() {
         let mut state = 7_u32;
         let mut random = |below: u32| {
             state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

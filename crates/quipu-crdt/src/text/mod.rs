@@ -138,9 +138,11 @@ impl Text {
         at: Offset,
         text: &str,
     ) -> Result<Self, TextError> {
-        let sequence = self.sequence();
+        let sequence = self.sequence_mut();
         match &sequence.insert(replica, at, text) {
-            Ok(Some(inserted)) => Ok(Self::of(sequence.change(inserted, replica, text))),
+            Ok(Some(inserted)) => Ok(Self::from_change(
+                sequence.insertion_delta(inserted, replica, text),
+            )),
             Ok(None) => Ok(Self::default()),
             Err(error) => Err(*error),
         }
@@ -160,9 +162,9 @@ impl Text {
     #[inline(always)]
     pub fn delete(&mut self, replica: ReplicaId, range: Range<Offset>) -> Result<Self, TextError> {
         let _ = replica;
-        let sequence = self.sequence();
+        let sequence = self.sequence_mut();
         let deleted = sequence.delete(range)?;
-        Ok(Self::of(sequence.without(deleted)))
+        Ok(Self::from_change(sequence.deletion_delta(deleted)))
     }
 
     /// Joins `delta` and returns the edits with which an editor turns the old text into the new one.
@@ -171,7 +173,7 @@ impl Text {
             unit: Some(unit),
             edits: Vec::new(),
         };
-        self.take(delta, &mut log);
+        self.join_logged(delta, &mut log);
         log.edits
     }
 
@@ -181,7 +183,7 @@ impl Text {
         if let Some(saved) = self.saved() {
             return saved.len(unit);
         }
-        self.read().tree.total().in_unit(unit)
+        self.to_sequence().tree.total().in_unit(unit)
     }
 
     /// True if no text is visible. There may still be deleted text, and text that waits for the text on which
@@ -196,37 +198,37 @@ impl Text {
     /// # Errors
     /// [`TextError`] if the offset is not in the text.
     pub fn anchor(&self, at: Offset, bias: Bias) -> Result<Anchor, TextError> {
-        self.read().anchor(at, bias)
+        self.to_sequence().anchor(at, bias)
     }
 
     /// The current offset of an anchor; `None` if its character is not part of this text, or has not arrived
     /// yet.
     pub fn resolve(&self, anchor: Anchor, unit: Unit) -> Option<usize> {
-        self.read().resolve(anchor, unit)
+        self.to_sequence().resolve(anchor, unit)
     }
 
     /// The number of characters of each replica that are known without a gap.
     pub fn version(&self) -> VersionVector {
-        self.read().version()
+        self.to_sequence().version()
     }
 
     /// Returns the parts that a text whose [`Text::version`] is at least `version` may lack: the characters
     /// beyond the version, and all deletions.
     pub fn since(&self, version: &VersionVector) -> Self {
-        Self::of_parts(self.read().since(version))
+        Self::from_parts(self.to_sequence().since(version))
     }
 
     /// True if this text has received a change but not all characters that came before it. A peer's
     /// [`Text::since`] fills the gaps.
     pub fn has_gaps(&self) -> bool {
-        self.read().has_gaps()
+        self.to_sequence().has_gaps()
     }
 
     /// The number of runs that joins have scanned so far to place concurrent insertions. Tests use it to check how
     /// costs grow.
     #[doc(hidden)]
     pub fn runs_passed(&self) -> u64 {
-        self.read().passed
+        self.to_sequence().runs_scanned
     }
 
     /// Returns the same text without the content of deleted characters. Their ids stay. The result is equal
@@ -236,7 +238,7 @@ impl Text {
     /// that still has the deleted text keeps it, and sends it to replicas that do not know those characters
     /// yet.
     pub fn without_deleted_text(&self) -> Self {
-        let mut sequence = self.read().into_owned();
+        let mut sequence = self.to_sequence().into_owned();
         sequence.drop_deleted_text();
         Self {
             repr: Repr::Full(sequence.into()),
@@ -246,7 +248,7 @@ impl Text {
     /// The number of visible characters that a join of `delta` would delete.
     #[cfg(feature = "dynamic")]
     pub(crate) fn characters_deleted_by(&self, delta: &Self) -> usize {
-        let ours = self.read();
+        let ours = self.to_sequence();
         let visible = |range| ours.visible_in(range);
         match &delta.repr {
             Repr::Delta(change) => change.deleted().iter().copied().map(visible).sum(),
@@ -254,26 +256,26 @@ impl Text {
         }
     }
 
-    fn of(change: Change) -> Self {
+    fn from_change(change: Change) -> Self {
         Self {
             repr: Repr::Delta(change),
         }
     }
 
     /// Builds a text from runs and deletions. It stays a small delta if the runs merge into one.
-    fn of_parts(mut parts: Parts) -> Self {
+    fn from_parts(mut parts: Parts) -> Self {
         Run::sort(&mut parts.runs);
-        parts.runs.dedup_by(|next, last| last.extend(next));
+        parts.runs.dedup_by(|next, last| last.try_append(next));
         let deleted = Ranges::of(parts.deleted);
         if parts.runs.len() < 2 {
-            return Self::of(Change::new(parts.runs.pop(), deleted));
+            return Self::from_change(Change::new(parts.runs.pop(), deleted));
         }
 
         let mut sequence = Sequence::default();
         let mut log = Log::default();
-        sequence.take_change(&Change::Delete(deleted), &mut log);
+        sequence.join_change(&Change::Delete(deleted), &mut log);
         for run in &parts.runs {
-            sequence.take_run(run, &mut log);
+            sequence.join_run(run, &mut log);
         }
         Self {
             repr: Repr::Full(sequence.into()),
@@ -281,21 +283,21 @@ impl Text {
     }
 
     /// Joins `delta`, and logs the resulting edits.
-    fn take(&mut self, delta: &Self, log: &mut Log) {
+    fn join_logged(&mut self, delta: &Self, log: &mut Log) {
         match &delta.repr {
-            Repr::Delta(change) => self.sequence().take_change(change, log),
+            Repr::Delta(change) => self.sequence_mut().join_change(change, log),
             Repr::Full(other) if self.is_bottom() && log.unit.is_none() => {
                 self.repr = Repr::Full(other.clone());
             }
-            Repr::Full(other) => self.sequence().take_all(other, log),
+            Repr::Full(other) => self.sequence_mut().join_sequence(other, log),
         }
     }
 
     /// Returns the full data structure for writing. A small delta is converted first.
     #[inline]
-    fn sequence(&mut self) -> &mut Sequence {
+    fn sequence_mut(&mut self) -> &mut Sequence {
         if let Repr::Delta(_) = &self.repr {
-            self.enlarge();
+            self.make_full();
         }
         match &mut self.repr {
             Repr::Full(sequence) => sequence,
@@ -305,18 +307,18 @@ impl Text {
 
     /// Converts a small delta to the full data structure.
     #[inline(never)]
-    fn enlarge(&mut self) {
-        let sequence = self.read().into_owned();
+    fn make_full(&mut self) {
+        let sequence = self.to_sequence().into_owned();
         self.repr = Repr::Full(sequence.into());
     }
 
     /// Returns the full data structure for reading. For a small delta, it builds a temporary copy.
-    fn read(&self) -> Cow<'_, Sequence> {
+    fn to_sequence(&self) -> Cow<'_, Sequence> {
         match &self.repr {
             Repr::Full(sequence) => Cow::Borrowed(sequence),
             Repr::Delta(change) => {
                 let mut sequence = Sequence::default();
-                sequence.take_change(change, &mut Log::default());
+                sequence.join_change(change, &mut Log::default());
                 Cow::Owned(sequence)
             }
         }
@@ -325,36 +327,36 @@ impl Text {
 
 impl Default for Text {
     fn default() -> Self {
-        Self::of(Change::default())
+        Self::from_change(Change::default())
     }
 }
 
 impl Lattice for Text {
     fn join(&mut self, other: &Self) {
-        self.take(other, &mut Log::default());
+        self.join_logged(other, &mut Log::default());
     }
 
     fn includes(&self, other: &Self) -> bool {
         match &other.repr {
-            Repr::Delta(change) => self.read().includes_change(change),
-            Repr::Full(other) => self.read().includes(other),
+            Repr::Delta(change) => self.to_sequence().includes_change(change),
+            Repr::Full(other) => self.to_sequence().includes(other),
         }
     }
 
     fn difference(&self, known: &Self) -> Self {
-        let known = known.read();
+        let known = known.to_sequence();
         match &self.repr {
             Repr::Delta(change) => {
                 let mut parts = Parts::default();
-                if let Some(run) = change.insert() {
+                if let Some(run) = change.inserted_run() {
                     parts.add_run(run.part(), &known);
                 }
                 for range in change.deleted() {
                     parts.add_deleted(*range, &known);
                 }
-                Self::of_parts(parts)
+                Self::from_parts(parts)
             }
-            Repr::Full(sequence) => Self::of_parts(sequence.unknown_to(&known)),
+            Repr::Full(sequence) => Self::from_parts(sequence.unknown_to(&known)),
         }
     }
 
@@ -370,7 +372,7 @@ impl PartialEq for Text {
     fn eq(&self, other: &Self) -> bool {
         match (&self.repr, &other.repr) {
             (Repr::Delta(one), Repr::Delta(other)) if one == other => true,
-            _ => *self.read() == *other.read(),
+            _ => *self.to_sequence() == *other.to_sequence(),
         }
     }
 }
@@ -391,7 +393,7 @@ impl fmt::Display for Text {
             return f.pad(saved.text());
         }
 
-        let text = self.read();
+        let text = self.to_sequence();
         if f.width().is_none() && f.precision().is_none() {
             return text.slices().try_for_each(|slice| f.write_str(slice));
         }

@@ -22,16 +22,16 @@ use super::span::Local;
 
 impl Sequence {
     /// The position for a run whose origins are no longer adjacent. `gap` is right after `left`.
-    pub(super) fn among_others(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
-        if self.left_of(right) == Some(left) {
-            return self.in_front_of(right, left, id);
+    pub(super) fn place_concurrent(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
+        if self.left_origin(right) == Some(left) {
+            return self.place_left_child(right, left, id);
         }
-        self.is_odd |= !self.fits(left, right);
-        self.behind(left, right, id, gap)
+        self.has_inconsistent_origins |= !self.are_origins_consistent(left, right);
+        self.place_right_child(left, right, id, gap)
     }
 
     /// The position for a run that is a right child of `left`. `gap` is right after `left`.
-    fn behind(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
+    fn place_right_child(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
         let mut here = gap;
         let mut best = gap;
         let mut passing = false;
@@ -39,19 +39,19 @@ impl Sequence {
             if !passing {
                 best = here;
             }
-            let next = self.after(here);
+            let next = self.char_after(here);
             if next.is_edge() {
                 return best;
             }
-            self.passed += 1;
+            self.runs_scanned += 1;
 
             // The start of the next run; `here` may be the end of the span before it.
-            let at = self.forward(here);
+            let at = self.gap_in_next_span(here);
             let span = *self.tree.span(at.leaf, at.index);
-            let origin = span.left_of(at.offset);
+            let origin = span.left_origin_at(at.offset);
             if origin == left {
                 // The left subtree of a run comes before the run, and is skipped together with it.
-                passing = self.left_of(span.right) == Some(left);
+                passing = self.left_origin(span.right) == Some(left);
                 if !passing && self.comes_first(left, (right, id), (span.right, next)) {
                     return best;
                 }
@@ -66,7 +66,7 @@ impl Sequence {
     }
 
     /// The position for a run that is a left child of `right`. `left` is the left origin of both.
-    fn in_front_of(&mut self, right: Local, left: Local, id: Id) -> Gap {
+    fn place_left_child(&mut self, right: Local, left: Local, id: Id) -> Gap {
         let Some(mut best) = self.gap_before(right) else {
             return Gap {
                 leaf: 0,
@@ -75,36 +75,36 @@ impl Sequence {
             };
         };
 
-        let mut last = self.before(best);
+        let mut last = self.char_before(best);
         // The left subtree of `right` ends with a character whose right origin is `right`.
-        if !self.is_odd && self.right_of(last) != Some(right) {
+        if !self.has_inconsistent_origins && self.right_origin(last) != Some(right) {
             return best;
         }
 
         while last != left {
             // Climb from `last` to its ancestor that has the same left origin as the new run.
             let mut top = last;
-            while let Some(origin) = self.left_of(top).filter(|origin| *origin != left) {
-                self.passed += 1;
+            while let Some(origin) = self.left_origin(top).filter(|origin| *origin != left) {
+                self.runs_scanned += 1;
                 top = origin;
             }
-            let (Some(beside), Some(gap)) = (self.right_of(top), self.gap_before(top)) else {
+            let (Some(beside), Some(gap)) = (self.right_origin(top), self.gap_before(top)) else {
                 return best;
             };
 
-            let hangs_left = self.left_of(beside) == Some(left);
+            let hangs_left = self.left_origin(beside) == Some(left);
             let goes_first = match self.compare(beside, right, Ordering::Greater) {
                 Ordering::Less => false,
-                Ordering::Equal => self.replicas.global(top).is_some_and(|top| top < id),
+                Ordering::Equal => self.replicas.global_id(top).is_some_and(|top| top < id),
                 Ordering::Greater => true,
             };
             if !hangs_left || goes_first {
                 return best;
             }
 
-            self.passed += 1;
+            self.runs_scanned += 1;
             best = gap;
-            last = self.before(best);
+            last = self.char_before(best);
         }
         best
     }
@@ -112,19 +112,19 @@ impl Sequence {
     /// True if the first of two right children of `left`, each with its right origin, comes before the
     /// second.
     fn comes_first(&self, left: Local, one: (Local, Id), other: (Local, Local)) -> bool {
-        let is_beyond = |right| !self.is_odd || self.is_beyond(left, right);
+        let is_beyond = |right| !self.has_inconsistent_origins || self.is_beyond(left, right);
         let order = match (is_beyond(one.0), is_beyond(other.0)) {
             (true, true) => self.compare(other.0, one.0, Ordering::Greater),
             (one, other) => other.cmp(&one),
         };
         order
-            .then_with(|| Some(one.1).cmp(&self.replicas.global(other.1)))
+            .then_with(|| Some(one.1).cmp(&self.replicas.global_id(other.1)))
             .is_lt()
     }
 
     /// True if the origins are consistent: a single author could have inserted a right child of `left` before `right`.
-    fn fits(&self, left: Local, right: Local) -> bool {
-        let farthest = self.right_of(left).unwrap_or(Local::EDGE);
+    fn are_origins_consistent(&self, left: Local, right: Local) -> bool {
+        let farthest = self.right_origin(left).unwrap_or(Local::EDGE);
         right == farthest
             || (self.is_beyond(left, right)
                 && self.compare(right, farthest, Ordering::Greater).is_lt())
@@ -132,36 +132,39 @@ impl Sequence {
 
     /// True if a right origin is after the whole right subtree of `left`.
     fn is_beyond(&self, left: Local, right: Local) -> bool {
-        self.left_of(right).is_none_or(|origin| {
+        self.left_origin(right).is_none_or(|origin| {
             self.compare(left, right, Ordering::Less).is_lt()
                 && self.compare(origin, left, Ordering::Less).is_lt()
         })
     }
 
     /// The same gap as a position in the span after it, which must exist.
-    fn forward(&self, gap: Gap) -> Gap {
+    fn gap_in_next_span(&self, gap: Gap) -> Gap {
         match self.tree.leaf(gap.leaf).spans.get(gap.index) {
-            Some(span) if gap.offset >= span.chars => {
-                self.tree
-                    .after(gap.leaf, gap.index)
-                    .map_or(gap, |(leaf, index)| Gap {
-                        leaf,
-                        index,
-                        offset: 0,
-                    })
-            }
+            Some(span) if gap.offset >= span.chars => self
+                .tree
+                .next_span(gap.leaf, gap.index)
+                .map_or(gap, |(leaf, index)| Gap {
+                    leaf,
+                    index,
+                    offset: 0,
+                }),
             _ => gap,
         }
     }
 
     /// The left origin of a character that has a position.
-    fn left_of(&self, id: Local) -> Option<Local> {
+    fn left_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
-        Some(self.tree.span(gap.leaf, gap.index).left_of(gap.offset))
+        Some(
+            self.tree
+                .span(gap.leaf, gap.index)
+                .left_origin_at(gap.offset),
+        )
     }
 
     /// The right origin of a character that has a position.
-    fn right_of(&self, id: Local) -> Option<Local> {
+    fn right_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(self.tree.span(gap.leaf, gap.index).right)
     }

@@ -38,7 +38,7 @@ impl Pending {
         let mut one = ours.next().cloned();
         let mut two = theirs.next().cloned();
         while let (Some(a), Some(b)) = (&one, &two) {
-            let (deleted, until) = self.deleted_at(a.id, a.end().min(b.end()));
+            let (deleted, until) = self.deleted_until(a.id, a.end().min(b.end()));
             // At least 1 if both runs begin with the same character.
             let count = until.saturating_sub(a.id.seq);
 
@@ -93,12 +93,12 @@ impl Pending {
     }
 
     /// Stores a run, none of whose characters is known, until `missing` arrives.
-    pub(super) fn keep(&mut self, mut run: Run, missing: Id) {
+    pub(super) fn insert_run(&mut self, mut run: Run, missing: Id) {
         // Merge the run with the next buffered run, if the next run continues it.
         let end = run.id.plus(run.chars);
         let last = run.id.plus(run.chars - 1);
         if let Some(next) = self.runs.get(&end)
-            && run.extend(next)
+            && run.try_append(next)
         {
             self.runs.remove(&end);
             // The next run was waiting for its left origin, which is the last character of this run.
@@ -107,7 +107,7 @@ impl Pending {
 
         // If the run continues the previous buffered run, merge the two, and let them wait as one run.
         if let Some((_, before)) = self.runs.range_mut(..run.id).next_back()
-            && before.extend(&run)
+            && before.try_append(&run)
         {
             return;
         }
@@ -139,7 +139,7 @@ impl Pending {
     }
 
     /// Stores a deletion of characters without a position.
-    pub(super) fn keep_deleted(&mut self, range: IdRange) {
+    pub(super) fn insert_deleted(&mut self, range: IdRange) {
         let IdRange {
             replica,
             mut start,
@@ -163,7 +163,7 @@ impl Pending {
 
     /// Returns whether the unplaced character `id` is deleted, and the sequence number, at most `end`, up to which the
     /// following characters have the same status.
-    pub(super) fn deleted_at(&self, id: Id, end: u32) -> (bool, u32) {
+    pub(super) fn deleted_until(&self, id: Id, end: u32) -> (bool, u32) {
         if let Some((from, to)) = self.deleted.range(..=id).next_back()
             && from.replica == id.replica
             && *to > id.seq
@@ -181,7 +181,7 @@ impl Pending {
 
     /// Removes a buffered deletion, because its characters are now being placed as tombstones. The whole range must be
     /// buffered.
-    pub(super) fn forget_deleted(&mut self, range: IdRange) {
+    pub(super) fn remove_deleted(&mut self, range: IdRange) {
         let id = Id {
             replica: range.replica,
             seq: range.start,

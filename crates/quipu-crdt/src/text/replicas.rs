@@ -34,7 +34,7 @@ pub(super) struct Replica {
 impl Replica {
     /// Appends inserted text.
     #[inline]
-    pub(super) fn write(&mut self, text: &str) {
+    pub(super) fn push_text(&mut self, text: &str) {
         // Most texts are one keystroke.
         match *text.as_bytes() {
             [byte] if byte.is_ascii() => self.text.push(char::from(byte)),
@@ -46,7 +46,7 @@ impl Replica {
 impl Replicas {
     /// Like [`Replicas::find`], and remembers the replica for the next look-up.
     #[inline]
-    pub(super) fn number(&mut self, id: ReplicaId) -> Option<u32> {
+    pub(super) fn find_and_remember(&mut self, id: ReplicaId) -> Option<u32> {
         let number = self.find(id)?;
         self.recent = number as usize;
         Some(number)
@@ -64,7 +64,7 @@ impl Replicas {
     /// The number of a replica. A replica without a number gets a new one.
     #[inline]
     pub(super) fn number_or_new(&mut self, id: ReplicaId) -> u32 {
-        if let Some(number) = self.number(id) {
+        if let Some(number) = self.find_and_remember(id) {
             return number;
         }
 
@@ -144,7 +144,7 @@ impl Replicas {
     }
 
     /// Appends a text to the buffer of a replica and returns its start.
-    pub(super) fn keep(&mut self, number: u32, text: &str) -> usize {
+    pub(super) fn append_text(&mut self, number: u32, text: &str) -> usize {
         let buffer = &mut self.get_mut(number).text;
         buffer.push_str(text);
         buffer.len() - text.len()
@@ -163,7 +163,7 @@ impl Replicas {
 
     /// The global id of a character, or `None` for the edge of the document.
     #[inline]
-    pub(super) fn global(&self, id: Local) -> Option<Id> {
+    pub(super) fn global_id(&self, id: Local) -> Option<Id> {
         (!id.is_edge()).then(|| Id {
             replica: self.get(id.replica).id,
             seq: id.seq,

@@ -22,9 +22,9 @@ pub(super) struct Sequence {
     /// the empty document.
     pub(super) cursor: Cursor,
     /// True if some characters have origins that no single author can have given them (see [`super::order`]).
-    pub(super) is_odd: bool,
+    pub(super) has_inconsistent_origins: bool,
     /// The number of runs that were scanned to place concurrent insertions. It measures the extra cost of joins.
-    pub(super) passed: u64,
+    pub(super) runs_scanned: u64,
 }
 
 /// A gap between two characters: before the one at `offset` of a span, or after its last.
@@ -43,7 +43,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    pub(super) fn inserted(&mut self, at: Measure, text: &str) {
+    pub(super) fn record_insert(&mut self, at: Measure, text: &str) {
         let Some(unit) = self.unit else { return };
         let at = at.in_unit(unit);
         self.edits.push(Edit::Insert {
@@ -52,7 +52,7 @@ impl Log {
         });
     }
 
-    pub(super) fn deleted(&mut self, at: Measure, gone: Measure) {
+    pub(super) fn record_delete(&mut self, at: Measure, gone: Measure) {
         let Some(unit) = self.unit else { return };
         let at = at.in_unit(unit);
         let len = gone.in_unit(unit);
@@ -66,7 +66,7 @@ impl Log {
     }
 
     /// Records that `old` was replaced by `new`. Leaves out their common prefix and suffix.
-    pub(super) fn rewritten(&mut self, old: &str, new: &str) {
+    pub(super) fn record_rewrite(&mut self, old: &str, new: &str) {
         let common = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
             pairs
                 .take_while(|(old, new)| old == new)
@@ -82,23 +82,23 @@ impl Log {
 
         let at = Measure::of(head);
         if !old.is_empty() {
-            self.deleted(at, Measure::of(old));
+            self.record_delete(at, Measure::of(old));
         }
         if !new.is_empty() {
-            self.inserted(at, new);
+            self.record_insert(at, new);
         }
     }
 }
 
 impl Default for Sequence {
     fn default() -> Self {
-        Self::with(Tree::new(), Replicas::default())
+        Self::from_tree(Tree::new(), Replicas::default())
     }
 }
 
 impl Sequence {
     /// Creates a document from a finished tree, whose leaves are recorded.
-    pub(super) fn with(tree: Tree, replicas: Replicas) -> Self {
+    pub(super) fn from_tree(tree: Tree, replicas: Replicas) -> Self {
         let cursor = Cursor {
             leaf: 0,
             index: 0,
@@ -109,8 +109,8 @@ impl Sequence {
             replicas,
             pending: Pending::default(),
             cursor,
-            is_odd: false,
-            passed: 0,
+            has_inconsistent_origins: false,
+            runs_scanned: 0,
         }
     }
 
@@ -163,9 +163,9 @@ impl Sequence {
     #[inline]
     pub(super) fn find(&self, unit: Unit, offset: usize) -> Cursor {
         let near = match unit {
-            Unit::Chars => self.near(offset, |size| size.chars),
-            Unit::Utf16 => self.near(offset, |size| size.utf16),
-            Unit::Bytes => self.near(offset, |size| size.bytes),
+            Unit::Chars => self.find_near_cursor(offset, |size| size.chars),
+            Unit::Utf16 => self.find_near_cursor(offset, |size| size.utf16),
+            Unit::Bytes => self.find_near_cursor(offset, |size| size.bytes),
         };
         near.unwrap_or_else(|| self.tree.find(unit, offset))
     }
@@ -173,7 +173,7 @@ impl Sequence {
     /// The span with the visible character before `offset`, if it is in the leaf of the last edit. `count`
     /// takes the unit of the offset from a size.
     #[inline]
-    fn near(&self, offset: usize, count: impl Fn(Measure) -> usize) -> Option<Cursor> {
+    fn find_near_cursor(&self, offset: usize, count: impl Fn(Measure) -> usize) -> Option<Cursor> {
         let Cursor {
             leaf,
             mut index,
@@ -181,7 +181,7 @@ impl Sequence {
         } = self.cursor;
         let spans = &self.tree.leaf(leaf).spans;
         let mut start = count(start);
-        let end = start + count(spans.get(index)?.visible());
+        let end = start + count(spans.get(index)?.visible_size());
         if offset + NEAR < start || end + NEAR < offset {
             return None;
         }
@@ -189,10 +189,10 @@ impl Sequence {
         // Walk left or right from the cursor, span by span.
         while offset <= start {
             index = index.checked_sub(1)?;
-            start -= count(spans.get(index)?.visible());
+            start -= count(spans.get(index)?.visible_size());
         }
         loop {
-            let end = start + count(spans.get(index)?.visible());
+            let end = start + count(spans.get(index)?.visible_size());
             if offset <= end {
                 break;
             }
@@ -234,7 +234,7 @@ impl Sequence {
         let (utf16, bytes) = if span.is_ascii() {
             (chars, chars)
         } else {
-            self.encoded(span, chars)
+            self.encoded_lengths(span, chars)
         };
         Measure {
             chars,
@@ -245,7 +245,7 @@ impl Sequence {
 
     /// The numbers of UTF-16 units and bytes of the first `chars` characters of a span.
     #[inline(never)]
-    fn encoded(&self, span: &Span, chars: usize) -> (usize, usize) {
+    fn encoded_lengths(&self, span: &Span, chars: usize) -> (usize, usize) {
         if chars == span.chars as usize {
             return (span.utf16 as usize, span.bytes as usize);
         }
@@ -304,9 +304,9 @@ impl Sequence {
 
         let spans = &self.tree.leaf(leaf).spans;
         let sum = |spans: &[Span]| {
-            spans
-                .iter()
-                .fold(Measure::default(), |sum, span| sum.plus(span.visible()))
+            spans.iter().fold(Measure::default(), |sum, span| {
+                sum.plus(span.visible_size())
+            })
         };
         if index < cursor.index {
             cursor.start.minus(sum(&spans[index..cursor.index]))
@@ -317,24 +317,24 @@ impl Sequence {
 
     /// The character right after a gap, visible or not.
     #[inline]
-    pub(super) fn after(&self, gap: Gap) -> Local {
+    pub(super) fn char_after(&self, gap: Gap) -> Local {
         let spans = &self.tree.leaf(gap.leaf).spans;
         match spans.get(gap.index) {
             Some(span) if gap.offset < span.chars => span.at(gap.offset),
             _ => self
                 .tree
-                .after(gap.leaf, gap.index)
+                .next_span(gap.leaf, gap.index)
                 .map_or(Local::EDGE, |(leaf, index)| self.tree.span(leaf, index).id),
         }
     }
 
     /// The character right before a gap, visible or not.
     #[inline]
-    pub(super) fn before(&self, gap: Gap) -> Local {
+    pub(super) fn char_before(&self, gap: Gap) -> Local {
         if gap.offset > 0 {
             return self.tree.span(gap.leaf, gap.index).at(gap.offset - 1);
         }
-        let before = self.tree.before(gap.leaf, gap.index);
+        let before = self.tree.previous_span(gap.leaf, gap.index);
         before.map_or(Local::EDGE, |(leaf, index)| {
             self.tree.span(leaf, index).last()
         })
@@ -359,11 +359,11 @@ impl Sequence {
                 span.utf16 = 0;
                 span.bytes = 0;
             } else {
-                span.text = replicas.keep(span.id.replica, self.replicas.text(&span));
+                span.text = replicas.append_text(span.id.replica, self.replicas.text(&span));
             }
             // Only deleted spans are merged. Visible spans that could be one may stay apart.
             match tree.last_mut() {
-                Some(last) if last.deleted && last.can_take(&span) => last.take(&span),
+                Some(last) if last.deleted && last.can_merge(&span) => last.merge(&span),
                 _ => {
                     tree.push(span);
                 }
@@ -373,23 +373,23 @@ impl Sequence {
         let tree = tree.finish();
         replicas.record_leaves(&tree);
         let waiting = core::mem::take(&mut self.pending);
-        let is_odd = self.is_odd;
+        let has_inconsistent_origins = self.has_inconsistent_origins;
         *self = Self {
-            is_odd,
-            ..Self::with(tree, replicas)
+            has_inconsistent_origins,
+            ..Self::from_tree(tree, replicas)
         };
 
         // A delta consists mostly of runs that wait for the receiver's text.
         for range in waiting.deleted() {
-            self.pending.keep_deleted(range);
+            self.pending.insert_deleted(range);
         }
         for mut rest in waiting.runs().map(Run::part) {
             while rest.chars > 0 {
-                let (deleted, until) = waiting.deleted_at(rest.id, rest.end());
+                let (deleted, until) = waiting.deleted_until(rest.id, rest.end());
                 let (part, tail) = rest.split(until - rest.id.seq);
                 let text = if deleted { None } else { part.text };
                 let run = Part { text, ..part }.to_run();
-                self.take_unknown(&run, &mut Log::default());
+                self.join_unknown(&run, &mut Log::default());
                 rest = tail;
             }
         }
@@ -397,7 +397,7 @@ impl Sequence {
 
     /// Returns whether the character `id` is placed or buffered, and the sequence number, at most `end`, up to which
     /// the following characters have the same status.
-    pub(super) fn knows(&self, id: Id, end: u32) -> (bool, u32) {
+    pub(super) fn known_until(&self, id: Id, end: u32) -> (bool, u32) {
         let Some(number) = self.replicas.find(id.replica) else {
             return (false, end);
         };
@@ -422,7 +422,7 @@ impl Sequence {
 
     /// Returns whether the character `id` is deleted, and the sequence number, at most `end`, up to which the following
     /// characters have the same status.
-    pub(super) fn deletes(&self, id: Id, end: u32) -> (bool, u32) {
+    pub(super) fn deleted_until(&self, id: Id, end: u32) -> (bool, u32) {
         let Some(number) = self.replicas.find(id.replica) else {
             return (false, end);
         };
@@ -442,6 +442,6 @@ impl Sequence {
             .leaves
             .first_from(id.seq)
             .map_or(end, |start| start.min(end));
-        self.pending.deleted_at(id, end)
+        self.pending.deleted_until(id, end)
     }
 }

@@ -129,7 +129,7 @@ impl Span {
     pub(super) const MAX_BYTES: usize = 1 << 28;
 
     #[inline]
-    pub(super) fn visible(&self) -> Measure {
+    pub(super) fn visible_size(&self) -> Measure {
         // Deleted and visible spans alternate without a pattern, so a branch would be slow.
         let mask = usize::from(self.deleted).wrapping_sub(1);
         let Measure {
@@ -179,7 +179,7 @@ impl Span {
     }
 
     /// The left origin of the character at `offset`.
-    pub(super) fn left_of(&self, offset: u32) -> Local {
+    pub(super) fn left_origin_at(&self, offset: u32) -> Local {
         if offset == 0 {
             self.left
         } else {
@@ -199,7 +199,7 @@ impl Span {
 
     /// True if `next`, right after this span, can be merged into it.
     #[inline]
-    pub(super) fn can_take(&self, next: &Self) -> bool {
+    pub(super) fn can_merge(&self, next: &Self) -> bool {
         let together = if self.text == Self::DROPPED {
             next.text == Self::DROPPED
         } else {
@@ -211,9 +211,9 @@ impl Span {
             && self.bytes as usize + next.bytes as usize <= Self::MAX_BYTES
     }
 
-    /// Merges a span for which [`Span::can_take`] is true.
+    /// Merges a span for which [`Span::can_merge`] is true.
     #[inline]
-    pub(super) fn take(&mut self, next: &Self) {
+    pub(super) fn merge(&mut self, next: &Self) {
         self.grow(next.measure());
     }
 
@@ -226,7 +226,7 @@ impl Span {
     }
 
     /// Cuts the span after the first `head.chars` characters, whose size is `head`, and returns the rest.
-    pub(super) fn cut(&mut self, head: Measure) -> Self {
+    pub(super) fn split_off(&mut self, head: Measure) -> Self {
         let chars = narrow(head.chars);
         let utf16 = narrow(head.utf16);
         let bytes = narrow(head.bytes);

@@ -26,7 +26,7 @@ impl Text {
     }
 
     fn spans(&self) -> usize {
-        self.read().tree.iter().count()
+        self.to_sequence().tree.iter().count()
     }
 }
 
@@ -56,11 +56,11 @@ impl Sequence {
     }
 
     /// Panics if neighbours in a leaf could be one span. After deleted text was dropped, visible ones may be.
-    fn assert_joined(&self) {
+    fn assert_spans_merged(&self) {
         for leaf in self.tree.leaves_in_order() {
             let spans = &self.tree.leaf(leaf).spans;
             assert!(
-                spans.windows(2).all(|pair| !pair[0].can_take(&pair[1])),
+                spans.windows(2).all(|pair| !pair[0].can_merge(&pair[1])),
                 "what can be one span is one"
             );
         }
@@ -189,7 +189,7 @@ fn all_parts_of_a_document_agree_after_every_change() {
             };
             text.assert_sound();
             if number < 2 {
-                text.read().assert_joined();
+                text.to_sequence().assert_spans_merged();
             }
             assert!(text.includes(&delta), "seed {seed}, step {step}");
         }
@@ -209,7 +209,7 @@ fn all_parts_of_a_document_agree_after_every_change() {
 }
 
 #[test]
-fn what_is_typed_or_deleted_in_a_row_is_one_span() {
+fn consecutive_insertions_or_deletions_make_one_span() {
     let who = replica("m");
     let mut text = Text::default();
     for at in 0..100 {
@@ -248,7 +248,7 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
 }
 
 #[test]
-fn without_its_text_what_is_deleted_takes_no_more_spans_than_it_must() {
+fn dropping_deleted_text_merges_deleted_spans() {
     let who = replica("m");
     let mut text = Text::default();
     let [first, second, third] = [(0, "ab"), (2, "cd"), (0, "ef")].map(|(at, what)| {
@@ -292,7 +292,7 @@ fn a_deletion_may_go_through_many_spans_and_leaves() {
                     .unwrap(),
             );
             text.assert_sound();
-            text.read().assert_joined();
+            text.to_sequence().assert_spans_merged();
             assert_eq!(
                 text.to_string(),
                 plain.iter().collect::<alloc::string::String>()

@@ -154,7 +154,7 @@ impl Tree {
 
     /// The first span after a position, which may be in the next leaf.
     #[inline]
-    pub(super) fn after(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
+    pub(super) fn next_span(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index + 1 < self.leaf(leaf).spans.len() {
             return Some((leaf, index + 1));
         }
@@ -164,7 +164,7 @@ impl Tree {
     }
 
     /// The last span before a position, which may be in the leaf before.
-    pub(super) fn before(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
+    pub(super) fn previous_span(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index > 0 {
             return Some((leaf, index - 1));
         }
@@ -283,7 +283,7 @@ impl Tree {
         // Find the span in that leaf.
         let mut index = 0;
         for span in &self.leaf(node).spans {
-            let end = sum(start, span.visible());
+            let end = sum(start, span.visible_size());
             if end.in_unit(unit) >= offset {
                 break;
             }
@@ -300,9 +300,9 @@ impl Tree {
     /// The visible size of the text before a span.
     pub(super) fn start_of(&self, leaf: u32, index: usize) -> Measure {
         let spans = &self.leaf(leaf).spans[..index];
-        let mut start = spans
-            .iter()
-            .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+        let mut start = spans.iter().fold(Measure::default(), |sum, span| {
+            sum.plus(span.visible_size())
+        });
 
         // Add the left siblings on the path to the root.
         let mut child = leaf;
@@ -348,7 +348,7 @@ impl Tree {
     #[inline]
     pub(super) fn insert(&mut self, leaf: u32, index: usize, span: Span) {
         self.leaves[leaf as usize].spans.insert(index, span);
-        self.resize(leaf, span.visible());
+        self.resize(leaf, span.visible_size());
     }
 
     /// Inserts two spans before the one at `index`, into a leaf that has room.
@@ -360,7 +360,7 @@ impl Tree {
             spans.copy_within(index..count, index + 2);
             spans[index..index + 2].copy_from_slice(&two);
         }
-        self.resize(leaf, two[0].visible().plus(two[1].visible()));
+        self.resize(leaf, two[0].visible_size().plus(two[1].visible_size()));
     }
 
     /// Moves the spans from `at` on to a new leaf right after `leaf`, and returns the new leaf.
@@ -371,9 +371,9 @@ impl Tree {
         let old = &mut self.leaves[leaf as usize];
         let mut spans = Vec::with_capacity(LEAF);
         spans.extend(old.spans.drain(at..));
-        let moved = spans
-            .iter()
-            .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+        let moved = spans.iter().fold(Measure::default(), |sum, span| {
+            sum.plus(span.visible_size())
+        });
 
         let next = core::mem::replace(&mut old.next, new);
         let parent = old.parent;
@@ -504,8 +504,8 @@ impl Builder {
         }
 
         leaves[last].spans.push(span);
-        self.sizes[last] = self.sizes[last].plus(span.visible());
-        self.tree.total = self.tree.total.plus(span.visible());
+        self.sizes[last] = self.sizes[last].plus(span.visible_size());
+        self.tree.total = self.tree.total.plus(span.visible_size());
         index(last)
     }
 

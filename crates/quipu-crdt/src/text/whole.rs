@@ -39,7 +39,7 @@ impl DerefMut for Whole {
     fn deref_mut(&mut self) -> &mut Sequence {
         #[cfg(feature = "wire")]
         if let Self::Saved(saved) = self {
-            *self = saved.take().into();
+            *self = saved.to_sequence().into();
         }
         match self {
             Self::Built(sequence) => sequence,

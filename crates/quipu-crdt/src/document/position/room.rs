@@ -10,26 +10,26 @@ use super::{MAX_RANK, Segment, Side};
 
 /// The distance of a new run from the first or last one of a list. Most lists only grow at their ends, and short
 /// ranks take fewer bytes.
-const OUTER: i64 = 1 << 8;
+const TOP_LEVEL_STEP: i64 = 1 << 8;
 
-/// Like [`OUTER`], for runs below an item. It is larger, because further insertions there are likely.
-const INNER: i64 = 1 << 24;
+/// Like [`TOP_LEVEL_STEP`], for runs below an item. It is larger, because further insertions there are likely.
+const NESTED_STEP: i64 = 1 << 24;
 
-/// The largest [`Habit::trust`].
-const MAX_TRUST: u64 = 15;
+/// The largest [`InsertionPattern::confidence`].
+const MAX_CONFIDENCE: u64 = 15;
 
-/// The largest [`Habit::age`] that can be stored.
+/// The largest [`InsertionPattern::age`] that can be stored.
 const MAX_AGE: u64 = u64::MAX >> 12;
 
 /// The pattern of the insertions that led to a run. It is stored in the `number` field of the run's first item, which
 /// is unique without a number. Runs written by earlier releases, and most runs at an end of the list, have the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Habit {
+struct InsertionPattern {
     /// A logical timestamp: larger than the ages of both neighbours, except at an end. Of two neighbours, the run with
     /// the larger age was inserted later.
     age: u64,
-    /// The confidence in the prediction. The unexpected side gets half of the gap, divided by 2^`trust`.
-    trust: u64,
+    /// The confidence in the prediction. The unexpected side gets half of the gap, divided by 2^`confidence`.
+    confidence: u64,
     /// The history of insertion sides, newest in the lowest bit; 1 means right. Bit 0 is the side of its newer
     /// neighbour on which this run was inserted. The higher bits are that neighbour's history.
     sides: u8,
@@ -42,39 +42,44 @@ pub(super) fn between(left: &Segment, right: &Segment) -> Option<(i64, u64)> {
         return None;
     }
 
-    let habit = Habit::between(Habit::of(left), Habit::of(right));
-    let part = (gap >> (habit.trust + 1)).max(1);
-    let rank = match habit.next() {
+    let pattern =
+        InsertionPattern::between(InsertionPattern::of(left), InsertionPattern::of(right));
+    let part = (gap >> (pattern.confidence + 1)).max(1);
+    let rank = match pattern.predicted_side() {
         Side::Right => left.rank.checked_add_unsigned(part),
         Side::Left => right.rank.checked_sub_unsigned(part),
     };
-    rank.map(|rank| (rank, habit.number()))
+    rank.map(|rank| (rank, pattern.to_number()))
 }
 
 /// The rank and number of a run after the last one, or `None` if no rank is free.
 pub(super) fn after(last: &Segment, depth: u32) -> Option<(i64, u64)> {
-    beyond(last.rank, depth).map(|rank| (rank, Habit::of(last).at_the_end().number()))
+    beyond(last.rank, depth).map(|rank| (rank, InsertionPattern::of(last).at_the_end().to_number()))
 }
 
 /// The rank and number of a run before the first one, or `None` if no rank is free.
 pub(super) fn before(first: &Segment, depth: u32) -> Option<(i64, u64)> {
     beyond(first.rank.checked_neg()?, depth)
-        .map(|rank| (-rank, Habit::of(first).at_the_end().number()))
+        .map(|rank| (-rank, InsertionPattern::of(first).at_the_end().to_number()))
 }
 
 /// A rank above `rank`: one step further, but at most half of the way to [`MAX_RANK`].
 fn beyond(rank: i64, depth: u32) -> Option<i64> {
-    let step = if depth == 0 { OUTER } else { INNER };
+    let step = if depth == 0 {
+        TOP_LEVEL_STEP
+    } else {
+        NESTED_STEP
+    };
     let room = MAX_RANK.checked_sub(rank).filter(|room| *room > 0)?;
     Some(rank + step.min(room - room / 2))
 }
 
 /// True if the stored ages show that `one` was inserted after `other`. `other` must be the only item of its run.
 pub(super) fn is_newer(one: &Segment, other: &Segment) -> bool {
-    other.way.steps == 0 && Habit::of(one).age > Habit::of(other).age
+    other.way.steps == 0 && InsertionPattern::of(one).age > InsertionPattern::of(other).age
 }
 
-impl Habit {
+impl InsertionPattern {
     fn between(left: Self, right: Self) -> Self {
         let (newer, side) = if left.age >= right.age {
             (left, Side::Right)
@@ -84,16 +89,16 @@ impl Habit {
         let age = (newer.age + 1).min(MAX_AGE);
 
         // Trust grows by 1 when the number of right guesses has doubled.
-        let is_double = age & ((1 << newer.trust) - 1) == 0;
-        let trust = if newer.next() == side {
-            newer.trust + u64::from(is_double)
+        let is_double = age & ((1 << newer.confidence) - 1) == 0;
+        let confidence = if newer.predicted_side() == side {
+            newer.confidence + u64::from(is_double)
         } else {
             0
         };
 
         Self {
             age,
-            trust: trust.min(MAX_TRUST),
+            confidence: confidence.min(MAX_CONFIDENCE),
             sides: newer.sides << 1 | u8::from(side == Side::Right),
         }
     }
@@ -108,7 +113,7 @@ impl Habit {
 
     /// Predicts the side of this run on which the next item goes. It finds the longest earlier repetition of the recent
     /// sides, and returns the side that followed it.
-    fn next(self) -> Side {
+    fn predicted_side(self) -> Side {
         let repeated = |period: &u32| {
             let differ = self.sides ^ (self.sides >> period);
             (differ | 1 << (u8::BITS - period)).trailing_zeros()
@@ -129,12 +134,12 @@ impl Habit {
         };
         Self {
             age: number >> 12,
-            trust: number >> 8 & MAX_TRUST,
+            confidence: number >> 8 & MAX_CONFIDENCE,
             sides: number.to_le_bytes()[0],
         }
     }
 
-    fn number(self) -> u64 {
-        self.age << 12 | self.trust << 8 | u64::from(self.sides)
+    fn to_number(self) -> u64 {
+        self.age << 12 | self.confidence << 8 | u64::from(self.sides)
     }
 }

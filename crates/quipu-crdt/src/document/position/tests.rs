@@ -55,7 +55,7 @@ fn a_position_is_new_even_if_a_dot_was_used_before() {
 type Pattern = fn(u64, usize) -> usize;
 
 #[test]
-fn what_one_author_inserts_forwards_backwards_or_inwards_is_one_run() {
+fn forward_backward_and_inward_insertions_of_one_author_are_one_run() {
     let patterns: [(&str, Pattern); 6] = [
         ("forwards", |_, len| len),
         ("backwards", |_, _| 0),
@@ -109,13 +109,13 @@ fn a_position_lies_between_its_neighbours() {
             .zip(&segments[other])
             .take_while(|(a, b)| a == b)
             .count();
-        assert_eq!(list[one].common(&list[other]) as usize, common);
+        assert_eq!(list[one].common_prefix_len(&list[other]) as usize, common);
         assert_eq!(list[one].cmp(&list[other]), one.cmp(&other));
     }
 }
 
 #[test]
-fn runs_at_both_ends_and_turns_at_the_end_are_one_segment_deep() {
+fn insertions_at_both_ends_by_alternating_authors_are_one_segment_deep() {
     let list = list(2000, |number, len| match number % 3 {
         0 => ("c", 0),
         turn => (["a", "b"][usize::from(turn == 1)], len),
@@ -175,7 +175,7 @@ fn random_insertions_keep_paths_short() {
 /// Each author inserts two items into the middle at a time. The list has at most one segment for each item that
 /// it ever held. An unshared copy of a path would have hundreds of its own.
 #[test]
-fn deep_paths_share_what_they_have_in_common() {
+fn deep_paths_share_their_common_prefix() {
     let inwards = list(2000, |number, len| (TURNS[0].1(number / 2), len / 2));
     assert!(deepest(&inwards) > 500, "{}", deepest(&inwards));
     let alone = inwards.iter().map(|position| {
@@ -187,7 +187,7 @@ fn deep_paths_share_what_they_have_in_common() {
     });
     let mut near = inwards[0].clone();
     for (position, alone) in inwards.iter().zip(alone) {
-        near = alone.sharing(&near);
+        near = alone.sharing_prefix_with(&near);
         assert_eq!(near, *position);
     }
     let mut paths: Vec<*const Path> = Vec::new();
@@ -213,7 +213,7 @@ fn a_path_of_a_million_segments_is_freed_without_a_deep_stack() {
     let copy = path.clone();
     assert_eq!(path.depth(), 1_000_000);
     drop(path);
-    assert_eq!(copy.beginning(3).depth(), 3);
+    assert_eq!(copy.prefix(3).depth(), 3);
 }
 
 #[cfg(feature = "serde")]
@@ -232,8 +232,8 @@ fn positions_are_read_as_they_were_written() {
     let mut before = None;
     for position in &list {
         for before in [before, None] {
-            let json = serde_json::to_string(&position.written(before)).expect("text");
-            let read = Position::read(serde_json::from_str(&json).expect("valid JSON"), before);
+            let json = serde_json::to_string(&position.encode(before)).expect("text");
+            let read = Position::decode(serde_json::from_str(&json).expect("valid JSON"), before);
             assert_eq!(read.as_ref(), Ok(position), "{json}");
         }
         before = Some(position);
@@ -245,7 +245,7 @@ fn positions_are_read_as_they_were_written() {
 fn invalid_positions_are_rejected() {
     let before = list(3, |_, len| ("a", len)).pop();
     let read = |json: &str| {
-        Position::read(
+        Position::decode(
             serde_json::from_str(json).expect("valid JSON"),
             before.as_ref(),
         )

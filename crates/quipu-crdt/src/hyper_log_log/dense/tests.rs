@@ -6,7 +6,7 @@ use super::{Dense, Entry, LANES};
 
 /// 32 registers: one block.
 const PRECISION: u8 = 5;
-const MAX_LEN: u8 = 64 - PRECISION + 1;
+const MAX_RANK: u8 = 64 - PRECISION + 1;
 
 fn packed(ranks: &[u8]) -> Dense<PRECISION> {
     let mut all = Dense::new();
@@ -22,13 +22,13 @@ fn unpacked(all: &Dense<PRECISION>) -> Vec<u8> {
 
 /// Tests each pair of ranks in one register, among neighbours that change with it.
 #[test]
-fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
-    for one in 0..=MAX_LEN {
-        for other in 0..=MAX_LEN {
+fn a_register_is_raised_and_joined_independently_of_its_neighbours() {
+    for one in 0..=MAX_RANK {
+        for other in 0..=MAX_RANK {
             let lane = usize::from(one.wrapping_mul(7).wrapping_add(other)) % LANES as usize;
             let fill = |seed: u8| -> Vec<u8> {
                 (0..32)
-                    .map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MAX_LEN + 1))
+                    .map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MAX_RANK + 1))
                     .collect()
             };
             let mut ours = fill(one);
@@ -55,7 +55,7 @@ fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
 #[test]
 fn both_halves_of_a_block_are_compared() {
     for lane in 0..16 {
-        for rank in 1..=MAX_LEN {
+        for rank in 1..=MAX_RANK {
             let mut ranks = [0; 32];
             (ranks[lane], ranks[lane + 16]) = (rank, rank);
             let mut ours = Dense::new();
@@ -72,10 +72,10 @@ fn both_halves_of_a_block_are_compared() {
 }
 
 #[test]
-fn a_register_that_is_raised_again_has_the_bits_of_its_last_rank_alone() {
+fn raising_a_register_again_clears_the_bits_of_the_old_rank() {
     for index in [0, 15, 16, 31] {
-        for first in 1..MAX_LEN {
-            for second in first + 1..=MAX_LEN {
+        for first in 1..MAX_RANK {
+            for second in first + 1..=MAX_RANK {
                 let mut all = Dense::<PRECISION>::new();
                 assert!(
                     all.raise(Entry::new(index, first)) && all.raise(Entry::new(index, second))

@@ -41,7 +41,7 @@ fn zeros(bytes: usize) -> Snippet {
 }
 
 #[test]
-fn a_run_takes_in_what_goes_on_where_it_ends() {
+fn a_run_appends_its_continuation() {
     let long = "é".repeat(9000);
     for (one, next, whole) in [
         (
@@ -61,7 +61,7 @@ fn a_run_takes_in_what_goes_on_where_it_ends() {
         ),
     ] {
         let mut joined = one.clone();
-        assert!(joined.extend(&next));
+        assert!(joined.try_append(&next));
         assert_eq!(joined, whole);
         assert_eq!(
             (
@@ -74,7 +74,7 @@ fn a_run_takes_in_what_goes_on_where_it_ends() {
 }
 
 #[test]
-fn a_run_takes_in_nothing_else() {
+fn a_run_rejects_anything_but_its_continuation() {
     let one = run(1, None, "ab");
     let next = part(3, Some(id("m", 2)), "c");
     let other_right = Part {
@@ -97,15 +97,15 @@ fn a_run_takes_in_nothing_else() {
         dropped(3, Some(id("m", 2)), 1),
     ] {
         let mut same = one.clone();
-        assert!(!same.extend(&next), "{next:?}");
+        assert!(!same.try_append(&next), "{next:?}");
         assert_eq!(same, one);
     }
 
-    assert!(!dropped(1, None, 2).extend(&run(3, Some(id("m", 2)), "c")));
+    assert!(!dropped(1, None, 2).try_append(&run(3, Some(id("m", 2)), "c")));
 }
 
 #[test]
-fn no_run_grows_beyond_what_a_span_holds() {
+fn a_run_does_not_grow_beyond_the_maximum_size_of_a_span() {
     let max = Span::MAX_BYTES;
     let chars = u32::try_from(max).unwrap() - 1;
     let mut longest_run = Run {
@@ -114,13 +114,13 @@ fn no_run_grows_beyond_what_a_span_holds() {
         ..run(1, None, "")
     };
     let next = |seq: u32| run(seq, Some(id("m", seq - 1)), "x");
-    assert!(longest_run.extend(&next(chars + 1)));
-    assert!(!longest_run.extend(&next(chars + 2)));
+    assert!(longest_run.try_append(&next(chars + 1)));
+    assert!(!longest_run.try_append(&next(chars + 2)));
     assert_eq!(longest_run.chars, chars + 1);
 }
 
 #[test]
-fn a_text_is_the_same_however_it_is_kept() {
+fn inline_and_heap_snippets_behave_the_same() {
     for len in [0, 1, INLINE - 1, INLINE, INLINE + 1, 3 * INLINE] {
         for more in [0, 1, INLINE - 1, INLINE, INLINE + 1] {
             let text = "x".repeat(len);
@@ -142,7 +142,7 @@ fn a_text_is_the_same_however_it_is_kept() {
 }
 
 #[test]
-fn ranges_in_any_order_are_a_list_that_is_as_short_as_can_be() {
+fn ranges_are_sorted_and_merged() {
     let range = |name: &str, start: u32, end: u32| IdRange {
         replica: id(name, 1).replica,
         start,

@@ -46,10 +46,10 @@ impl UndoStep {
 
     /// Adds an edit that was just made, so that `text` still has the content of what it deleted.
     pub(super) fn record(&mut self, replica: ReplicaId, text: &Text, delta: &Text) {
-        let sequence = text.read();
+        let sequence = text.to_sequence();
         match &delta.repr {
             Repr::Delta(change) => {
-                if let Some(run) = change.insert() {
+                if let Some(run) = change.inserted_run() {
                     self.add_inserted(replica, run.part());
                 }
                 for range in change.deleted() {
@@ -70,14 +70,14 @@ impl UndoStep {
     /// Merges `above`, the next newer step on the stack, into this step.
     pub(super) fn absorb(&mut self, above: Self) {
         for run in &above.deleted {
-            self.keep(run.part());
+            self.store_deleted(run.part());
         }
         self.inserted.extend(above.inserted);
         self.normalize();
     }
 
     /// Replaces the ids of characters that were restored by their new ids.
-    pub(super) fn follow(&mut self, renames: &Renames) {
+    pub(super) fn apply_renames(&mut self, renames: &Renames) {
         self.inserted = self
             .inserted
             .iter()
@@ -98,9 +98,9 @@ impl UndoStep {
     }
 
     /// True if reverting the step would change the visible text.
-    pub(super) fn is_visible(&self, replica: ReplicaId, text: &Text) -> bool {
+    pub(super) fn has_visible_effect(&self, replica: ReplicaId, text: &Text) -> bool {
         let alive: u64 = self
-            .alive(&text.read())
+            .visible_insertions(&text.to_sequence())
             .iter()
             .map(|run| u64::from(run.chars))
             .sum();
@@ -122,31 +122,31 @@ impl UndoStep {
         text: &mut Text,
         unit: Unit,
     ) -> Result<Reversal, TextError> {
-        let sequence = text.sequence();
+        let sequence = text.sequence_mut();
         let (runs, renames) = restore(sequence, &self.deleted, replica)?;
-        let alive = self.alive(sequence);
-        let deleted: Vec<IdRange> = alive.iter().map(|run| ids(run.part())).collect();
+        let alive = self.visible_insertions(sequence);
+        let deleted: Vec<IdRange> = alive.iter().map(|run| id_range(run.part())).collect();
 
         let mut log = Log {
             unit: Some(unit),
             edits: Vec::new(),
         };
         for range in &deleted {
-            sequence.take_deleted(*range, &mut log);
+            sequence.join_deleted(*range, &mut log);
         }
         for run in &runs {
-            sequence.take_run(run, &mut log);
+            sequence.join_run(run, &mut log);
         }
 
-        let inserted = runs.iter().map(|run| ids(run.part())).collect();
+        let inserted = runs.iter().map(|run| id_range(run.part())).collect();
         let mut inverse = Self {
             inserted,
             deleted: alive,
             selection: self.selection,
         };
-        inverse.follow(&renames);
+        inverse.apply_renames(&renames);
         Ok(Reversal {
-            delta: Text::of_parts(Parts { runs, deleted }),
+            delta: Text::from_parts(Parts { runs, deleted }),
             edits: log.edits,
             inverse,
             renames,
@@ -154,7 +154,7 @@ impl UndoStep {
     }
 
     fn add_inserted(&mut self, replica: ReplicaId, part: Part<'_>) {
-        let range = ids(part);
+        let range = id_range(part);
         match self.inserted.last_mut() {
             _ if range.replica != replica => {}
             Some(last) if last.end == range.start => last.end = range.end,
@@ -166,15 +166,15 @@ impl UndoStep {
     }
 
     fn add_deleted(&mut self, sequence: &Sequence, range: IdRange) {
-        for (part, _) in spans(sequence, range) {
-            self.keep(part);
+        for (part, _) in parts_with_gaps(sequence, range) {
+            self.store_deleted(part);
         }
     }
 
     /// Stores deleted characters, except those that this step inserted.
-    fn keep(&mut self, mut part: Part<'_>) {
+    fn store_deleted(&mut self, mut part: Part<'_>) {
         while part.chars > 0 && part.text.is_some() {
-            let (inserted, count) = lookup(&self.inserted, |range| *range, ids(part));
+            let (inserted, count) = lookup(&self.inserted, |range| *range, id_range(part));
             let (head, rest) = part.split(count);
             if inserted.is_none() {
                 self.deleted.push(head.to_run());
@@ -191,11 +191,11 @@ impl UndoStep {
     }
 
     /// The inserted characters that are still visible.
-    fn alive(&self, sequence: &Sequence) -> Vec<Run> {
+    fn visible_insertions(&self, sequence: &Sequence) -> Vec<Run> {
         let parts = self
             .inserted
             .iter()
-            .flat_map(|range| spans(sequence, *range));
+            .flat_map(|range| parts_with_gaps(sequence, *range));
         let is_visible = |gap: &Gap| !sequence.tree.span(gap.leaf, gap.index).deleted;
         parts
             .filter(|(_, end)| is_visible(end))
@@ -283,7 +283,7 @@ fn restore(
     let mut pieces = Vec::new();
     for run in deleted {
         let mut rest = run.part();
-        for (part, _) in spans(sequence, ids(rest)) {
+        for (part, _) in parts_with_gaps(sequence, id_range(rest)) {
             let piece;
             (piece, rest) = rest.split(part.chars);
             pieces.push(piece.to_run());
@@ -293,9 +293,9 @@ fn restore(
 
     // A piece begins a new run unless it directly follows another piece.
     let right_of = |piece: &Run| {
-        spans(sequence, ids(piece.part()))
+        parts_with_gaps(sequence, id_range(piece.part()))
             .last()
-            .and_then(|(_, end)| sequence.replicas.global(sequence.after(end)))
+            .and_then(|(_, end)| sequence.replicas.global_id(sequence.char_after(end)))
     };
     let index_of = |id: Id| pieces.binary_search_by_key(&id, |piece| piece.id).ok();
     let mut is_first = alloc::vec![true; pieces.len()];
@@ -313,7 +313,7 @@ fn restore(
     let mut next = Id { replica, seq };
     let mut renames: Vec<_> = pieces
         .iter()
-        .map(|piece| (ids(piece.part()), piece.id))
+        .map(|piece| (id_range(piece.part()), piece.id))
         .collect();
     let mut runs = Vec::new();
     let content = |index: usize| pieces[index].part().text.unwrap_or_default();
@@ -355,7 +355,10 @@ fn restore(
 
 /// The characters of a range, span by span, each part with the gap after it. Ends at a character that has no
 /// position in this text.
-fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'_>, Gap)> {
+fn parts_with_gaps(
+    sequence: &Sequence,
+    mut rest: IdRange,
+) -> impl Iterator<Item = (Part<'_>, Gap)> {
     core::iter::from_fn(move || {
         if rest.start >= rest.end {
             return None;
@@ -381,22 +384,22 @@ fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'
 
 /// Finds the entry that contains the first character of `range`, among entries with ascending ranges. Also returns the
 /// number of leading characters of `range` for which the result is the same.
-fn lookup<T>(entries: &[T], ids: impl Fn(&T) -> IdRange, range: IdRange) -> (Option<&T>, u32) {
+fn lookup<T>(entries: &[T], id_range: impl Fn(&T) -> IdRange, range: IdRange) -> (Option<&T>, u32) {
     let at = entries.partition_point(|entry| {
-        (ids(entry).replica, ids(entry).end) <= (range.replica, range.start)
+        (id_range(entry).replica, id_range(entry).end) <= (range.replica, range.start)
     });
     let (found, until) = match entries
         .get(at)
-        .filter(|entry| ids(entry).replica == range.replica)
+        .filter(|entry| id_range(entry).replica == range.replica)
     {
-        Some(entry) if ids(entry).start <= range.start => (Some(entry), ids(entry).end),
-        Some(entry) => (None, ids(entry).start),
+        Some(entry) if id_range(entry).start <= range.start => (Some(entry), id_range(entry).end),
+        Some(entry) => (None, id_range(entry).start),
         None => (None, range.end),
     };
     (found, until.min(range.end) - range.start)
 }
 
-fn ids(part: Part<'_>) -> IdRange {
+fn id_range(part: Part<'_>) -> IdRange {
     IdRange {
         replica: part.id.replica,
         start: part.id.seq,

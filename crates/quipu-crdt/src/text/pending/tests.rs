@@ -7,7 +7,8 @@ impl Pending {
     pub(in crate::text) fn assert_sound(&self) {
         let runs: Vec<&Run> = self.runs.values().collect();
         assert!(
-            runs.windows(2).all(|pair| !pair[0].clone().extend(pair[1])),
+            runs.windows(2)
+                .all(|pair| !pair[0].clone().try_append(pair[1])),
             "a run is as long as it can be"
         );
         assert!(self.runs.iter().all(|(id, run)| *id == run.id));

@@ -42,9 +42,9 @@ impl Tree {
             leaves.push(node);
             let spans = &self.leaf(node).spans;
             assert!(spans.len() <= LEAF && (!spans.is_empty() || self.leaves.len() == 1));
-            return spans
-                .iter()
-                .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+            return spans.iter().fold(Measure::default(), |sum, span| {
+                sum.plus(span.visible_size())
+            });
         }
 
         let inner = &self.inner[node as usize];
@@ -76,10 +76,13 @@ impl Tree {
             for (index, span) in self.leaf(*leaf).spans.iter().enumerate() {
                 assert_eq!(self.start_of(*leaf, index), start);
                 if let Some((leaf_before, index_before)) = before {
-                    assert_eq!(self.after(leaf_before, index_before), Some((*leaf, index)));
+                    assert_eq!(
+                        self.next_span(leaf_before, index_before),
+                        Some((*leaf, index))
+                    );
                 }
                 before = Some((*leaf, index));
-                let end = start.plus(span.visible());
+                let end = start.plus(span.visible_size());
                 for (unit, offset) in UNITS.into_iter().flat_map(|unit| {
                     [start.in_unit(unit) + 1, end.in_unit(unit)].map(|offset| (unit, offset))
                 }) {
@@ -96,7 +99,7 @@ impl Tree {
         }
 
         assert_eq!(
-            before.and_then(|(leaf, index)| self.after(leaf, index)),
+            before.and_then(|(leaf, index)| self.next_span(leaf, index)),
             None
         );
     }
@@ -156,7 +159,7 @@ fn a_tree_is_built_of_any_number_of_spans() {
 }
 
 #[test]
-fn leaves_split_wherever_spans_come() {
+fn leaves_split_on_insertions_at_any_position() {
     for seed in 0..6 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut tree = Tree::new();

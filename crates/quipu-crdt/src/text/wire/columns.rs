@@ -65,7 +65,7 @@ pub(super) fn read<'a>(
         return Ok(Cow::Borrowed(input.take(size)?));
     }
 
-    let packed = input.size()?;
+    let packed = input.number_usize()?;
     let packed = input.take(packed)?;
     if size / max_ratio > packed.len() {
         return Err(Malformed::Compressed);

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use super::number::{Ids, Input, replica_index, write as write_number, write_near, write_replicas};
-use super::{DELTA_MAX_BYTES, Malformed, in_order};
+use super::{DELTA_MAX_BYTES, Malformed, disjoint_ranges};
 use crate::ReplicaId;
 use crate::text::change::{Change, Id, IdRange, Origin, Part, Ranges, Run};
 use crate::text::span::{Measure, narrow};
@@ -33,12 +33,12 @@ pub(super) fn write(change: &Change, to: &mut Vec<u8>) {
     to[flags] = write_rest(change, &replicas, false, to);
 }
 
-/// Writes the run and the deletions, and returns the flags. If `may_end` is true and the text is the last
+/// Writes the run and the deletions, and returns the flags. If `may_omit_length` is true and the text is the last
 /// thing written, its length is left out.
 pub(super) fn write_rest(
     change: &Change,
     replicas: &[ReplicaId],
-    may_end: bool,
+    may_omit_length: bool,
     to: &mut Vec<u8>,
 ) -> u8 {
     let mut flags = 0;
@@ -50,7 +50,7 @@ pub(super) fn write_rest(
         write_near(id.seq, base, to);
     };
 
-    if let Some(run) = change.insert() {
+    if let Some(run) = change.inserted_run() {
         flags |= RUN;
         id(run.id, 0, to);
         let left = run.left();
@@ -61,14 +61,14 @@ pub(super) fn write_rest(
             flags |= LEFT;
             id(left, run.id.seq, to);
         }
-        if right.is_some() && right == next(left) {
+        if right.is_some() && right == next_id(left) {
             flags |= RIGHT_NEXT;
         } else if let Some(right) = right {
             flags |= RIGHT;
             id(right, run.id.seq, to);
         }
         if let Some(text) = &run.text {
-            if !may_end || !deleted.is_empty() {
+            if !may_omit_length || !deleted.is_empty() {
                 write_number(text.as_str().len() as u64, to);
             }
             to.extend_from_slice(text.as_str().as_bytes());
@@ -81,7 +81,7 @@ pub(super) fn write_rest(
     if !deleted.is_empty() {
         flags |= DELETED;
         write_number(deleted.len() as u64, to);
-        let mut base = change.insert().map_or(0, |run| run.id.seq);
+        let mut base = change.inserted_run().map_or(0, |run| run.id.seq);
         for range in deleted {
             id(
                 Id {
@@ -108,7 +108,7 @@ pub(super) fn read(flags: u8, input: &mut Input<'_>) -> Result<Change, Malformed
 pub(super) fn read_rest(
     flags: u8,
     replicas: &[ReplicaId],
-    may_end: bool,
+    may_omit_length: bool,
     input: &mut Input<'_>,
 ) -> Result<Change, Malformed> {
     let of_run = LEFT | LEFT_OWN | RIGHT | RIGHT_NEXT | DROPPED;
@@ -118,11 +118,11 @@ pub(super) fn read_rest(
         return Err(Malformed::UnknownEncoding);
     }
 
-    let ends = may_end && flags & DELETED == 0;
+    let is_text_last = may_omit_length && flags & DELETED == 0;
     let run = if flags & RUN == 0 {
         None
     } else {
-        Some(read_run(flags, replicas, ends, input)?)
+        Some(read_run(flags, replicas, is_text_last, input)?)
     };
 
     let mut deleted = Ranges::None;
@@ -133,7 +133,9 @@ pub(super) fn read_rest(
                 replica,
                 seq: start,
             } = read_id(replicas, base, input)?;
-            let end = start.checked_add(input.small()?).filter(|end| *end > start);
+            let end = start
+                .checked_add(input.number_u32()?)
+                .filter(|end| *end > start);
             base = end.ok_or(Malformed::BadRange)?;
             Ok(IdRange {
                 replica,
@@ -144,31 +146,31 @@ pub(super) fn read_rest(
         deleted = match input.number()? {
             0 => return Err(Malformed::BadRange),
             1 => Ranges::One(range(input)?),
-            count => in_order((0..count).map(|_| range(input)).collect::<Result<_, _>>()?)?,
+            count => disjoint_ranges((0..count).map(|_| range(input)).collect::<Result<_, _>>()?)?,
         };
     }
 
-    let is_lost = run
+    let is_text_lost = run
         .as_ref()
-        .is_some_and(|run| run.text.is_none() && !deleted.cover(run));
+        .is_some_and(|run| run.text.is_none() && !deleted.covers(run));
     let change = Change::new(run, deleted);
     // A single replica is named by every id.
     let names_all = replicas.len() == 1 && flags & (RUN | DELETED) != 0;
     if !names_all && *self::replicas(&change) != *replicas {
         return Err(Malformed::BadReplica);
     }
-    if is_lost {
+    if is_text_lost {
         Err(Malformed::TextLost)
     } else {
         Ok(change)
     }
 }
 
-/// Reads the run. If `ends` is true, its text has no length and takes all remaining bytes.
+/// Reads the run. If `is_text_last` is true, its text has no length and takes all remaining bytes.
 fn read_run(
     flags: u8,
     replicas: &[ReplicaId],
-    ends: bool,
+    is_text_last: bool,
     input: &mut Input<'_>,
 ) -> Result<Run, Malformed> {
     let id = read_id(replicas, 0, input)?;
@@ -189,16 +191,16 @@ fn read_run(
 
     let mut right = None;
     if flags & RIGHT_NEXT != 0 {
-        right = Some(next(left).ok_or(Malformed::NoOrigin)?);
+        right = Some(next_id(left).ok_or(Malformed::NoOrigin)?);
     } else if flags & RIGHT != 0 {
         right = Some(read_id(replicas, id.seq, input)?);
     }
 
-    let is_rest = ends && flags & DROPPED == 0;
+    let is_rest = is_text_last && flags & DROPPED == 0;
     let size = if is_rest {
-        narrow(input.left().min(DELTA_MAX_BYTES + 1))
+        narrow(input.remaining().min(DELTA_MAX_BYTES + 1))
     } else {
-        input.small()?
+        input.number_u32()?
     };
     let mut text = None;
     let mut chars = size;
@@ -221,7 +223,7 @@ fn read_run(
 }
 
 /// The id with the same replica and the next sequence number.
-fn next(id: Option<Id>) -> Option<Id> {
+fn next_id(id: Option<Id>) -> Option<Id> {
     id.and_then(|id| {
         Some(Id {
             seq: id.seq.checked_add(1)?,
@@ -249,9 +251,13 @@ pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
 }
 
 fn read_id(replicas: &[ReplicaId], base: u32, input: &mut Input<'_>) -> Result<Id, Malformed> {
-    let index = if replicas.len() > 1 { input.size()? } else { 0 };
+    let index = if replicas.len() > 1 {
+        input.number_usize()?
+    } else {
+        0
+    };
     let replica = *replicas.get(index).ok_or(Malformed::NoSuchReplica)?;
-    let seq = input.near(base)?;
+    let seq = input.number_near(base)?;
     if seq == 0 {
         Err(Malformed::BadNumber)
     } else {
@@ -267,7 +273,7 @@ pub(super) fn replicas(change: &Change) -> Ids {
             replicas.insert(index, replica);
         }
     };
-    if let Some(run) = change.insert() {
+    if let Some(run) = change.inserted_run() {
         let origins = [run.left(), run.right()].into_iter().flatten();
         add(run.id.replica);
         for origin in origins {

@@ -55,13 +55,13 @@ impl Serialize for Text {
     /// Binary formats get a sequence of bytes.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            return readable::ReadableText::of(&self.read()).serialize(serializer);
+            return readable::ReadableText::of(&self.to_sequence()).serialize(serializer);
         }
 
         let mut bytes = Vec::new();
         match self.as_delta() {
             Some(change) => delta::write(&change, &mut bytes),
-            None => full::write(&self.read(), columns::write, &mut bytes),
+            None => full::write(&self.to_sequence(), columns::write, &mut bytes),
         }
         serializer.serialize_bytes(&bytes)
     }
@@ -71,14 +71,18 @@ impl Text {
     /// The text as one change, if that fits into the delta encoding.
     fn as_delta(&self) -> Option<Cow<'_, Change>> {
         match &self.repr {
-            Repr::Delta(change) if fits(change) => Some(Cow::Borrowed(change)),
-            _ => self.read().as_change().filter(fits).map(Cow::Owned),
+            Repr::Delta(change) if fits_delta_encoding(change) => Some(Cow::Borrowed(change)),
+            _ => self
+                .to_sequence()
+                .as_change()
+                .filter(fits_delta_encoding)
+                .map(Cow::Owned),
         }
     }
 }
 
-fn fits(change: &Change) -> bool {
-    let text = change.insert().and_then(|run| run.text.as_ref());
+fn fits_delta_encoding(change: &Change) -> bool {
+    let text = change.inserted_run().and_then(|run| run.text.as_ref());
     text.is_none_or(|text| text.as_str().len() <= DELTA_MAX_BYTES)
 }
 
@@ -129,7 +133,7 @@ fn read(bytes: &[u8]) -> Result<Text, Malformed> {
     if first & delta::FULL == 0 {
         let change = delta::read(first, &mut input)?;
         input.finish()?;
-        return Ok(Text::of(change));
+        return Ok(Text::from_change(change));
     }
 
     let sequence = full::read(first, &mut input)?;
@@ -184,7 +188,7 @@ impl fmt::Display for Malformed {
 }
 
 /// Checks that deletions are in order and do not touch, as they must be written.
-fn in_order(ranges: Vec<super::change::IdRange>) -> Result<Ranges, Malformed> {
+fn disjoint_ranges(ranges: Vec<super::change::IdRange>) -> Result<Ranges, Malformed> {
     let count = ranges.len();
     let ranges = Ranges::of(ranges);
     if ranges.as_slice().len() == count {

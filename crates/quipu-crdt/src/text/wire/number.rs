@@ -22,12 +22,12 @@ impl<'a> Input<'a> {
     }
 
     /// The number of bytes that are left.
-    pub(super) fn left(&self) -> usize {
+    pub(super) fn remaining(&self) -> usize {
         self.bytes.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.left() == 0
+        self.remaining() == 0
     }
 
     #[inline]
@@ -65,17 +65,17 @@ impl<'a> Input<'a> {
     }
 
     #[inline]
-    pub(super) fn small(&mut self) -> Result<u32, Malformed> {
+    pub(super) fn number_u32(&mut self) -> Result<u32, Malformed> {
         u32::try_from(self.number()?).map_err(|_| Malformed::BadNumber)
     }
 
-    pub(super) fn size(&mut self) -> Result<usize, Malformed> {
+    pub(super) fn number_usize(&mut self) -> Result<usize, Malformed> {
         usize::try_from(self.number()?).map_err(|_| Malformed::BadNumber)
     }
 
     /// Reads a number that was written as its distance from `base`.
     #[inline]
-    pub(super) fn near(&mut self, base: u32) -> Result<u32, Malformed> {
+    pub(super) fn number_near(&mut self, base: u32) -> Result<u32, Malformed> {
         let folded = self.number()?;
         let distance = i64::try_from(folded >> 1).map_err(|_| Malformed::BadNumber)?;
         let distance = if folded & 1 == 0 {
@@ -112,8 +112,8 @@ impl<'a> Input<'a> {
         let count = self.number()?;
         let mut replicas = Ids::new();
         for _ in 0..count {
-            let len = self.size()?;
-            self.replica(len, &mut replicas)?;
+            let len = self.number_usize()?;
+            self.read_replica(len, &mut replicas)?;
         }
         Ok(replicas)
     }
@@ -123,8 +123,8 @@ impl<'a> Input<'a> {
     pub(super) fn replicas_short(&mut self) -> Result<Ids, Malformed> {
         let mut replicas = Ids::new();
         loop {
-            let length = self.size()?;
-            self.replica(length >> 1, &mut replicas)?;
+            let length = self.number_usize()?;
+            self.read_replica(length >> 1, &mut replicas)?;
             if length & 1 == 0 {
                 return Ok(replicas);
             }
@@ -132,7 +132,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads a replica whose name has `len` bytes. It must come after those before it.
-    fn replica(&mut self, len: usize, replicas: &mut Ids) -> Result<(), Malformed> {
+    fn read_replica(&mut self, len: usize, replicas: &mut Ids) -> Result<(), Malformed> {
         let name = core::str::from_utf8(self.take(len)?).map_err(|_| Malformed::BadReplica)?;
         let node = NodeName::new(name);
         let replica = ReplicaId::new(node, self.number()?);

@@ -7,7 +7,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::delta::check_run;
-use super::{Malformed, in_order};
+use super::{Malformed, disjoint_ranges};
 use crate::ReplicaId;
 use crate::text::Text;
 use crate::text::change::{Id, IdRange, Part, Ranges, Run};
@@ -115,12 +115,12 @@ impl ReadableText {
                 end,
             });
         }
-        let deleted = in_order(parts.deleted)?;
+        let deleted = disjoint_ranges(parts.deleted)?;
         parts.deleted = deleted.as_slice().into();
 
         for run in self.runs {
             let run = run.into_run()?;
-            if run.text.is_none() && !deleted.cover(&run) {
+            if run.text.is_none() && !deleted.covers(&run) {
                 return Err(Malformed::TextLost);
             }
             parts.runs.push(run);
@@ -133,7 +133,7 @@ impl ReadableText {
         if parts.runs.windows(2).any(overlap) {
             return Err(Malformed::Twice);
         }
-        Ok(Text::of_parts(parts))
+        Ok(Text::from_parts(parts))
     }
 }
 

@@ -72,7 +72,7 @@ impl Text {
             encoded.extend_from_slice(&saved.bytes);
         } else {
             encoded.extend_from_slice(&[0; HEAD]);
-            full::write(&self.read(), columns::write_plain, &mut encoded);
+            full::write(&self.to_sequence(), columns::write_plain, &mut encoded);
             let digest = xxh3_64(&encoded[HEAD..]);
             encoded[0] = TAG;
             encoded[1..HEAD].copy_from_slice(&digest.to_le_bytes());
@@ -122,13 +122,13 @@ impl Text {
 /// Returns the saved encoding inside an envelope, or `None` if it holds another encoding.
 fn saved_encoding(bytes: &[u8]) -> Option<&[u8]> {
     let mut input = Input::new(bytes.strip_prefix(&[VERSION, Kind::Text as u8])?);
-    let size = input.size().ok()?;
+    let size = input.number_usize().ok()?;
     let encoded = input.take(size).ok()?;
     (input.is_empty() && encoded.first() == Some(&TAG)).then_some(encoded)
 }
 
 /// Checks the digest and returns the full encoding.
-fn checked(encoded: &[u8]) -> Result<&[u8], Malformed> {
+fn verify_digest(encoded: &[u8]) -> Result<&[u8], Malformed> {
     let (head, full) = encoded.split_at_checked(HEAD).ok_or(Malformed::Truncated)?;
     if head[1..] == xxh3_64(full).to_le_bytes() {
         Ok(full)
@@ -139,7 +139,7 @@ fn checked(encoded: &[u8]) -> Result<&[u8], Malformed> {
 
 /// Reads everything.
 pub(super) fn read(encoded: &[u8]) -> Result<Sequence, Malformed> {
-    let mut input = Input::new(checked(encoded)?);
+    let mut input = Input::new(verify_digest(encoded)?);
     let first = input.byte()?;
     let sequence = full::read(first, &mut input)?;
     input.finish()?;
@@ -148,14 +148,14 @@ pub(super) fn read(encoded: &[u8]) -> Result<Sequence, Malformed> {
 
 /// Finds the visible text, and leaves the rest for later.
 fn open(encoded: &[u8]) -> Result<Whole, Malformed> {
-    let mut input = Input::new(checked(encoded)?);
+    let mut input = Input::new(verify_digest(encoded)?);
     if input.byte()? != delta::FULL {
         return Err(Malformed::UnknownEncoding);
     }
     input.replicas()?;
 
     let mut next = || match columns::read(1, &mut input)? {
-        Cow::Borrowed(column) => Ok((column, encoded.len() - input.left())),
+        Cow::Borrowed(column) => Ok((column, encoded.len() - input.remaining())),
         Cow::Owned(_) => Err(Malformed::Compressed),
     };
     for _ in 0..BEFORE_TEXT {
@@ -200,7 +200,7 @@ impl Saved {
     }
 
     /// Returns the full data structure by value, so that it can be changed.
-    pub(in super::super) fn take(&self) -> Sequence {
+    pub(in super::super) fn to_sequence(&self) -> Sequence {
         self.sequence.get().cloned().unwrap_or_else(|| self.build())
     }
 
@@ -208,8 +208,8 @@ impl Saved {
     fn build(&self) -> Sequence {
         read(&self.bytes).unwrap_or_else(|_| {
             let mut alone = Sequence::default();
-            let nobody = ReplicaId::new(NodeName::new("?"), xxh3_64(&self.bytes));
-            let inserted = alone.insert(nobody, Offset::Chars(0), self.text());
+            let placeholder_id = ReplicaId::new(NodeName::new("?"), xxh3_64(&self.bytes));
+            let inserted = alone.insert(placeholder_id, Offset::Chars(0), self.text());
             inserted
                 .map(|_| alone)
                 .expect("a text of this length fits into a new document")

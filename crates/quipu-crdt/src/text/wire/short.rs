@@ -47,9 +47,9 @@ impl Text {
         let mut read = || -> Result<Self, Malformed> {
             let flags = input.byte()?;
             let replicas = input.replicas_short()?;
-            delta::read_rest(flags, &replicas, true, &mut input).map(Self::of)
+            delta::read_rest(flags, &replicas, true, &mut input).map(Self::from_change)
         };
-        match (read(), input.left()) {
+        match (read(), input.remaining()) {
             (Err(_), left) => Err(DecodeError::Malformed {
                 at: bytes.len() - left,
             }),

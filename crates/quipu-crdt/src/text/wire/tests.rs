@@ -18,7 +18,7 @@ fn text(what: &str) -> Text {
 }
 
 #[test]
-fn bytes_may_come_one_by_one() {
+fn bytes_are_accepted_as_a_sequence() {
     let bytes = vec![2, 1, 1, b'm', 1, 2, 2, b'a', b'b'];
     let whole = TextVisitor
         .visit_bytes::<Refused>(&bytes)
@@ -35,9 +35,9 @@ fn bytes_may_come_one_by_one() {
 fn a_byte_after_the_end_is_refused() {
     for text in [text("ab"), text(&"x".repeat(300))] {
         let mut bytes = Vec::new();
-        match text.read().as_change().filter(fits) {
+        match text.to_sequence().as_change().filter(fits_delta_encoding) {
             Some(change) => delta::write(&change, &mut bytes),
-            None => full::write(&text.read(), columns::write, &mut bytes),
+            None => full::write(&text.to_sequence(), columns::write, &mut bytes),
         }
         assert_eq!(read(&bytes), Ok(text));
         bytes.push(0);

@@ -19,9 +19,9 @@ fn is_packed(bytes: &[u8]) -> bool {
 }
 
 #[test]
-fn a_column_is_packed_if_that_is_shorter_and_can_be_believed() {
-    let mut just_believed = 0;
-    let mut just_as_long = 0;
+fn a_column_is_compressed_if_it_shrinks_within_the_maximum_ratio() {
+    let mut at_max_ratio = 0;
+    let mut same_length = 0;
 
     for len in (0..100).chain((100..600).step_by(7)) {
         let some_numbers: Vec<u8> = (0..len)
@@ -39,16 +39,13 @@ fn a_column_is_packed_if_that_is_shorter_and_can_be_believed() {
                     "{len} bytes, {packed} packed, {max_ratio}"
                 );
                 assert_eq!(read_all(&bytes, max_ratio), Ok(column.clone()));
-                just_believed += u32::from(shorter && len == max_ratio * packed);
-                just_as_long += u32::from(len == packed);
+                at_max_ratio += u32::from(shorter && len == max_ratio * packed);
+                same_length += u32::from(len == packed);
             }
         }
     }
 
-    assert!(
-        just_believed > 0 && just_as_long > 0,
-        "the limits were tried"
-    );
+    assert!(at_max_ratio > 0 && same_length > 0, "the limits were tried");
 }
 
 #[test]
@@ -59,7 +56,7 @@ fn a_column_is_its_length_and_its_bytes() {
 }
 
 #[test]
-fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
+fn an_invalid_compressed_column_is_rejected() {
     let column: Vec<u8> = (0..50).cycle().take(2000).collect();
     let packed = compress_to_vec(&column, LEVEL);
     let encoded = |size: usize, packed: &[u8]| {

@@ -52,7 +52,7 @@ fn read_all(bytes: &[u8]) -> Result<Change, Malformed> {
 }
 
 #[test]
-fn each_change_is_these_bytes() {
+fn changes_encode_to_the_expected_bytes() {
     let m = |seq| Some(id("m", seq));
     let dropped = Run {
         text: None,

@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::super::number::Input;
-use super::super::{Malformed, columns, delta, in_order};
+use super::super::{Malformed, columns, delta, disjoint_ranges};
 use super::by_id::ById;
 use super::{COLUMNS, Columns, Piece, kind};
 use crate::ReplicaId;
@@ -54,7 +54,7 @@ pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequenc
     let (tree, leaves) = contents.fill(&pieces, &mut replicas)?;
     by_id.record_leaves(&pieces, &leaves, &tree, &mut replicas);
 
-    let mut sequence = Sequence::with(tree, replicas);
+    let mut sequence = Sequence::from_tree(tree, replicas);
     read_pending(&mut sequence, &ids, &mut Input::new(pending))?;
     Ok(sequence)
 }
@@ -107,7 +107,7 @@ fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<
         pieces,
     };
     for (here, kind) in (1..=u32::MAX).zip(kinds) {
-        reader.read(*kind, here)?;
+        reader.read_piece(*kind, here)?;
     }
 
     let Reader {
@@ -150,18 +150,18 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Reads the piece number `here`.
-    fn read(&mut self, kind: u8, here: u32) -> Result<(), Malformed> {
-        let chars = self.lengths.small()?;
+    fn read_piece(&mut self, kind: u8, here: u32) -> Result<(), Malformed> {
+        let chars = self.lengths.number_u32()?;
         let continues = kind & kind::LOWER_HALF == kind::CONTINUES;
 
         // Pop the stack down to the piece of the left origin, unless that origin is stored by id.
         let mut left = None;
         if continues || kind & kind::LEFT_NAMED == 0 {
-            let few = kind >> 4;
-            let count = if few == kind::MANY_POPS {
-                self.pops.size()?
+            let inline_pops = kind >> 4;
+            let count = if inline_pops == kind::MANY_POPS {
+                self.pops.number_usize()?
             } else {
-                usize::from(few)
+                usize::from(inline_pops)
             };
             let depth = self
                 .stack
@@ -173,7 +173,7 @@ impl Reader<'_> {
             if kind >> 4 != 0 || kind & kind::RIGHT == kind::RIGHT_SAME {
                 return Err(Malformed::UnknownEncoding);
             }
-            left = Some(self.name()?);
+            left = Some(self.read_origin()?);
             self.pieces.left_named.push(here);
         }
 
@@ -194,12 +194,12 @@ impl Reader<'_> {
             self.stack.pop();
         } else {
             if kind & kind::REPLICA != 0 {
-                let number = self.named.small()?;
-                piece.id.replica = self.replica(number)?;
+                let number = self.named.number_u32()?;
+                piece.id.replica = self.check_replica(number)?;
             }
-            piece.id.seq = self.numbers.near(top.end().seq)?;
+            piece.id.seq = self.numbers.number_near(top.end().seq)?;
             if kind & kind::RIGHT != kind::RIGHT_SAME {
-                (piece.right, holder) = self.right(kind, here)?;
+                (piece.right, holder) = self.read_right_origin(kind, here)?;
             }
         }
 
@@ -217,25 +217,25 @@ impl Reader<'_> {
     }
 
     /// Reads a right origin, which is not known yet if it is ahead, and its holder.
-    fn right(&mut self, kind: u8, here: u32) -> Result<(Local, Holder), Malformed> {
+    fn read_right_origin(&mut self, kind: u8, here: u32) -> Result<(Local, Holder), Malformed> {
         match kind & kind::RIGHT {
             kind::RIGHT_BELOW => {
                 let below = self
                     .stack
                     .iter()
-                    .nth_back(self.rights.size()?)
+                    .nth_back(self.rights.number_usize()?)
                     .filter(|below| **below > 0);
                 let below = *below.ok_or(Malformed::NoOrigin)?;
                 Ok((self.pieces.all[below as usize].end(), Holder::Next(below)))
             }
             kind::RIGHT_AHEAD => {
                 let ahead = here
-                    .checked_add(self.rights.small()?)
+                    .checked_add(self.rights.number_u32()?)
                     .ok_or(Malformed::NoOrigin)?;
                 Ok((Local::EDGE, Holder::Ahead(ahead)))
             }
             _ => {
-                let origin = self.name()?;
+                let origin = self.read_origin()?;
                 let holder = if origin.is_edge() {
                     Holder::None
                 } else {
@@ -247,17 +247,17 @@ impl Reader<'_> {
     }
 
     /// Reads an origin that is stored by id.
-    fn name(&mut self) -> Result<Local, Malformed> {
-        match self.named.small()?.checked_sub(1) {
+    fn read_origin(&mut self) -> Result<Local, Malformed> {
+        match self.named.number_u32()?.checked_sub(1) {
             Some(number) => Ok(Local {
-                replica: self.replica(number)?,
-                seq: self.named.small()?,
+                replica: self.check_replica(number)?,
+                seq: self.named.number_u32()?,
             }),
             None => Ok(Local::EDGE),
         }
     }
 
-    fn replica(&self, number: u32) -> Result<u32, Malformed> {
+    fn check_replica(&self, number: u32) -> Result<u32, Malformed> {
         if (number as usize) < self.replicas {
             Ok(number)
         } else {
@@ -292,7 +292,7 @@ impl Contents<'_> {
                     self.visible.take((piece.chars - from).min(MAX_CHARS))?;
                 let mut has_text = true;
                 if !is_visible {
-                    (has_text, count) = self.kept.take_again(&mut self.visible, count)?;
+                    (has_text, count) = self.kept.take_within(&mut self.visible, count)?;
                 }
 
                 let column = if is_visible {
@@ -336,7 +336,7 @@ impl Contents<'_> {
                     },
                     right: piece.right,
                     text: if has_text {
-                        replicas.keep(id.replica, slice)
+                        replicas.append_text(id.replica, slice)
                     } else {
                         Span::DROPPED
                     },
@@ -369,45 +369,47 @@ const MAX_CHARS: u32 = 1 << 26;
 /// empty column means that it is true for all.
 struct Alternating<'a> {
     input: Input<'a>,
-    is: bool,
-    left: u64,
-    all: bool,
+    value: bool,
+    remaining: u64,
+    is_all_true: bool,
 }
 
 impl<'a> Alternating<'a> {
     fn new(column: &'a [u8]) -> Self {
         Self {
             input: Input::new(column),
-            is: false,
-            left: 0,
-            all: column.is_empty(),
+            value: false,
+            remaining: 0,
+            is_all_true: column.is_empty(),
         }
     }
 
     /// Returns whether the next characters have the property, and their number, at most `max_count`.
     fn take(&mut self, max_count: u32) -> Result<(bool, u32), Malformed> {
-        if self.all {
+        if self.is_all_true {
             return Ok((true, max_count));
         }
-        while self.left == 0 {
-            self.left = self.input.number()?;
-            self.is = !self.is;
+        while self.remaining == 0 {
+            self.remaining = self.input.number()?;
+            self.value = !self.value;
         }
-        let count = u32::try_from(self.left).unwrap_or(u32::MAX).min(max_count);
-        self.left -= u64::from(count);
-        Ok((self.is, count))
+        let count = u32::try_from(self.remaining)
+            .unwrap_or(u32::MAX)
+            .min(max_count);
+        self.remaining -= u64::from(count);
+        Ok((self.value, count))
     }
 
     /// Like [`Alternating::take`], for characters that `other` has returned. Those that are not taken are
     /// given back to it.
-    fn take_again(&mut self, other: &mut Self, max_count: u32) -> Result<(bool, u32), Malformed> {
-        let (is, count) = self.take(max_count)?;
-        other.left += u64::from(max_count - count);
-        Ok((is, count))
+    fn take_within(&mut self, other: &mut Self, max_count: u32) -> Result<(bool, u32), Malformed> {
+        let (value, count) = self.take(max_count)?;
+        other.remaining += u64::from(max_count - count);
+        Ok((value, count))
     }
 
     fn finish(&self) -> Result<(), Malformed> {
-        if self.left == 0 {
+        if self.remaining == 0 {
             self.input.finish()
         } else {
             Err(Malformed::BadRange)
@@ -432,7 +434,7 @@ fn read_pending(
             seq: start,
         } = read_id(ids, input)?;
         let end = start
-            .checked_add(input.small()?)
+            .checked_add(input.number_u32()?)
             .filter(|end| *end > start)
             .ok_or(Malformed::BadRange)?;
         deleted.push(IdRange {
@@ -443,13 +445,13 @@ fn read_pending(
     }
 
     let mut log = Log::default();
-    for range in in_order(deleted)?.as_slice() {
-        sequence.take_deleted(*range, &mut log);
+    for range in disjoint_ranges(deleted)?.as_slice() {
+        sequence.join_deleted(*range, &mut log);
     }
 
     for _ in 0..input.number()? {
         let run = read_run(ids, input)?;
-        if sequence.knows(run.id, run.end()) != (false, run.end()) {
+        if sequence.known_until(run.id, run.end()) != (false, run.end()) {
             return Err(Malformed::Twice);
         }
         let range = IdRange {
@@ -457,10 +459,10 @@ fn read_pending(
             start: run.id.seq,
             end: run.end(),
         };
-        if run.text.is_none() && !sequence.deletes_all(range) {
+        if run.text.is_none() && !sequence.is_all_deleted(range) {
             return Err(Malformed::TextLost);
         }
-        sequence.take_run(&run, &mut log);
+        sequence.join_run(&run, &mut log);
     }
     input.finish()
 }
@@ -483,7 +485,7 @@ fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> 
         Some(read_id(ids, input)?)
     };
 
-    let size = input.small()?;
+    let size = input.number_u32()?;
     let mut text = None;
     let mut chars = size;
     if flags & 4 == 0 {
@@ -505,8 +507,10 @@ fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> 
 
 /// Reads an id. The replica is an index into the list.
 fn read_id(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Id, Malformed> {
-    let replica = *ids.get(input.size()?).ok_or(Malformed::NoSuchReplica)?;
-    let seq = input.small()?;
+    let replica = *ids
+        .get(input.number_usize()?)
+        .ok_or(Malformed::NoSuchReplica)?;
+    let seq = input.number_u32()?;
     if seq == 0 {
         Err(Malformed::BadNumber)
     } else {

@@ -94,7 +94,7 @@ fn spans(sequence: &Sequence) -> Vec<(u32, bool, bool)> {
 }
 
 #[test]
-fn a_document_is_these_columns() {
+fn documents_encode_to_the_expected_columns() {
     let deleted = Encoded::deleted;
     let waiting = [
         1, 0, 9, 2, 2, 1, 1, 5, 1, 4, 1, b'y', 3, 1, 7, 0, 7, 1, 4, 1, b'z',
@@ -164,7 +164,7 @@ fn a_document_is_these_columns() {
 
 /// The same document may have longer encodings.
 #[test]
-fn what_follows_may_be_named() {
+fn redundant_encodings_decode_to_the_same_document() {
     let simple = Encoded::simple().read().expect("well formed");
     let between = kind::REPLICA | kind::RIGHT_AHEAD;
     let named = kind::REPLICA | kind::RIGHT_NAMED;
@@ -195,7 +195,7 @@ fn what_follows_may_be_named() {
 }
 
 #[test]
-fn pieces_are_refused_for_what_is_wrong_with_them() {
+fn invalid_pieces_fail_with_the_right_error() {
     let simple = Encoded::simple;
     let kinds =
         |first: u8, second: u8| simple().with(KINDS, &[first, second, 1 << 4 | kind::CONTINUES]);
@@ -301,7 +301,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
 }
 
 #[test]
-fn contents_are_refused_that_are_not_those_of_the_pieces() {
+fn contents_that_do_not_match_the_pieces_are_rejected() {
     let simple = Encoded::simple;
     let deleted = || {
         simple()
@@ -335,7 +335,7 @@ fn contents_are_refused_that_are_not_those_of_the_pieces() {
 }
 
 #[test]
-fn what_waits_is_refused_for_what_is_wrong_with_it() {
+fn invalid_pending_changes_fail_with_the_right_error() {
     let max = [0xff, 0xff, 0xff, 0xff, 0x0f];
     let run = [1, 1, 5, 1, 4, 2, b'y', b'z'];
     let pending = |parts: &[&[u8]]| Encoded::simple().with(PENDING, &parts.concat());
@@ -388,7 +388,7 @@ fn what_waits_is_refused_for_what_is_wrong_with_it() {
 }
 
 #[test]
-fn what_waits_is_not_longer_than_a_span() {
+fn a_pending_run_longer_than_a_span_is_rejected() {
     let size = Span::MAX_BYTES + 1;
     let mut run = vec![0, 1, 0, 0, 1];
     number(size as u64, &mut run);
@@ -406,7 +406,7 @@ fn what_waits_is_not_longer_than_a_span() {
 }
 
 /// Two replicas type in turns. A third one, which has seen only the first character, types after it.
-fn after_a_tower(pops: usize) -> Text {
+fn text_with_deep_stack(pops: usize) -> Text {
     let who = |name| ReplicaId::new(NodeName::new(name), 1);
     let mut text = Text::default();
     text.insert(who("m"), Offset::Chars(0), "a")
@@ -424,7 +424,7 @@ fn after_a_tower(pops: usize) -> Text {
 }
 
 #[test]
-fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
+fn an_origin_too_deep_in_the_stack_is_stored_by_id() {
     for (pops, kind, column) in [
         (14, 14 << 4 | kind::REPLICA, vec![]),
         (15, 15 << 4 | kind::REPLICA, vec![15]),
@@ -436,9 +436,9 @@ fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
             vec![],
         ),
     ] {
-        let text = after_a_tower(pops);
+        let text = text_with_deep_stack(pops);
         let mut bytes = Vec::new();
-        write(&text.read(), columns::write, &mut bytes);
+        write(&text.to_sequence(), columns::write, &mut bytes);
 
         let mut input = Input::new(&bytes[1..]);
         input.replicas().expect("well formed");

@@ -5,7 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::super::delta;
-use super::super::number::{replica_index, write as number, write_near, write_replicas};
+use super::super::number::{replica_index, write as write_number, write_near, write_replicas};
 use super::{Columns, Piece, kind};
 use crate::ReplicaId;
 use crate::text::change::{Id, IdRange, Ranges, Run};
@@ -31,7 +31,7 @@ pub(in super::super) fn write(
 
     let indexes: Vec<u32> = sequence.replicas.indexes_in(&replicas);
     let mut columns = Columns::default();
-    if sequence.is_odd {
+    if sequence.has_inconsistent_origins {
         // A reader accepts only pieces that are between their origins. These are written as unplaced runs,
         // which find their positions anew.
         let deleted = Ranges::of(sequence.deleted().collect());
@@ -130,7 +130,7 @@ impl<'a> Pieces<'a> {
     }
 
     /// The distance from piece `here` to one further on that begins with this character.
-    fn ahead(&self, id: Local, here: usize) -> Option<usize> {
+    fn distance_ahead(&self, id: Local, here: usize) -> Option<usize> {
         let begins = |piece: &Piece| piece.id == id;
         if let Some(near) = self.all[here..].iter().take(NEAR).position(begins) {
             return Some(near);
@@ -151,7 +151,7 @@ impl<'a> Pieces<'a> {
 fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
     let mut stack = Vec::from([Piece::START]);
     for (index, piece) in pieces.all.iter().enumerate() {
-        number(u64::from(piece.chars), &mut to.lengths);
+        write_number(u64::from(piece.chars), &mut to.lengths);
 
         // The left origin is usually the last character of a piece on the stack.
         let below = if piece.left.is_edge() {
@@ -165,13 +165,13 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
         };
         let mut kind = kind::LEFT_NAMED;
         if let Some(pops) = below {
-            kind = few(pops) << 4;
+            kind = inline_pops(pops) << 4;
             if kind >> 4 == kind::MANY_POPS {
-                number(pops as u64, &mut to.pops);
+                write_number(pops as u64, &mut to.pops);
             }
             stack.truncate(stack.len() - pops);
         } else {
-            name(piece.left, &mut to.named);
+            write_origin(piece.left, &mut to.named);
         }
 
         let top = stack[stack.len() - 1];
@@ -184,7 +184,7 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
 
         if top.id.replica != piece.id.replica {
             kind |= kind::REPLICA;
-            number(u64::from(piece.id.replica), &mut to.named);
+            write_number(u64::from(piece.id.replica), &mut to.named);
         }
         write_near(piece.id.seq, top.end().seq, &mut to.numbers);
 
@@ -199,13 +199,13 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
         kind |= if below.is_some() && top.right == piece.right {
             kind::RIGHT_SAME
         } else if let Some(depth) = depth() {
-            number(depth as u64, &mut to.rights);
+            write_number(depth as u64, &mut to.rights);
             kind::RIGHT_BELOW
-        } else if let Some(head) = pieces.ahead(piece.right, index) {
-            number(head as u64, &mut to.rights);
+        } else if let Some(distance) = pieces.distance_ahead(piece.right, index) {
+            write_number(distance as u64, &mut to.rights);
             kind::RIGHT_AHEAD
         } else {
-            name(piece.right, &mut to.named);
+            write_origin(piece.right, &mut to.named);
             kind::RIGHT_NAMED
         };
         to.kinds.push(kind);
@@ -214,17 +214,17 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
 }
 
 /// The number of pops, as far as it fits into the kind.
-fn few(pops: usize) -> u8 {
+fn inline_pops(pops: usize) -> u8 {
     u8::try_from(pops).map_or(kind::MANY_POPS, |pops| pops.min(kind::MANY_POPS))
 }
 
 /// Writes the id of a character, or the edge of the document.
-fn name(id: Local, to: &mut Vec<u8>) {
+fn write_origin(id: Local, to: &mut Vec<u8>) {
     if id.is_edge() {
-        return number(0, to);
+        return write_number(0, to);
     }
-    number(u64::from(id.replica) + 1, to);
-    number(u64::from(id.seq), to);
+    write_number(u64::from(id.replica) + 1, to);
+    write_number(u64::from(id.seq), to);
 }
 
 /// Writes the visibility of all characters, and their texts.
@@ -252,25 +252,25 @@ fn write_contents(sequence: &Sequence, to: &mut Columns) {
 /// nothing if it is true for all.
 #[derive(Default)]
 struct Alternating {
-    is_not: bool,
+    is_counting_false: bool,
     count: u64,
-    changes: bool,
+    has_alternated: bool,
 }
 
 impl Alternating {
-    fn add(&mut self, is: bool, count: u32, to: &mut Vec<u8>) {
-        if self.is_not == is {
-            number(self.count, to);
-            self.is_not = !is;
+    fn add(&mut self, value: bool, count: u32, to: &mut Vec<u8>) {
+        if self.is_counting_false == value {
+            write_number(self.count, to);
+            self.is_counting_false = !value;
             self.count = 0;
-            self.changes = true;
+            self.has_alternated = true;
         }
         self.count += u64::from(count);
     }
 
     fn finish(self, to: &mut Vec<u8>) {
-        if self.changes {
-            number(self.count, to);
+        if self.has_alternated {
+            write_number(self.count, to);
         }
     }
 }
@@ -281,17 +281,17 @@ fn write_unplaced(deleted: &[IdRange], runs: &[Run], replicas: &[ReplicaId], to:
         return;
     }
 
-    number(deleted.len() as u64, to);
+    write_number(deleted.len() as u64, to);
     for range in deleted {
         let start = Id {
             replica: range.replica,
             seq: range.start,
         };
-        name_id(start, replicas, to);
-        number(u64::from(range.end - range.start), to);
+        write_id(start, replicas, to);
+        write_number(u64::from(range.end - range.start), to);
     }
 
-    number(runs.len() as u64, to);
+    write_number(runs.len() as u64, to);
     for run in runs {
         write_run(run, replicas, to);
     }
@@ -299,23 +299,23 @@ fn write_unplaced(deleted: &[IdRange], runs: &[Run], replicas: &[ReplicaId], to:
 
 /// Writes a run in full. Its flags are 1 for a left origin, 2 for a right origin and 4 for dropped text.
 fn write_run(run: &Run, replicas: &[ReplicaId], to: &mut Vec<u8>) {
-    let flag = |is: bool, bit: u8| if is { bit } else { 0 };
+    let flag = |value: bool, bit: u8| if value { bit } else { 0 };
     let left = run.left();
     let right = run.right();
     to.push(flag(left.is_some(), 1) | flag(right.is_some(), 2) | flag(run.text.is_none(), 4));
     for id in [Some(run.id), left, right].into_iter().flatten() {
-        name_id(id, replicas, to);
+        write_id(id, replicas, to);
     }
     if let Some(text) = &run.text {
-        number(text.as_str().len() as u64, to);
+        write_number(text.as_str().len() as u64, to);
         to.extend_from_slice(text.as_str().as_bytes());
     } else {
-        number(u64::from(run.chars), to);
+        write_number(u64::from(run.chars), to);
     }
 }
 
 /// Writes an id. The replica is an index into the list.
-fn name_id(id: Id, replicas: &[ReplicaId], to: &mut Vec<u8>) {
-    number(replica_index(replicas, id), to);
-    number(u64::from(id.seq), to);
+fn write_id(id: Id, replicas: &[ReplicaId], to: &mut Vec<u8>) {
+    write_number(replica_index(replicas, id), to);
+    write_number(u64::from(id.seq), to);
 }

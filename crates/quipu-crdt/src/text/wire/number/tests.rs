@@ -28,11 +28,11 @@ fn a_number_has_exactly_one_encoding() {
         let small = u32::try_from(value);
         let size = usize::try_from(value);
         assert_eq!(
-            Input::new(&encoded).small(),
+            Input::new(&encoded).number_u32(),
             small.map_err(|_| Malformed::BadNumber)
         );
         assert_eq!(
-            Input::new(&encoded).size(),
+            Input::new(&encoded).number_usize(),
             size.map_err(|_| Malformed::BadNumber)
         );
     }
@@ -51,7 +51,7 @@ fn a_number_has_exactly_one_encoding() {
 }
 
 #[test]
-fn a_number_near_another_is_a_small_one() {
+fn a_number_is_encoded_as_its_zigzag_distance_from_the_base() {
     for (value, base, folded) in [
         (5, 5, 0),
         (4, 5, 1),
@@ -64,7 +64,7 @@ fn a_number_near_another_is_a_small_one() {
         let mut bytes = Vec::new();
         write_near(value, base, &mut bytes);
         assert_eq!(bytes, written(folded));
-        assert_eq!(Input::new(&bytes).near(base), Ok(value));
+        assert_eq!(Input::new(&bytes).number_near(base), Ok(value));
     }
 
     for (folded, base) in [
@@ -75,14 +75,14 @@ fn a_number_near_another_is_a_small_one() {
         (u64::MAX - 1, u32::MAX),
     ] {
         assert_eq!(
-            Input::new(&written(folded)).near(base),
+            Input::new(&written(folded)).number_near(base),
             Err(Malformed::BadNumber)
         );
     }
 }
 
 #[test]
-fn bytes_are_taken_as_far_as_they_go() {
+fn reading_past_the_end_fails_and_consumes_nothing() {
     let mut input = Input::new(&[7, 8, 9]);
     assert_eq!(
         (input.byte(), input.take(1), input.take(2)),
@@ -100,7 +100,7 @@ fn bytes_are_taken_as_far_as_they_go() {
 }
 
 #[test]
-fn replicas_stand_in_order_and_each_once() {
+fn replicas_must_be_sorted_and_unique() {
     let [m, n, again] = [("m", 1), ("n", 1), ("n", 300)]
         .map(|(name, incarnation)| ReplicaId::new(NodeName::new(name), incarnation));
     let mut bytes = Vec::new();

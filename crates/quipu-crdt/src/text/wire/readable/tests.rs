@@ -30,7 +30,7 @@ fn a_run_is_not_longer_than_a_span() {
 }
 
 #[test]
-fn a_run_has_a_text_or_had_one() {
+fn a_run_has_either_a_text_or_a_dropped_length() {
     assert_eq!(
         readable(None, Some(3))
             .into_run()

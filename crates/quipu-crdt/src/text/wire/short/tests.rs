@@ -40,7 +40,7 @@ fn offsets(chars: Range<usize>) -> Range<Offset> {
 }
 
 #[test]
-fn it_says_the_same_in_fewer_bytes() {
+fn the_short_encoding_round_trips_in_fewer_bytes() {
     for delta in deltas() {
         let short = delta.encode_short();
         let long = encode(&delta);
