@@ -56,7 +56,7 @@ pub fn feed(source: FuzzSource, bytes: &[u8]) {
     }
 }
 
-/// Restores all values of a file.
+/// Parses bytes as an append-only file and as an RDB file, and restores all values of the latter.
 fn feed_file(bytes: &[u8]) {
     let mut site = FuzzSite::new();
     let mut input = Input::new(bytes);
@@ -75,7 +75,7 @@ fn feed_file(bytes: &[u8]) {
     site.check();
 }
 
-/// Reads requests and executes them. The site's WAL must then contain their effects.
+/// Parses and executes requests. Checks that a replica that applies the resulting frames has the same content.
 fn feed_requests(bytes: &[u8]) {
     let mut site = FuzzSite::new();
     let mut at = 0;
@@ -300,7 +300,7 @@ impl FuzzSite {
         assert!(self.has_snapshot || self.keys().is_empty());
     }
 
-    /// Returns what clients see of each key. The parts of a hash or set are in the order of names.
+    /// Returns each key with the replies of several read commands. The elements of array replies are sorted.
     fn content(&mut self) -> Vec<(Vec<u8>, Vec<Option<Reply>>)> {
         let mut keys = self.keys();
         keys.sort();

@@ -24,7 +24,7 @@ pub enum StartError {
     LacksSnapshot(PathBuf),
     /// The server cannot listen on an address.
     Listen(SocketAddr, io::Error),
-    /// Other machines can reach the address, and the password or the secret is missing.
+    /// Other machines can reach the client address, and the password or the cluster's secret is missing.
     Open,
     /// The certificates cannot be used.
     Tls(Box<dyn Error + Send + Sync>),

@@ -144,13 +144,13 @@ use tasks::{essential, spawn};
 pub struct Ready {
     /// The site's name.
     pub site: String,
-    /// The port.
+    /// The TCP port that the server has bound.
     pub port: u16,
     /// The names of the other members.
     pub others: Vec<String>,
     /// Messages about the start, for the operator.
     pub notes: Vec<String>,
-    /// A line about each address for HTTP.
+    /// One line for the operator about each HTTP listener.
     pub http: Vec<String>,
 }
 
@@ -181,6 +181,7 @@ fn serve_boxed(
     tasks::block_on(Box::pin(run(config, ready, logger)))
 }
 
+/// Checks the configuration, binds the listeners, opens the shards, spawns all tasks, and waits for the stop.
 async fn run(
     mut config: Config,
     ready: Box<dyn FnOnce(&Ready) + '_>,

@@ -113,7 +113,7 @@ impl Logger {
         self.level.set(level);
     }
 
-    /// Reads the long names of the sites from a site's store.
+    /// Updates the long site names from a site's store. Messages show them in place of their hashes.
     pub(crate) fn read_names(&self, site: &Site) {
         site.collect_long_names(&mut self.long_names.borrow_mut());
     }
@@ -133,7 +133,8 @@ impl Logger {
             self.events.get_or_insert_with(EventCollector::new);
         }
 
-        // The collector stays after the level has risen: `tracing` disables an event for good if it first meets none.
+        // Keep the collector after the level has risen. `tracing` permanently disables an event that first occurs
+        // without a subscriber.
         let Some(events) = &self.events else {
             return work();
         };
@@ -165,17 +166,17 @@ impl Logger {
         self.log(level, format!("link to {peer}: {state}"));
     }
 
-    /// Returns true if this is the latest state of the link to this site.
+    /// Returns true if `state` is the latest logged state of the link to a site or address.
     pub(crate) fn has_link_state(&self, peer: &str, state: &str) -> bool {
         self.latest.get(peer).is_some_and(|latest| latest == state)
     }
 
-    /// Returns the latest state of the link to this site.
+    /// Returns the latest logged state of the link to a site or address.
     pub(crate) fn latest_link_state(&self, peer: &str) -> Option<&str> {
         self.latest.get(peer).map(String::as_str)
     }
 
-    /// Forgets the latest state, so that it is reported if it returns.
+    /// Forgets the latest state of a link, so that it is logged again if it recurs.
     pub(crate) fn forget_link_state(&mut self, peer: &str) {
         self.latest.remove(peer);
     }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 /// The number of slots.
 pub(crate) const SLOTS: u16 = 16_384;
 
-/// The upper bound of the search for [tags](tag_for). Every slot has one up to this number.
+/// The upper bound of the search for [hash tags](tag_for). For every slot, some number up to this one hashes to it.
 const MAX_TAG: u32 = 110_000;
 
 /// One of the ranges of slots into which the keys of a cluster are divided.
@@ -67,7 +67,7 @@ pub fn slot(key: &[u8]) -> u16 {
     checksum(hash_tag(key).unwrap_or(key)) % SLOTS
 }
 
-/// Returns the part of a key in braces, if that decides its slot.
+/// Returns the hash tag of a key: the part between its first `{` and the next `}`, unless that is empty.
 #[inline]
 pub(crate) fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     let rest = &key[key.iter().position(|byte| *byte == b'{')? + 1..];
@@ -75,7 +75,8 @@ pub(crate) fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     (end > 0).then(|| &rest[..end])
 }
 
-/// Returns the smallest number whose digits are a hash tag for a slot. Names of stored keys depend on it.
+/// Returns the smallest number whose decimal digits hash to a slot. Names of stored keys contain it, so the result must
+/// never change.
 pub(crate) fn tag_for(slot: u16) -> u32 {
     static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
         let mut tags = vec![0; SLOTS.into()];
@@ -96,6 +97,7 @@ fn checksum(bytes: &[u8]) -> u16 {
 
 static TABLE: [u16; 256] = table();
 
+/// Computes the lookup table for the CRC polynomial 0x1021.
 const fn table() -> [u16; 256] {
     let mut table = [0; 256];
     let mut byte = 0_u16;

@@ -74,7 +74,8 @@ impl Drop for ExitOnPanic {
     }
 }
 
-/// Runs the work of one client. Returns `None` after a panic, so that the caller can still remove the client.
+/// Runs the future of one client, and catches its panics. Returns `None` after a panic, so that the caller can still
+/// remove the client.
 pub(crate) async fn isolate<T>(work: impl Future<Output = T>) -> Option<T> {
     let mut work = pin!(work);
     poll_fn(

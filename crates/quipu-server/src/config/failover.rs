@@ -9,7 +9,8 @@ pub struct Failover {
     pub elects: bool,
     /// The role that the operator has chosen. `None` votes if the data directory is durable.
     pub role: Option<Role>,
-    /// The leader's silence after which a voter begins an election, in milliseconds.
+    /// The election timeout in milliseconds: a voter begins an election after this long without a message from the
+    /// leader.
     pub after: u64,
 }
 

@@ -1,8 +1,8 @@
 //! The ranges that each process holds after moves. They are saved, because a restart that undid a move could leave a
 //! range without a holder.
 //!
-//! A file in the data directory has two lines: the ranges that the flags gave to all processes, and those
-//! that one of them holds now. It is valid while the flags are the same.
+//! Each process has a file `held-N` in the data directory, with two lines: the ranges that the flags gave to all
+//! processes, and the ranges that this process holds now. The file is valid only while the flags stay the same.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -15,14 +15,15 @@ use crate::slots::numbers;
 pub struct Holding {
     /// The number of ranges in the cluster.
     pub count: u16,
-    /// The ranges of each process on this machine. Their ports follow each other.
+    /// The ranges that the flags give to each process on this machine. The processes use consecutive ports.
     pub processes: Vec<Vec<u16>>,
     /// The index of this process among them.
     pub index: usize,
 }
 
 impl Holding {
-    /// Returns the ranges with which a process begins.
+    /// Returns the ranges that a process opens at its start: the saved ones if they are valid, or else those of the
+    /// flags.
     pub(crate) fn initial_ranges(&self, data: &Path, process: usize) -> Vec<u16> {
         let given = || self.processes.get(process).cloned().unwrap_or_default();
         self.read_saved(data, process).unwrap_or_else(given)
@@ -80,7 +81,7 @@ fn path(data: &Path, process: usize) -> PathBuf {
     data.join(format!("held-{process}"))
 }
 
-/// Writes numbers of ranges as `--hold` takes them.
+/// Formats range numbers as the comma-separated list that `--hold` takes.
 pub(crate) fn format_ranges<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
     ranges
         .into_iter()

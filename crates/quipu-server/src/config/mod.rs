@@ -70,7 +70,8 @@ pub struct Config {
     pub policy: Policy,
     /// Number of keys that are sampled for each one that is evicted.
     pub samples: usize,
-    /// Time for which the id of an increment counts once, in seconds.
+    /// The time for which the id of an idempotent increment is remembered, in seconds. A repeat within it has no
+    /// effect.
     pub remember_ids: u64,
     /// True if the site leaves the cluster of its directory and bootstraps a new one.
     pub alone: bool,
@@ -78,7 +79,8 @@ pub struct Config {
     pub has_moved: bool,
     /// The treatment of the site that has used the directory under another name.
     pub previous_site: PreviousSite,
-    /// Returns the allocated memory in bytes. `None` uses the process's, which can stay high after removals.
+    /// A function that returns the allocated memory in bytes. `None` uses the resident memory of the process, which can
+    /// stay high after keys are removed.
     pub allocated: Option<fn() -> u64>,
     /// Password and secret as releases with format 4 read them.
     pub legacy: LegacyCredentials,
@@ -100,7 +102,8 @@ pub struct Config {
     pub more: Vec<(String, String)>,
 }
 
-/// Writes settings with their values into a file. A third argument replaces its `user` lines.
+/// A function that writes settings and their values into a file. The third argument, if set, replaces the file's `user`
+/// lines.
 pub type WriteSettings = fn(&Path, &[(String, String)], Option<&str>) -> io::Result<()>;
 
 /// A file of settings.
@@ -108,14 +111,16 @@ pub type WriteSettings = fn(&Path, &[(String, String)], Option<&str>) -> io::Res
 pub struct SettingsFile {
     /// The path.
     pub path: PathBuf,
-    /// Changes only these settings in the file. Settings have the names and values of `CONFIG GET`.
+    /// The function that rewrites the file. It changes only the settings that it is given, which have the names and
+    /// values of `CONFIG GET`.
     pub write: WriteSettings,
     /// False if some `user` lines come from an included file or from flags.
     pub has_all_users: bool,
 }
 
-/// Credentials as older releases read them from a settings file, with quotes and comments as part of the value.
-/// They are still accepted, so that sites that share a file stay linked in an upgrade. `None` if equal.
+/// Credentials as older releases read them from a settings file, with quotes and comments as part of the value. They
+/// are still accepted, so that sites that share a file stay linked in an upgrade. A field is `None` if both readings
+/// are equal.
 #[derive(Clone, Debug, Default)]
 pub struct LegacyCredentials {
     /// The password of clients.
@@ -256,7 +261,8 @@ impl Config {
         Err(StartError::Setting(name.to_owned(), reason))
     }
 
-    /// Returns the site's role in elections. One that may lose its data directory would forget its votes.
+    /// Returns the site's role in elections. By default, a site votes only if its data directory is durable, because it
+    /// would otherwise forget its votes.
     pub(crate) fn role(&self) -> Role {
         let is_durable = self.fsync != Fsync::SharedLog && !self.is_read_replica();
         let default = if is_durable {

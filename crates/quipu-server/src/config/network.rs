@@ -121,7 +121,7 @@ pub struct UnixSocket {
 pub struct Http {
     /// The address for clients.
     pub address: Option<SocketAddr>,
-    /// The address for metrics alone, which needs no password.
+    /// The address that serves only metrics, and needs no password.
     pub metrics: Option<SocketAddr>,
     /// Origins whose pages may use the server, such as `https://shop.example`.
     pub origins: Vec<String>,
@@ -163,12 +163,12 @@ impl SharedLog {
         }
     }
 
-    /// Returns an address as messages show it: only the name if the site uses a shared log.
+    /// Returns an address as messages show it: only the site's name if it uses a shared log, or else the whole address.
     pub(crate) fn display_name(address: &str) -> &str {
         Self::parse(address).map_or(address, |(site, _)| site)
     }
 
-    /// Returns the part of an address to which programs can connect.
+    /// Returns the `HOST:PORT` part of a member's address, to which clients and other sites can connect directly.
     pub(crate) fn direct(address: &str) -> &str {
         Self::parse(address).map_or(address, |(_, direct)| direct)
     }

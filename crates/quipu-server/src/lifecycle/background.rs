@@ -23,13 +23,13 @@ use crate::tasks::{TICK, essential, spawn};
 /// A commit follows after this many consecutive yields in which no client sent a command.
 const QUIET_YIELDS: usize = 2;
 
-/// Maximum rounds of clients between a change and its commit. Larger frames cost less for each change.
+/// The maximum number of yields to clients between a change and its commit. Larger frames cost less per change.
 const MAX_YIELDS: usize = 16;
 
 /// The maximum number of commands that a commit waits for. Larger frames would only need more memory.
 const MAX_GROUP_COMMANDS: u64 = 1000;
 
-/// The size of the chunks in which the data is written; clients are served between them.
+/// The size of the chunks in which `dump.rdb` is exported, in bytes. Clients are served between them.
 const CHUNK: usize = 128 << 10;
 
 /// The maximum number of chunks that wait for the disk.
@@ -69,6 +69,7 @@ pub(super) fn spawn_movable(server: &ServerHandle, opened: OpenedShard) -> JoinH
     spawn(tasks)
 }
 
+/// Spawns all background tasks of a shard. A panic in any of them ends the process.
 fn spawn_shard(server: &ServerHandle, opened: OpenedShard) {
     let shard = ShardHandle::new(server, opened.range);
     spawn_local(essential(commit_all(shard.clone())));
@@ -83,7 +84,8 @@ fn spawn_shard(server: &ServerHandle, opened: OpenedShard) {
     spawn(essential(handshake::dial_all(shard, opened.effects.dials)));
 }
 
-/// Commits the changes of each turn as one frame, and makes snapshots in chunks.
+/// Commits on request, and then continues any running snapshot. This is a group commit: it first yields to the clients,
+/// so that their changes share one frame.
 async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let requested = shard.get()?.commit_requested();
     loop {
@@ -109,7 +111,7 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     }
 }
 
-/// Sends replies when the disk's thread has written what they depend on.
+/// Resumes replies, writes and links whenever the disk thread reports progress.
 async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     let mut progress = shard.get()?.wal.disk().progress();
     while progress.changed().await.is_ok() {

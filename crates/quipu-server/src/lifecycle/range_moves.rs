@@ -101,7 +101,8 @@ fn remove_departed_members(server: &mut Server) {
     }
 }
 
-/// Returns the next move towards the wanted ranges. The last range can only be given up by a stop.
+/// Returns the next move towards the wanted ranges, acquisitions first. A range is released only if another server
+/// holds it, and the server's last range never is.
 fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
     let ranges = ranges.as_ref()?;
     if let Some(range) = ranges.wanted().iter().find(|range| !shards.holds(**range)) {
@@ -157,7 +158,8 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     Ok(opened)
 }
 
-/// Waits until a new shard has its data, or is no longer wanted. Clients come after that.
+/// Waits until a new shard has caught up, and copies the server's users and functions to it. Returns early if the range
+/// is no longer wanted.
 async fn catch_up(shard: &ShardHandle) {
     let server = shard.server();
     while shard.get().is_ok_and(|shard| !shard.has_caught_up()) {
@@ -179,7 +181,8 @@ async fn catch_up(shard: &ShardHandle) {
     }
 }
 
-/// Releases a range that another server holds. If that cannot get the latest changes, it stays for a retry.
+/// Drains a shard, passes its leadership, stocks and homes on, and closes it. If a step fails, or no site confirms the
+/// latest changes in time, the shard stays and the caller tries again.
 async fn release(
     shard: &ShardHandle,
     tasks: &mut BTreeMap<u16, JoinHandle<()>>,

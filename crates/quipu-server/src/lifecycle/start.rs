@@ -34,12 +34,13 @@ const WITNESS: &[u8] = b"\0only votes";
 pub(crate) struct OpenedShard {
     pub(crate) range: u16,
     pub(crate) effects: NetworkEffects,
-    /// True if the directory was that of a site which has left the cluster for this one.
+    /// True if the site replaces the directory's previous site (`--rename`). [`prepare`] then saves the new name.
     is_renamed: bool,
+    /// True if the client port serves Prometheus metrics to other machines.
     pub(crate) has_open_metrics: bool,
 }
 
-/// Reads the initial shards, and adds operator messages to `notes`. Returns `None` if there are none.
+/// Opens the initial shards, and adds operator messages to `notes`. Returns `None` if this process holds no range.
 pub(crate) fn open_all(
     config: &Config,
     port: u16,
@@ -59,7 +60,8 @@ pub(crate) fn open_all(
     Ok(Shards::new(shards).zip(Some(opened)))
 }
 
-/// Reads a range, or all keys, from its directory.
+/// Recovers the shard of a range, or of all keys, from its directory. Applies `--alone` and `--rename`, and adds
+/// operator messages to `notes`.
 pub(crate) fn open(
     config: &Config,
     port: u16,
@@ -99,24 +101,27 @@ pub(crate) fn open(
         site.set_metadata(WITNESS, b"1");
     }
 
-    // Sites can have joined since the backup.
+    // A restored backup may list no other members although sites have joined since, so `--alone` applies to it too.
     let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();
     let leaves = config.alone && (is_restored || site.members().len() > 1);
     if leaves {
         site.leave(fastrand::u64(1..));
     }
 
-    let renamed = previous_name.filter(|previous_name| {
-        let was_member = site.members().contains_key(NodeName::new(previous_name).as_str());
+    if let Some(previous_name) = &previous_name {
+        let was_member = site
+            .members()
+            .contains_key(NodeName::new(previous_name).as_str());
         if was_member && config.previous_site == PreviousSite::StaysWithWarning {
             notes.push(format!(
                 "the data directory belongs to {previous_name}, which stays a member: --rename replaces it with {name}, --beside keeps both"
             ));
         }
-        config.previous_site == PreviousSite::Leaves
-    });
+    }
+
+    let renamed = previous_name.filter(|_| config.previous_site == PreviousSite::Leaves);
     if let Some(previous_name) = &renamed {
-        // It is not linked yet.
+        // The result can be ignored, because the previous site cannot be linked yet.
         let _ = site.forget(previous_name);
     }
 

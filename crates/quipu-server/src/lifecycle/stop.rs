@@ -1,4 +1,4 @@
-//! The end of a server.
+//! The clean stop of a server. Releasing a range uses some of the same steps.
 //!
 //! A clean stop pauses writes, drains requests, passes its homes and changes on, and sends the last replies.
 
@@ -43,7 +43,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time without a command after which all clients are assumed to have left.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
-/// The file in a data directory with the requests that a stop could not drain.
+/// The file in a data directory with the *orphans*: the requests that a stop could not drain.
 const ORPHANS: &str = "open-requests";
 
 /// The number of cells of the keyspace that are searched for stocks between two yields.
@@ -53,8 +53,9 @@ const UNDRAINED: &str = "the next start puts back the elements of pops, but othe
 const STOCKS_STAY: &str =
     "no linked site can take the stocks: their units cannot be sold until this server starts again";
 
-/// Recalls the requests of a shard that gets no new ones, and waits until their clients have the results. The
-/// other blocked clients are redirected, or keep waiting. Returns false if some results have not arrived.
+/// Withdraws the requests of blocked clients, and waits until the open requests have their results. The shard must get
+/// no new requests meanwhile. With `redirects`, the remaining blocked clients are redirected; otherwise they keep
+/// waiting. Returns false if some results have not arrived.
 pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
     shard.get()?.site.recall_requests();
     shard.get()?.notify_progress();
@@ -82,8 +83,9 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     Ok(undrained == 0)
 }
 
-/// Moves the homes of a shard to a linked site, and waits until peers and the shared log have all its
-/// changes. Clients there may await them. Returns false if the shared log lacks some.
+/// Moves the homes of a shard to a linked site, and waits, with timeouts, until the peers and the shared log have all
+/// its changes. Clients of other sites may be waiting for them. Returns true only if the shard is connected to a shared
+/// log that has all changes.
 pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let successor = shard.get()?.site.hand_over(clock::now());
     shard.with(Shard::commit)?;
@@ -147,7 +149,8 @@ pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), Shard
     Ok(())
 }
 
-/// Redirects the clients to other holders of the keys, and waits for them. Returns false if they stay.
+/// Redirects the clients to the other holders of this server's ranges, and waits until commands stop arriving. Returns
+/// false at once if the keys are not sharded, or some range has no other holder.
 async fn redirect_clients(server: &ServerHandle) -> bool {
     let can_leave = server
         .borrow_mut()
@@ -192,7 +195,8 @@ pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardM
     Ok(true)
 }
 
-/// Drains a shard of a server that stops, and passes its stocks, homes and changes on.
+/// Drains a shard of a stopping server, and passes its homes and changes on. If other servers take over its keys
+/// (`has_replacement`), it also passes its stocks on. Returns the result of [`hand_over`].
 async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, ShardMoved> {
     if !drain(&shard, has_replacement).await? {
         let shard = shard.get()?;
@@ -217,7 +221,8 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
     hand_over(&shard).await
 }
 
-/// Ends all connections of clients once they have their replies.
+/// Pauses all commands, and closes each client's connection once its replies are sent. Gives up after
+/// [`FLUSH_TIMEOUT`].
 async fn close_clients(server: &ServerHandle) {
     server.borrow_mut().global.pause.until_stop(true);
     // Responses over HTTP pass through several tasks.
@@ -306,7 +311,7 @@ pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
     }
 }
 
-/// Waits for a signal or `SHUTDOWN`, and then stops cleanly.
+/// Loads the orphans of the previous stop, waits for a signal or `SHUTDOWN`, and then stops cleanly.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.
@@ -367,7 +372,8 @@ pub(crate) async fn wait(
     result
 }
 
-/// Handles signals from now on. The future ends with the first one that stops the server.
+/// Installs the signal handlers. The future completes at the first SIGINT or SIGTERM, or at once if their handlers
+/// cannot be installed.
 pub(crate) fn signal() -> impl Future<Output = ()> {
     use tokio::signal::unix::{SignalKind, signal};
     // Without a handler, a file size limit would end the process. Writes now fail as on a full disk.

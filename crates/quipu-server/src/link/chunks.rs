@@ -26,7 +26,8 @@ pub(crate) struct Chunks {
 }
 
 impl Chunks {
-    /// Adds a chunk. Returns the message if it is complete.
+    /// Adds the chunk at `offset` of a message of `length` bytes. Returns the message if it is complete. Fails if the
+    /// chunk does not continue the partial message of its class.
     pub(crate) fn add(
         &mut self,
         class: u8,
@@ -76,7 +77,8 @@ impl Chunks {
         })
     }
 
-    /// Drops the interrupted frame if the link began or ended too many milliseconds ago.
+    /// Drops the interrupted frame once `age` reaches [`RESUME_TIMEOUT`]. `age` is the time since the link began or
+    /// ended, in milliseconds.
     pub(crate) fn expire(&mut self, age: u64) {
         if age >= RESUME_TIMEOUT {
             self.interrupted = Vec::new();

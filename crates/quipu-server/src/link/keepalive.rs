@@ -52,7 +52,7 @@ struct WriterState {
 }
 
 impl Keepalives {
-    /// Records that the main thread is responsive.
+    /// Records that the main thread is responsive. The first call starts the keepalive thread.
     pub(crate) fn tick(&mut self) {
         self.watched.ticks.fetch_add(1, Ordering::Relaxed);
         if !std::mem::replace(&mut self.is_started, true) {
@@ -104,6 +104,7 @@ fn watch_main_thread(watched: &Weak<WatchedLinks>) {
             continue;
         }
 
+        // The user and system time of the whole process.
         let used: f64 = cpu_times()[0].unwrap_or_default().iter().sum();
         if used - std::mem::replace(&mut cpu_time, used) >= MIN_CPU_TIME {
             let writers: Vec<_> = lock(&watched.writers)
@@ -118,14 +119,14 @@ fn watch_main_thread(watched: &Weak<WatchedLinks>) {
 }
 
 impl SharedWriter {
-    /// Keeps the thread from writing. Returns the bytes that it has sent since the last call.
+    /// Keeps the thread from writing during a batch. Returns the number of keepalive bytes sent since the last call.
     pub(crate) fn begin_batch(&self) -> usize {
         let mut state = lock(&self.0);
         state.keepalive = None;
         std::mem::take(&mut state.sent)
     }
 
-    /// Lets the thread send a message, once a batch is written.
+    /// Sets the keepalive that the thread may send until the next batch. `None` disables keepalives.
     pub(crate) fn end_batch(&self, keepalive: Option<Vec<u8>>) {
         lock(&self.0).keepalive = keepalive;
     }

@@ -32,6 +32,7 @@ const STALLED: &str =
 #[derive(Default)]
 pub(crate) struct Links {
     active: BTreeMap<NodeName, Link>,
+    /// The state that is kept for members without a link.
     ended: BTreeMap<NodeName, EndedLink>,
     /// The linked witnesses. They get no published messages.
     witnesses: BTreeSet<NodeName>,
@@ -51,7 +52,7 @@ impl Links {
         }
     }
 
-    /// Begins to remember what a member misses, unless it has had a link.
+    /// Starts recording the published messages that a member misses, unless it is linked or already tracked.
     pub(crate) fn track_unlinked(&mut self, name: NodeName) {
         if !self.active.contains_key(&name) {
             self.ended
@@ -60,8 +61,8 @@ impl Links {
         }
     }
 
-    /// Returns true if a site has reconnected with a new directory id. It then cannot know which messages it failed
-    /// to deliver.
+    /// Returns true if a site has reconnected with a new directory id. That site then cannot know which messages it
+    /// failed to deliver.
     pub(crate) fn has_new_directory(&self, theirs: &Hello) -> bool {
         self.directories
             .get(&NodeName::new(&theirs.site))
@@ -173,7 +174,7 @@ impl Links {
             .fold(Pressure::default(), Pressure::or)
     }
 
-    /// Returns true if some queues are full, and their sites have no receivers of a message.
+    /// Returns true if some link's queue is full, and no site behind a full queue may have a receiver for the message.
     pub(crate) fn bypasses_full_queues(
         &self,
         message: Publication<'_>,
@@ -187,7 +188,8 @@ impl Links {
             && full.all(|(name, _)| !audience.may_receive(name, message.kind, message.channel))
     }
 
-    /// Queues a published message for all linked sites, and accounts for it at the others.
+    /// Queues a published message for all linked sites except witnesses, and records it as missed for the unlinked
+    /// ones.
     pub(crate) fn publish(
         &mut self,
         message: Publication<'_>,

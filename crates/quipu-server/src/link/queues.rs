@@ -36,7 +36,7 @@ pub(crate) struct SendQueues {
     by_class: [SendQueue; Class::COUNT],
     /// The index in [`ROUND_ROBIN`] of the class whose turn is next.
     turn: usize,
-    /// True if the other end does not know chunks.
+    /// True if the other end runs a release that does not support chunks.
     sends_whole: bool,
     /// The beginning of a frame that the other end has in part, and the length of that part.
     resume: Option<(Vec<u8>, usize)>,
@@ -118,9 +118,11 @@ impl SendQueues {
             .map(|received| (prefix.to_vec(), received));
     }
 
-    /// Takes all heartbeats and about `room` bytes of others. `position` counts the bytes sent so far.
+    /// Returns a batch with all heartbeats and about `room` bytes of other messages. `position` is the number of bytes
+    /// that the link has sent before.
     pub(crate) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
-        // A batch that grows is copied. A frame is usually most of it, and the last turn can exceed the room.
+        // Reserve the capacity, because growing would copy the batch. One frame is usually most of it, and the last
+        // turn can exceed `room`.
         let frame = self.by_class[Class::Data as usize]
             .messages
             .front()
@@ -147,7 +149,7 @@ impl SendQueues {
         Ok(batch)
     }
 
-    /// Frees the Pub/Sub messages before a position of the link.
+    /// Frees the sent Pub/Sub messages that end within the first `received` bytes of the link.
     pub(crate) fn acknowledge(&mut self, received: u64) {
         while let Some((_, message)) = self.unacked.pop_front_if(|(end, _)| *end <= received) {
             self.by_class[Class::PubSub as usize].memory -= memory_of(&message);

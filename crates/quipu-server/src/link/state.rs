@@ -29,7 +29,7 @@ pub(crate) const BATCH: usize = 256 << 10;
 /// resends what is still needed. Large messages need no such limit, as they enter only an empty queue.
 const MAX_SMALL: usize = 32 << 20;
 
-/// The memory of the request queue from which periodic messages are skipped, in bytes.
+/// The memory of a queue from which further periodic messages for it are skipped, in bytes.
 const MAX_PERIODIC: usize = 1 << 20;
 
 /// The maximum size of a message to a site that does not know chunks, in bytes.
@@ -50,10 +50,12 @@ pub(crate) struct Link {
     may_evict: bool,
     /// The reason for which the link ends.
     end: Option<Reason>,
+    /// True if the other site's release supports [`Signal`]s: acknowledgements, chunks and stamps.
     has_signals: bool,
     queues: SendQueues,
     window: Window,
     chunks: Chunks,
+    /// The channels on which the other site has missed messages, until that is reported to it.
     missed: Missed,
     /// The stamp that the other site has last been sent.
     stamp: Option<Rc<[u8]>>,
@@ -66,7 +68,7 @@ pub(crate) struct Link {
     /// The number of bytes processed since the handshake, and that number in the latest acknowledgement.
     received: u64,
     acknowledged: u64,
-    /// The time at which the site was last asked for messages to send.
+    /// The monotonic time at which this site was last asked for messages to send.
     offered: u64,
     /// Wakes the task that writes.
     wake: Rc<Notify>,
@@ -76,6 +78,7 @@ pub(crate) struct Link {
     is_overloaded: bool,
     /// True if the other site is stopping, and has sent all published messages.
     is_closing: bool,
+    /// The monotonic time at which the link began.
     since: u64,
 }
 
@@ -84,6 +87,7 @@ pub(crate) struct Link {
 pub(super) struct EndedLink {
     missed: Missed,
     chunks: Chunks,
+    /// The monotonic time at which the link ended.
     since: u64,
 }
 
@@ -94,11 +98,12 @@ pub(super) struct EndedLink {
     reason = "they do not depend on each other"
 )]
 pub(crate) struct SiteStatus {
+    /// True if the other site should hold back forwarded commands that publish.
     pub(crate) is_overloaded: bool,
-    /// True while a script runs.
+    /// True while a script is paused.
     pub(crate) is_busy: bool,
     pub(crate) may_evict: bool,
-    /// True if the site has nothing more for this link.
+    /// True if this site has nothing more to send on this link.
     pub(crate) is_idle: bool,
     /// The memory of the other site's published messages that wait here for their writes.
     pub(crate) held: usize,
@@ -107,8 +112,11 @@ pub(crate) struct SiteStatus {
 /// The writer's next step after a batch.
 #[derive(PartialEq, Eq)]
 pub(crate) enum AfterBatch {
+    /// More may be queued, so take the next batch.
     Continue,
+    /// Nothing is left to send, so wait for new changes or the next heartbeat.
     AwaitProgress,
+    /// The window is full, so wait for an acknowledgement or the next heartbeat.
     AwaitAck,
 }
 
@@ -125,7 +133,8 @@ pub(crate) enum Received {
 }
 
 impl Link {
-    /// Begins a link to a site that reads formats up to `newest`.
+    /// Begins a link to a site that reads formats up to `newest`. If that site supports signals, the link takes over
+    /// the missed messages and the interrupted frame of the `previous` one.
     pub(super) fn new(newest: u8, is_encrypted: bool, previous: EndedLink) -> Self {
         let has_signals = newest >= SIGNALS;
         let EndedLink { missed, chunks, .. } = if has_signals {
@@ -231,14 +240,15 @@ impl Link {
         self.close(Reason::local(text));
     }
 
-    /// Fails with the reason why the link ends, if there is one.
+    /// Takes the reason given to [`Link::close`], and returns it as an error. Returns `Ok` if there is none.
     pub(crate) fn take_error(&mut self) -> io::Result<()> {
         self.end
             .take()
             .map_or(Ok(()), |reason| Err(link_error(reason)))
     }
 
-    /// Applies the timeouts and limits. Returns true if the link has just stalled.
+    /// Closes the link if too many small messages are queued, and applies the timeouts. Returns true if the link has
+    /// just stalled.
     pub(super) fn tick(&mut self, now: u64) -> bool {
         if self.queues.small_memory() > MAX_SMALL {
             self.fail("the site does not read its messages");
@@ -249,7 +259,8 @@ impl Link {
         is_stalled && !was_stalled
     }
 
-    /// Queues a message of the site.
+    /// Queues a message for the other site. Skips a periodic message if its queue is long, and closes the link if the
+    /// message is too large for the other site's release.
     pub(crate) fn send(&mut self, message: Rope) {
         let beginning = message.piece_at(0);
         let class = Class::of(beginning);
@@ -261,7 +272,8 @@ impl Link {
         }
     }
 
-    /// Queues a published message for the site `name`, unless it is skipped or dropped.
+    /// Queues a published message for the site `name`. If the queue is busy, a message without a known receiver is
+    /// skipped. If it is at its limit, the message is dropped and recorded as missed.
     pub(super) fn publish(
         &mut self,
         name: NodeName,
@@ -284,7 +296,7 @@ impl Link {
         }
     }
 
-    /// Confirms a barrier of the site, behind the messages that were published so far.
+    /// Confirms a [subscription barrier](Signal::Barrier) of the other site, after the messages published so far.
     pub(crate) fn confirm_barrier(&mut self, barrier: u64) {
         if self.has_signals {
             self.push_published(Signal::Barrier(barrier).encode());
@@ -307,7 +319,8 @@ impl Link {
         }
     }
 
-    /// Returns true if Pub/Sub messages wait for a [stamp](Self::stamp).
+    /// Returns true if Pub/Sub messages wait for a [stamp](Self::stamp). If the Pub/Sub queue is empty, it first queues
+    /// the list of dropped messages.
     pub(crate) fn needs_stamp(&mut self) -> bool {
         if !self.queues.has(Class::PubSub) {
             self.push_missed();
@@ -329,7 +342,8 @@ impl Link {
         }
     }
 
-    /// Returns true if published messages wait, and the site has read within `timeout` ms.
+    /// Returns true if published messages are unacknowledged, and the other site has acknowledged something within
+    /// `timeout` milliseconds.
     pub(crate) fn is_draining(&self, timeout: u64) -> bool {
         self.queues.memory_of(Class::PubSub) > 0 && self.window.stalled_for(monotonic()) < timeout
     }
@@ -368,10 +382,10 @@ impl Link {
         Duration::from_millis(now - self.offered) >= HEARTBEAT_INTERVAL
     }
 
-    /// Records that the site is asked for messages to send. Returns the classes that have no room for new messages.
+    /// Records that this site is being asked for messages to send. Returns the classes that have no room for new ones.
     pub(crate) fn offer(&mut self, now: u64) -> Backlog {
         self.offered = now;
-        // The site's first messages say what it already has.
+        // Send no data before the other site's first messages, which say what it already has.
         let is_new = self.has_signals && self.received == 0;
         let has_data = is_new || self.queues.has(Class::Data);
         Backlog {
@@ -380,7 +394,8 @@ impl Link {
         }
     }
 
-    /// Takes all heartbeats and about `room` bytes of other messages.
+    /// Returns the next batch, and the writer's step after it. The batch has all heartbeats, about `room` bytes of
+    /// other messages, and an acknowledgement. Its bytes count as in flight from now on.
     pub(crate) fn take_batch(
         &mut self,
         room: usize,
@@ -472,7 +487,8 @@ impl Link {
         self.queues.acknowledge(received);
     }
 
-    /// Records that `size` more bytes of the site were processed.
+    /// Records that `size` more bytes from the other site were processed. Wakes the writer if an acknowledgement is
+    /// due.
     pub(crate) fn record_received(&mut self, size: usize) {
         let is_first = self.received == 0;
         self.received += size as u64;
@@ -481,7 +497,8 @@ impl Link {
         }
     }
 
-    /// Handles a chunk or a signal about the link. Returns other complete messages.
+    /// Reassembles chunks, and handles the signals about the link itself. Returns any other complete message to the
+    /// caller.
     pub(crate) fn receive(&mut self, mut message: Vec<u8>) -> io::Result<Received> {
         if let Some(Signal::Chunk {
             class,
@@ -543,7 +560,8 @@ impl Link {
 }
 
 impl EndedLink {
-    /// Represents the link of a previous run, which may have lost any message up to a monotonic time.
+    /// Returns the state for a site that has had no link since the start. `lost_until` is the monotonic time up to
+    /// which a previous run may have lost any message.
     pub(super) fn before_start(lost_until: Option<u64>) -> Self {
         Self {
             missed: Missed::until(lost_until),

@@ -1,7 +1,8 @@
 //! Flow control: the limit on a link's unacknowledged bytes.
 //!
-//! Sockets and proxies buffer megabytes, which is many seconds on a slow link. A request cannot overtake
-//! those bytes. The window admits only what the link delivered in two round trips plus [`SLACK`].
+//! Sockets and proxies buffer megabytes, which is many seconds on a slow link. A request cannot overtake those bytes.
+//! The window therefore admits only [`MIN_WINDOW`] plus what the link delivered in the last two round trips and
+//! [`SLACK`].
 
 use std::collections::VecDeque;
 
@@ -56,6 +57,7 @@ impl Window {
         usize::try_from(room).unwrap_or(usize::MAX)
     }
 
+    /// Counts sent bytes, and begins to measure their round trip unless a measurement is running.
     pub(crate) fn record_sent(&mut self, bytes: usize, now: u64) {
         self.sent += bytes as u64;
         self.probe.get_or_insert((self.sent, now));

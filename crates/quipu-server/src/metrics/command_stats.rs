@@ -1,4 +1,4 @@
-//! How often each command was called, how long it took and what failed, for `INFO` and the metrics.
+//! Per-command statistics for `INFO` and the metrics: calls, durations and errors.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -9,8 +9,8 @@ use quipu_store::CommandSpec;
 /// The number of a quick command's first calls that are all timed.
 const WARM_UP_CALLS: u64 = 17;
 
-/// After the warm-up, one in so many calls is timed. Reading the clock costs a tenth of a quick command. The
-/// number is prime, so that it does not match the pattern of a client that repeats the same commands.
+/// After the warm-up, one in this many calls is timed, because reading the clock costs a tenth of a quick command. The
+/// number is prime, so that it does not align with a client that repeats the same sequence of commands.
 const SAMPLE_INTERVAL: u64 = 61;
 
 /// The maximum number of error codes that are counted.
@@ -87,7 +87,7 @@ impl CommandStats {
         self.count_other(command) || is_sampled
     }
 
-    /// Counts a call that does not repeat the latest command. Returns true if it is among its first calls.
+    /// The slow path of [`Self::record_call`], which updates the command's entry. Returns true during its warm-up.
     fn count_other(&mut self, command: &'static CommandSpec) -> bool {
         self.flush_repeated();
         let calls = self.entry_mut(command);
@@ -140,7 +140,7 @@ impl CommandStats {
         *bucket = bucket.saturating_add(are_kept.into());
     }
 
-    /// Counts an error. `reply` begins with it.
+    /// Counts an error by its code. `reply` is the encoded error, with its leading `-`.
     #[cold]
     pub(crate) fn record_error(&mut self, reply: &[u8]) {
         let code = reply[1..]
@@ -239,6 +239,7 @@ impl Calls {
         self.mean() * self.count as f64
     }
 
+    /// Returns the mean duration of the timed calls in microseconds.
     fn mean(&self) -> f64 {
         self.nanos as f64 / 1000.0 / self.timed.max(1) as f64
     }
@@ -275,7 +276,7 @@ impl Calls {
         shown
     }
 
-    /// Returns the duration in microseconds within which a share of the timed calls ended.
+    /// Returns the duration in microseconds within which a share of the timed calls ended. `share` is from 0 to 1.
     fn quantile(&self, share: f64) -> f64 {
         let all: u64 = self.durations.iter().map(|count| u64::from(*count)).sum();
         let mut remaining = share * all as f64;
@@ -287,7 +288,7 @@ impl Calls {
     }
 }
 
-/// Returns the bucket of a duration in nanoseconds.
+/// Returns the bucket of a duration in nanoseconds. Each power of two is divided into four buckets.
 fn bucket(nanos: u64) -> usize {
     if nanos < 4 {
         return usize::try_from(nanos).unwrap_or(0);
@@ -296,7 +297,7 @@ fn bucket(nanos: u64) -> usize {
     (doublings * 4) as usize + (nanos >> (doublings - 2) & 3) as usize
 }
 
-/// Returns the end of a bucket in nanoseconds.
+/// Returns the upper bound of a bucket in nanoseconds.
 fn bucket_end(bucket: usize) -> f64 {
     let doublings = bucket / 4;
     let quarter = bucket % 4;

@@ -8,7 +8,7 @@ pub(crate) struct Counters {
     pub(crate) panics: u64,
     /// Sessions with the shared log that have failed after they had worked.
     pub(crate) shared_log_failures: u64,
-    /// Bytes of the changes sent to other sites.
+    /// Bytes of the site's messages to other sites, such as frames and heartbeats. Pub/Sub does not count.
     pub(crate) sent_to_sites: u64,
     /// Bytes of commands and replies.
     pub(crate) input: u64,
@@ -18,7 +18,7 @@ pub(crate) struct Counters {
     pub(crate) rates: Rates,
 }
 
-/// The numbers of commands, bytes of input and bytes of output in a second.
+/// Three rates per second, in this order: commands, input bytes and output bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rates {
     latest: [u64; 3],

@@ -88,7 +88,7 @@ impl Latency {
         }
     }
 
-    /// Returns the beginning of an event, unless the monitor is off.
+    /// Returns the current instant as the start of an event, or `None` if the monitor is off.
     #[inline]
     pub(crate) fn begin(&self) -> Option<Instant> {
         self.is_on().then(clock::instant)
@@ -111,7 +111,7 @@ impl Latency {
             .find(|(event, _)| name.eq_ignore_ascii_case(event.as_bytes()))
     }
 
-    /// Forgets the named events, or all. Returns their number.
+    /// Removes the named events, or all of them if `names` is empty. Returns the number removed.
     pub(crate) fn reset(&mut self, names: &[&[u8]]) -> usize {
         let before = self.events.len();
         let is_named = |event: &str| {
@@ -124,7 +124,7 @@ impl Latency {
         before - self.events.len()
     }
 
-    /// Explains the events.
+    /// Returns the text of `LATENCY DOCTOR`: a summary of each event, with advice.
     pub(crate) fn report(&self) -> String {
         if self.events.is_empty() {
             return if self.is_on() {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
-/// Returns the allocated memory in bytes. Without a counting allocator: the process's memory without files.
+/// Returns the allocated memory in bytes. Without a counting allocator, it returns the resident memory that is not
+/// backed by files.
 pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
     if let Some(allocated) = allocator {
         return allocated();
@@ -14,7 +15,7 @@ pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
     all.saturating_sub(files)
 }
 
-/// Returns the memory of the process, and the part of it that belongs to files, such as the program.
+/// Returns the resident memory in bytes, and the part of it that is backed by files, such as the program.
 #[cfg(not(target_os = "macos"))]
 pub(crate) fn resident() -> [u64; 2] {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
@@ -29,7 +30,7 @@ pub(crate) fn resident() -> [u64; 2] {
     ]
 }
 
-/// Returns the memory of the process. macOS does not report the part that belongs to files, so none is counted.
+/// Returns the resident memory in bytes, and 0, because macOS does not report the part that is backed by files.
 #[cfg(target_os = "macos")]
 pub(crate) fn resident() -> [u64; 2] {
     [

@@ -48,13 +48,14 @@ impl Default for SlowLogSettings {
 }
 
 impl SlowLog {
-    /// Returns true if the command must be measured.
+    /// Returns true if a command must be timed for the slow log. `is_quick` is true for a constant-time command.
     #[inline]
     pub(crate) const fn measures(&self, is_quick: bool) -> bool {
         self.settings.slower_than >= 0 && (!is_quick || self.settings.slower_than < QUICK_THRESHOLD)
     }
 
-    /// Records a command if it was slow. Its arguments from the position `secrets` on are redacted.
+    /// Records a command if it was slow. `address` and `name` are those of its client. The arguments from the index
+    /// `secrets` on are redacted.
     pub(crate) fn record(
         &mut self,
         took: Duration,

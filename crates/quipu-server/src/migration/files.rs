@@ -31,7 +31,8 @@ impl From<ImportError> for ImportStop {
 
 type ImportStep<T = ()> = Result<T, ImportStop>;
 
-/// Imports files, and directories with their manifest. A file with only commands continues the one before it.
+/// Imports RDB files, append-only files, and directories with a manifest. A file that has only commands continues the
+/// data set before it. `progress` is called after each item or command, and can end the import early.
 pub fn import_files(
     import: &mut Import,
     paths: &[PathBuf],
@@ -86,7 +87,7 @@ fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
     Ok(input.is_before(b"REDIS")? || input.is_before(b"VALKEY")?)
 }
 
-/// Returns the files that a path stands for, in order.
+/// Returns the path itself for a file, or the files in a directory's manifest, in the order of their import.
 fn expand_path(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
@@ -168,6 +169,7 @@ struct Dataset<'a, 'b> {
 }
 
 impl Dataset<'_, '_> {
+    /// Imports the files in order. If they were replayed in a scratch store, its content is then sent to the server.
     fn import(&mut self, files: &[PathBuf]) -> ImportStep {
         let is_aof =
             |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
@@ -185,7 +187,8 @@ impl Dataset<'_, '_> {
         }
     }
 
-    /// Chooses where commands run, before the first key is sent.
+    /// Prepares for replaying commands, on the first call: chooses between the server and a scratch store, and begins
+    /// the replay there. Call it before the first key is sent, if possible.
     fn expect_commands(&mut self, path: &Path) -> ImportStep {
         if std::mem::replace(&mut self.has_commands, true) {
             return Ok(());
@@ -213,6 +216,7 @@ impl Dataset<'_, '_> {
         }
     }
 
+    /// Imports one file: an RDB snapshot, commands, or a snapshot followed by commands.
     fn read_file(&mut self, path: &Path) -> ImportStep {
         let failed = |error| ImportStop::Failed(ImportError::File(path.to_path_buf(), error));
         let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
@@ -228,7 +232,7 @@ impl Dataset<'_, '_> {
             let command = match input.command() {
                 Ok(Some(command)) => command,
                 Ok(None) => break false,
-                // Redis ignores it, too.
+                // Redis also ignores an incomplete last command.
                 Err(Error::Incomplete(_)) if input.offset() > 0 => break true,
                 Err(error) => return Err(failed(error)),
             };

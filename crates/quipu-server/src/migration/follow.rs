@@ -67,7 +67,7 @@ struct FollowState {
     is_leaving: bool,
     /// True once the thread must end.
     is_stopped: bool,
-    /// True if everything is executed up to the end that the Redis has named.
+    /// True if, after `REPLICAOF NO ONE`, all changes up to the latest offset of the Redis have been applied here.
     is_confirmed: bool,
     /// True if the thread has given up.
     has_failed: bool,
@@ -97,8 +97,8 @@ impl FollowProgress {
         lock(&self.0)
     }
 
-    /// Stops the thread. During a snapshot it ends at once. After it, the thread first executes what the
-    /// Redis has changed so far, unless this is called again.
+    /// Handles `REPLICAOF NO ONE`, without waiting. Before the snapshot is complete, the thread stops at once. After
+    /// that, it first applies all changes that the Redis has made so far. A second call stops it at once.
     pub(crate) fn leave(self: Arc<Self>, source: Source) {
         let is_again = std::mem::replace(&mut self.state().is_leaving, true);
         if is_again || self.stage() == SyncStage::Ended || !self.state().has_snapshot {
@@ -317,7 +317,7 @@ impl FollowProgress {
     }
 }
 
-/// This server, as the thread reaches it.
+/// The follower thread's connection to this server, and the settings for connecting to the cluster's other servers.
 pub(crate) struct Loopback {
     /// A connection inside this process, which works whatever ports and passwords the server has.
     socket: UnixStream,
@@ -325,7 +325,7 @@ pub(crate) struct Loopback {
     /// The password of the other servers of a sharded cluster, and their TLS if they accept nothing else.
     password: String,
     tls: Option<Tls>,
-    /// The source's slots, if it has a part of a cluster's keys.
+    /// The slots that this server holds, if the keys are sharded. Only their keys are imported.
     slots: Option<Vec<RangeInclusive<u16>>>,
 }
 
@@ -505,7 +505,8 @@ impl Follower {
         Ok(import)
     }
 
-    /// Counts the other servers of a sharded cluster that have not replicated their slots.
+    /// Adds to the summary each other server of a sharded cluster that has not run `REPLICAOF`, or cannot be reached.
+    /// The keys of its slots are missing.
     fn report_unreplicated_servers(&self, import: &mut Import) -> Result<(), ImportError> {
         let Some(own) = &self.target.slots else {
             return Ok(());
@@ -530,7 +531,8 @@ impl Follower {
         Ok(())
     }
 
-    /// Connects to the Redis, and follows it until the link is lost.
+    /// Connects to the Redis, performs the `PSYNC` handshake, and applies its changes until the link is lost or the
+    /// thread must end.
     fn follow(&mut self, import: &mut Import) -> Result<(), FollowError> {
         let stream = self.source.connect(Duration::from_millis(INTERVAL))?;
         self.progress.state().link = Some(stream.as_fd().try_clone_to_owned()?);
@@ -690,7 +692,7 @@ impl Follower {
         Ok(())
     }
 
-    /// Waits until everything that has arrived is executed here.
+    /// Waits until this server has executed all commands sent to it, and then publishes the offset and the summary.
     fn apply_pending(&self, import: &mut Import) -> Result<(), ImportError> {
         import.wait_for_replies()?;
         self.publish_summary(import);

@@ -71,7 +71,8 @@ const FATAL: [&str; 7] = [
 /// Time for which the end of a migration waits until the linked sites have its data, in milliseconds.
 const WAIT_TIMEOUT: &[u8] = b"10000";
 
-/// Time without a removed key after which other sites have made room, and the maximum number of such waits.
+/// The time without a remote removal after which other sites are assumed to have finished evicting, and the maximum
+/// number of such waits.
 const QUIET: Duration = Duration::from_millis(500);
 const MAX_WAITS: usize = 10;
 
@@ -79,7 +80,7 @@ const EVICTED_HERE: &str = "the server has evicted keys, because its memory is f
 const EVICTED_ELSEWHERE: &str = "another site has evicted or deleted keys";
 const UNSYNCED_SITES: &str = "sites that do not have all data yet, and may evict keys";
 
-/// Numbers of keys since the server's start.
+/// The numbers of keys that were evicted since the server's start, by the server itself and by other sites.
 #[derive(Clone, Copy, Default)]
 struct Evicted {
     here: u64,
@@ -95,12 +96,12 @@ fn info_field(info: &str, name: &str) -> u64 {
 
 /// A command whose reply has not arrived.
 enum Awaited {
-    /// The beginning of a key.
+    /// The `RESTORE` of this key, or of its first chunk.
     Key(Vec<u8>),
-    /// More of a key.
+    /// A command that adds a further chunk of this key.
     More(Vec<u8>),
     Library,
-    /// A command of the source, with its name and key.
+    /// A command of the source, with a label of its name and key for the summary.
     Command(Vec<u8>),
     Exec,
     /// A command without which the import cannot continue.
@@ -137,17 +138,17 @@ pub struct Import {
     /// The database that the connection has selected, and the one of the source's commands.
     selected: u64,
     database: u64,
-    /// True while the server holds the TTLs that it receives.
+    /// True while the server [holds](super::state) the TTLs that it receives.
     is_replaying: bool,
     /// True if the server has the first chunk of the current key.
     has_first_chunk: bool,
-    /// The numbers of keys that were evicted before.
+    /// The server's eviction counts when they were last fetched.
     evicted: Evicted,
     summary: Summary,
 }
 
 impl Import {
-    /// Begins an import over a connection that is logged in.
+    /// Begins an import over a connection that is logged in. With `replaces`, existing keys are overwritten.
     pub fn new(server: RemoteConnection, replaces: bool) -> Result<Self, ImportError> {
         let mut import = Self::with_receiver(Receiver::Server(server), replaces);
         import.call(&[b"PING"])?;
@@ -276,7 +277,7 @@ impl Import {
         self.wait_for_replies()
     }
 
-    /// Removes all keys and libraries, and resets the summary.
+    /// Removes all keys from the server, and all libraries if the import has loaded any. Resets the summary.
     pub(super) fn flush_imported(&mut self) -> Result<(), ImportError> {
         self.send(&[REPLAY, b"0", b"FLUSHALL"], Awaited::Required)?;
         self.wait_for_replies()?;
@@ -299,7 +300,7 @@ impl Import {
         Ok(Evicted { here, elsewhere })
     }
 
-    /// Counts the keys that were evicted since the last call.
+    /// Adds the keys that were evicted since the last call to the summary.
     pub(super) fn count_evicted(&mut self) -> Result<(), ImportError> {
         let now = self.fetch_evictions()?;
         let before = std::mem::replace(&mut self.evicted, now);
@@ -358,7 +359,7 @@ impl Import {
         self.database = database;
     }
 
-    /// Imports a part of an RDB file of a version.
+    /// Imports one item of an RDB file. `version` is the file's RDB version.
     pub(super) fn add(&mut self, item: Item, version: u32) -> Result<(), ImportError> {
         match item {
             Item::Value(chunk) if !self.owns_key(&chunk.key) => Ok(()),
@@ -412,7 +413,7 @@ impl Import {
         Ok(())
     }
 
-    /// Adds elements to a collection.
+    /// Adds a further chunk of a large collection. Does nothing if the first chunk was left out.
     fn add_more(&mut self, chunk: &Piece, version: u32) -> Result<(), ImportError> {
         if !self.has_first_chunk {
             return Ok(());
@@ -479,7 +480,7 @@ impl Import {
         Ok(())
     }
 
-    /// Sends commands of an append-only file, or of a followed server. Several are a transaction.
+    /// Sends commands of an append-only file, or of a followed server. More than one command is sent as a transaction.
     pub(super) fn run(&mut self, commands: &[Texts]) -> Result<(), ImportError> {
         let is_transaction = commands.len() > 1;
         if is_transaction {
@@ -566,7 +567,7 @@ impl Import {
         }
     }
 
-    /// Counts a key as left out, and returns false, if there is no database with this number.
+    /// Returns true if a database with this number exists. Otherwise counts the key as left out.
     fn check_database(&mut self, database: u64, key: &[u8]) -> bool {
         let exists = database < DATABASES as u64;
         if !exists {
@@ -575,11 +576,12 @@ impl Import {
         exists
     }
 
+    /// Counts one key or command as left out in the summary.
     pub(super) fn leave_out(&mut self, reason: &str, name: &[u8]) {
         self.summary.leave_out(reason, name, 1);
     }
 
-    /// Sends a command for a database.
+    /// Sends a command for a database, wrapped in `QUIPU.REPLAY` during a replay.
     fn send_to(&mut self, database: u64, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
         if !self.is_replaying {
             return self.send_plain(database, args, kind);
@@ -700,7 +702,8 @@ impl Batch {
         self.is_open
     }
 
-    /// Adds a command. Returns the commands to apply together, without `MULTI` and `EXEC`.
+    /// Adds a command. Returns the commands to apply together, without `MULTI` and `EXEC`, or `None` inside a
+    /// transaction. A transaction that reaches [`MAX_TRANSACTION`] is returned in parts.
     pub(super) fn add(&mut self, command: Texts) -> Option<Vec<Texts>> {
         if is_named(&command, "multi") {
             self.is_open = true;

@@ -26,7 +26,8 @@ pub use summary::{LeftOut, Summary};
 /// The beginning of the result of a replication that has ended with a warning. The warning follows.
 pub const OK_WITH_WARNING: &str = "OK, but ";
 
-/// Reads a line of `CLUSTER NODES`: id, address, roles, five more fields, and the slots of a primary.
+/// Returns the address and the slots in a line of `CLUSTER NODES`, or `None` for a node without slots. A line has an
+/// id, an address, flags, five more fields, and then the slots.
 pub fn parse_cluster_node(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
     let fields: Vec<&str> = line.split(' ').collect();
     let address = fields.get(1)?.split('@').next()?.to_owned();

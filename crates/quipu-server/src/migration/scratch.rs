@@ -44,7 +44,7 @@ fn number(arg: &[u8]) -> usize {
 /// The store. It understands the commands that an import sends to a server.
 pub(super) struct Scratch {
     store: Store,
-    /// The database of scripts.
+    /// The selected database, for the commands that are sent without `QUIPU.REPLAY`, such as scripts.
     database: usize,
     replies: VecDeque<Reply>,
 }
@@ -89,6 +89,7 @@ impl Scratch {
         Ok(())
     }
 
+    /// Emulates `QUIPU.REPLAY DATABASE COMMAND...`. `BEGIN` and `END` have no effect.
     fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), ErrorReply> {
         let [database, call @ ..] = args else {
             return Ok(());
@@ -101,6 +102,7 @@ impl Scratch {
         Ok(quipu_store::replay(&mut self.store, database, call)?)
     }
 
+    /// Emulates `SCRIPT LOAD`, and ignores the other subcommands.
     fn script(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), ErrorReply> {
         match args {
             [name, text] if name.eq_ignore_ascii_case(b"load") => {

@@ -93,12 +93,14 @@ impl fmt::Display for Source {
     }
 }
 
+/// Sends a command, and does not wait for its reply.
 pub(super) fn request(output: &mut dyn Write, args: &[&str]) -> io::Result<()> {
     output.write_all(&encode(args))?;
     output.flush()
 }
 
-/// Reads a reply of one line. Empty lines before it are keepalives.
+/// Reads a reply of one line, and returns it without its type byte. Skips empty lines, which are keepalives. Fails on
+/// an error reply.
 pub(super) fn read_reply(input: &mut Input<impl Read>) -> Result<String, FollowError> {
     loop {
         match input.line()?.ok_or(FollowError::Closed)? {

@@ -1,4 +1,7 @@
 //! The server's state of migrations: the Redis that it follows, and the clients that replay commands.
+//!
+//! During a replay, the store *holds* TTLs: it records them, but expires no key, because a later command of the source
+//! may still use that key. The TTLs are *released* once no client replays commands any more.
 
 use std::fmt::Write;
 use std::io::ErrorKind;
@@ -77,7 +80,8 @@ impl Migration {
         Ok(())
     }
 
-    /// Logs the link's state. `held` are the server's ranges. Returns true if the replication has just ended.
+    /// Logs the link's state and newly left-out data, and makes the replication fail if the server's ranges, `held`,
+    /// have changed. Returns true if the replication has just ended.
     pub(crate) fn tick(&mut self, held: Vec<u16>, directory: &Path, logger: &mut Logger) -> bool {
         if !std::mem::replace(&mut self.has_started, true)
             && self.following.is_none()
@@ -171,7 +175,8 @@ impl Migration {
     }
 }
 
-/// Replies to `REPLICAOF NO ONE` if no Redis is followed, and forgets a replication ended by a restart.
+/// Returns the reply to `REPLICAOF NO ONE` while no Redis is followed. It has a warning if a restart has interrupted a
+/// replication. Removes the marker file, so the warning is given once.
 pub(crate) fn take_interruption(directory: &Path, logger: &Logger) -> String {
     let warning = interruption(directory);
     remove_marker(directory, logger);

@@ -54,7 +54,7 @@ impl LeftOut {
 }
 
 impl Summary {
-    /// Adds the result of another server.
+    /// Adds the result of another server. Every server loads the same libraries, so their number is not summed.
     pub fn add(&mut self, other: &Self) {
         self.keys += other.keys;
         self.libraries = self.libraries.max(other.libraries);

@@ -12,9 +12,9 @@ const MAX_PAUSE: u64 = 2000;
 /// The progress of one session. Times are those of the monotonic clock.
 #[derive(Clone, Copy)]
 pub(super) struct Backlog {
-    /// The site has read all that the log had at this time.
+    /// The site has read everything that the log contained at this time.
     complete_at: u64,
-    /// The end of the log at a later time, and that time. It stays until it is reached.
+    /// The end position of the log at a later time, and that time. It is replaced only after the site has reached it.
     awaited: Option<(u64, u64)>,
     /// The position of the latest message that was read, and the time at which it came.
     read: Option<(u64, u64)>,
@@ -40,6 +40,7 @@ impl Backlog {
         self.advance();
     }
 
+    /// Moves `complete_at` forward if the awaited position has been read.
     fn advance(&mut self) {
         // A session that has read nothing has begun at the end.
         let is_reached =
@@ -49,7 +50,8 @@ impl Backlog {
         }
     }
 
-    /// Returns true while old messages keep arriving. A partition must not stop local commands.
+    /// Returns true while old messages keep arriving. A site that receives nothing does not count as behind, because a
+    /// partition must not stop local commands.
     pub(super) fn is_behind(&self, now: u64) -> bool {
         now.saturating_sub(self.complete_at) > MAX_AGE
             && self

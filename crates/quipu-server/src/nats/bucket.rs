@@ -1,4 +1,5 @@
-//! The snapshot, as an object in a bucket: chunks on their own subject, and a *meta* message that names it.
+//! The snapshot of the shared log, as an object in a JetStream object store. Its chunks have a subject of their own,
+//! and a *meta* message names the current snapshot.
 //!
 //! A meta message is stored by compare-and-swap against the meta message that its author found at the start. Storing
 //! one therefore cancels all unfinished snapshots, whose chunks can then be deleted. The `put` of `async-nats` has no
@@ -46,6 +47,7 @@ const CANNOT_WRITE: &str = "cannot write a snapshot";
 /// The ids of objects, each with its number of chunks.
 type ChunkCounts = Vec<(String, usize)>;
 
+/// The object store that holds the snapshot of one shared log.
 pub(crate) struct Bucket {
     name: String,
     context: Context,
@@ -83,7 +85,8 @@ struct Listing {
 }
 
 impl Bucket {
-    /// Opens the bucket, and creates it if necessary. A new one gets the replicas and the size limit of the stream `log`.
+    /// Opens the bucket, and creates it if necessary. A new one gets the replicas and the size limit of the stream
+    /// `log`. `site` is `None` for a read replica, which writes nothing.
     pub(crate) async fn open(
         context: &Context,
         traffic: &Rc<Traffic>,
@@ -159,7 +162,7 @@ impl Bucket {
         Ok(())
     }
 
-    /// Opens the snapshot, and returns its first part. One that lacks chunks counts as none.
+    /// Opens the snapshot, and returns its first part. Returns `None` if there is no snapshot, or it lacks chunks.
     pub(crate) async fn load(&self) -> Result<Option<Vec<u8>>, NatsError> {
         if !self.fetch_listing().await?.is_complete {
             return Ok(None);
@@ -215,6 +218,7 @@ impl Bucket {
         Ok(())
     }
 
+    /// Begins an upload. If this site has left an unfinished one, all unfinished snapshots are removed first.
     async fn begin(&self) -> Result<Upload, NatsError> {
         let listing = self.fetch_listing().await?;
         let author = self.author.as_deref().unwrap_or_default();
@@ -277,7 +281,8 @@ impl Bucket {
         self.commit(&meta, listing.sequence).await
     }
 
-    /// Stores a meta message, and removes older chunks. Returns its sequence, or `None` if it lost a race.
+    /// Stores a meta message if the current one has the sequence number `replaces`, and removes the older chunks of all
+    /// other snapshots. Returns the new sequence number, or `None` if another site has replaced the message first.
     async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, NatsError> {
         let message = PublishMessage::build()
             .payload(meta.to_string().into())
@@ -344,6 +349,7 @@ impl Bucket {
         }
     }
 
+    /// Returns the sequence number and the content of the meta message, or 0 and null if there is none.
     async fn fetch_meta(&self) -> Result<(u64, Value), NatsError> {
         let message = self
             .traffic

@@ -43,6 +43,7 @@ pub(crate) struct Consumer {
     messages: Subscriber,
     /// The position of the last message.
     position: u64,
+    /// The number of messages that this consumer has received.
     delivered: u64,
     /// The messages and bytes that the current pull request can still deliver.
     pending_messages: usize,
@@ -148,7 +149,8 @@ impl Consumer {
             .ok_or_else(|| interrupted("the connection was lost"))
     }
 
-    /// Returns the message of the shared log, or `None` for a status.
+    /// Accounts for a message from the subscription. Returns the message of the shared log in it, or `None` for a
+    /// status message. Fails if a delivery was lost, or the status is an error.
     fn process(&mut self, message: Message) -> Result<Option<StoredMessage>, NatsError> {
         let description = message.description.as_deref().unwrap_or_default();
         match message.status.unwrap_or(StatusCode::OK) {

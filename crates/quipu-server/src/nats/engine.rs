@@ -1,4 +1,6 @@
-//! The requests to NATS JetStream.
+//! The connection to NATS JetStream, which executes a site's requests to the shared log.
+//!
+//! The log is one stream with a subject for each site. A *position* is a sequence number in that stream.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -64,7 +66,7 @@ pub(crate) enum NatsReply {
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
     Saved,
-    /// The request needs no reply.
+    /// Old messages were removed. The site awaits no reply, so it receives this as `Writable`.
     Trimmed,
 }
 
@@ -95,6 +97,7 @@ pub(crate) struct Engine {
     stream: Stream<()>,
     bucket: Bucket,
     traffic: Rc<Traffic>,
+    /// The subject to which this site appends.
     subject: String,
     /// Becomes true when the connection is lost.
     is_lost: watch::Receiver<bool>,
@@ -217,7 +220,8 @@ fn new_stream(name: &str, settings: &SharedLog, server_info: &ServerInfo) -> Con
     }
 }
 
-/// Refuses to begin a stream beside those of another number of ranges. It would differ from its cluster's.
+/// Fails if the stream `own` does not exist yet, and the shared log `name` has streams for another number of ranges. A
+/// new stream would then be separate from those of its cluster.
 async fn check_ranges(
     context: &Context,
     name: &str,
@@ -412,13 +416,15 @@ impl Engine {
         ))
     }
 
-    /// Fails if NATS is silent, or could lose messages. Returns the highest removed position.
+    /// Fails if NATS is silent, or could lose messages. Removes abandoned snapshots, and returns the highest removed
+    /// position.
     pub(crate) async fn check(&self) -> Result<u64, NatsError> {
         self.bucket.check().await?;
         self.highest_removed().await
     }
 
-    /// Returns the highest position that the stream no longer has. Fails if the stream could lose messages.
+    /// Returns the highest position that the stream no longer has, and records the stream's end for
+    /// [`Engine::is_behind`]. Fails if the stream could lose messages.
     pub(crate) async fn highest_removed(&self) -> Result<u64, NatsError> {
         let requested_at = monotonic();
         let state = self.info(false).await?.state;
@@ -456,6 +462,7 @@ impl Engine {
         Ok(message.map_or(0, |message| message.sequence))
     }
 
+    /// Executes one request of the site.
     pub(crate) async fn execute(&self, request: EngineRequest) -> Result<NatsReply, NatsError> {
         match request {
             EngineRequest::Append(after, message) => {
@@ -500,7 +507,7 @@ impl Engine {
         }
     }
 
-    /// Waits for the messages after a position. The consumer is reused if it stands there.
+    /// Waits for the messages after a position. The previous consumer is reused if it has stopped at that position.
     async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
         let mut current_consumer = self.current_consumer.lock().await;
         let consumer = if let Some(consumer) = current_consumer

@@ -31,7 +31,7 @@ use engine::{Engine, token};
 /// The timeout of messages whose loss has a fallback.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A connection to the engine.
+/// One connection to NATS, shared by the tasks that use it. After an error, a new session replaces it.
 pub(crate) struct NatsSession {
     pub(crate) engine: Engine,
     /// The subjects of the other ends of tunnels.
@@ -65,6 +65,7 @@ impl NatsSession {
         !self.is_over() && self.since.elapsed() >= SILENCE_TIMEOUT
     }
 
+    /// Returns true if the next session should begin only after a delay.
     pub(crate) const fn backs_off(&self) -> bool {
         self.backs_off.get()
     }
@@ -80,6 +81,7 @@ impl NatsSession {
         }
     }
 
+    /// Marks the session as over, and wakes its tasks so that they end.
     pub(crate) fn finish(&self) {
         self.is_over.set(true);
         self.end.notify_waiters();
@@ -95,7 +97,8 @@ impl NatsSession {
         format!("{}.witnesses", self.engine.name())
     }
 
-    /// Asks a site for a missing value, without a link. A lost request is repeated.
+    /// Sends a read replica's request to a site, without a link and without waiting. The replica repeats a lost
+    /// request.
     pub(crate) fn send_request(self: Rc<Self>, site: &str, request: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {

@@ -21,7 +21,7 @@ use crate::tasks::Boxed;
 /// The maximum wait for a reply on a busy connection.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
 
-/// The bytes a second from which a connection counts as busy. Heartbeats alone stay below it.
+/// The traffic from which a connection counts as busy, in bytes per second. Heartbeats alone stay below it.
 const BUSY: u64 = 16 << 10;
 
 /// The bytes that have crossed a connection.
@@ -39,11 +39,12 @@ impl Traffic {
         }
     }
 
+    /// Counts sent bytes whose arrival NATS has confirmed.
     pub(crate) fn record_confirmed(&self, bytes: usize) {
         self.confirmed.update(|confirmed| confirmed + bytes as u64);
     }
 
-    /// Waits for a reply. Fails after [`SILENCE_TIMEOUT`], unless other traffic explains the delay.
+    /// Waits for a reply. Fails after [`SILENCE_TIMEOUT`] without other traffic, and after [`MAX_WAIT`] in any case.
     pub(crate) async fn wait<T>(
         &self,
         reply: impl Future<Output = Result<T, NatsError>>,

@@ -1,4 +1,6 @@
-//! The messages that many tasks send over one connection. Heartbeats show that it works while they send none.
+//! A send queue that many tasks share for one connection. While it is idle, it sends heartbeats.
+//!
+//! A *frame* here is a length-prefixed message, not a batch of changes.
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;

@@ -1,4 +1,7 @@
-//! The wire format of links: the command that begins one, and its messages. Each has a length prefix.
+//! The wire format of links: the command that begins one, the proof of the secret, and the framing of messages.
+//!
+//! To *frame* a message is to prefix it with its length, as a little-endian `u32`. This is unrelated to the frames of
+//! changes in the WAL.
 
 use std::io;
 use std::time::Duration;
@@ -29,7 +32,7 @@ pub(crate) async fn send(
     writer.flush().await
 }
 
-/// Appends a message to the bytes of others, so that they can be sent together.
+/// Appends a length-prefixed message to `bytes`. Fails if its length does not fit into a `u32`.
 pub(crate) fn frame(bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
     frame_with(bytes, |mut bytes| {
         bytes.extend_from_slice(message);
@@ -37,7 +40,7 @@ pub(crate) fn frame(bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
     })
 }
 
-/// Appends a message that `append` encodes in place, without a copy.
+/// Like [`frame`], but `append` encodes the message in place, which saves a copy.
 pub(crate) fn frame_with(
     mut bytes: Vec<u8>,
     append: impl FnOnce(Vec<u8>) -> Vec<u8>,
@@ -91,7 +94,7 @@ async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
     Ok(content)
 }
 
-/// Limits the time of one step, such as a connection attempt or the arrival of the next byte.
+/// Limits one step to [`SILENCE_TIMEOUT`], such as a connection attempt or the arrival of the next byte.
 pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(SILENCE_TIMEOUT, step).await.unwrap_or_else(|_| {
         let message = format!("no answer for {} seconds", SILENCE_TIMEOUT.as_secs());
@@ -104,7 +107,8 @@ pub(crate) fn corrupt_message() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "a damaged message")
 }
 
-/// Returns the reason as an error. The kind says whether the other site must know it.
+/// Converts the reason for ending a link to an error. Its kind is `InvalidInput` if the reason must be sent to the
+/// other site.
 pub(crate) fn link_error(reason: Reason) -> io::Error {
     let kind = if reason.is_for_both {
         io::ErrorKind::InvalidInput
@@ -120,7 +124,7 @@ pub(crate) const COMMAND: &[u8] = b"QUIPU.LINK";
 /// The encoded beginning of the command.
 const BEGINNING: &[u8] = b"*2\r\n$10\r\nQUIPU.LINK\r\n";
 
-/// Returns the encoded first message of another site, if the input begins with one.
+/// Returns the encoded hello of another site, if the input begins with a complete `QUIPU.LINK` command.
 pub(crate) fn parse_link_command(input: &[u8]) -> Option<Vec<u8>> {
     if !input.starts_with(BEGINNING) {
         return None;

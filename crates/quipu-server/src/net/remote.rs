@@ -105,7 +105,7 @@ impl Remote {
         Some(args.into_iter().filter(|arg| !arg.is_empty()).collect())
     }
 
-    /// Connects, and completes the TLS handshake.
+    /// Connects, and completes the TLS handshake if TLS is configured. Does not log in.
     pub(crate) fn connect(&self) -> io::Result<BlockingStream> {
         let mut stream = self.connect_plain()?;
         stream.set_timeouts(CONNECT_TIMEOUT, CONNECT_TIMEOUT)?;
@@ -235,7 +235,8 @@ impl RemoteConnection {
         probed.stream.set_timeouts(timeout, timeout)
     }
 
-    /// Waits for replies as long as `server` answers other connections. A full disk holds up replies.
+    /// Makes later calls wait for a reply as long as `server` answers on a new connection. A server with a full disk is
+    /// alive, but can delay its replies indefinitely.
     ///
     /// # Errors
     /// The error of the socket.
@@ -244,7 +245,7 @@ impl RemoteConnection {
         self.set_timeout(PROBE_TIMEOUT)
     }
 
-    /// Sends a command, and returns the texts and numbers of its reply in order. Null has none.
+    /// Sends a command, and returns the strings and integers of its reply as a flat list. Nulls are left out.
     ///
     /// # Errors
     /// The error of the connection, or an error reply with the kind [`ErrorKind::Other`].

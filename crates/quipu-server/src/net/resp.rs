@@ -86,8 +86,8 @@ pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     }
 }
 
-/// Reads a command that begins with `*`, passes on its arguments, and returns its length. Fails with a
-/// [`Request`] that is not a command, maybe after some arguments.
+/// Parses a command that begins with `*`, calls `push` with each argument, and returns the command's length in bytes.
+/// Fails with [`Request::Partial`] or [`Request::Invalid`], possibly after some calls of `push`.
 #[inline]
 pub(crate) fn parse_array<'a>(
     buffer: &'a [u8],
@@ -156,7 +156,7 @@ enum ParsedNumber {
     Invalid,
 }
 
-/// Reads the number between the mark at `at` and the end of its line.
+/// Reads the number between the type byte at `at`, such as `*` or `$`, and the end of its line.
 #[inline]
 fn parse_number(buffer: &[u8], at: usize) -> ParsedNumber {
     let line = &buffer[at + 1..];
@@ -166,7 +166,8 @@ fn parse_number(buffer: &[u8], at: usize) -> ParsedNumber {
     )
 }
 
-/// Reads a line with a number of few digits, and returns its length. Returns `None` for any other line.
+/// The fast path for a non-negative number of few digits. Returns the number and the length of its line with the line
+/// ending, or `None` for any other line.
 #[inline]
 fn parse_short_number(line: &[u8]) -> Option<(i64, usize)> {
     if let [digit @ b'0'..=b'9', b'\r', _, ..] = line {
@@ -187,7 +188,7 @@ fn parse_short_number(line: &[u8]) -> Option<(i64, usize)> {
     None
 }
 
-/// Reads any number that [`parse_short_number`] does not. `at` is the position of the mark before `line`.
+/// Reads any number that [`parse_short_number`] does not. `at` is the position of the type byte before `line`.
 fn parse_long_number(line: &[u8], at: usize) -> ParsedNumber {
     let Some(end) = line.iter().take(MAX_LINE).position(|byte| *byte == b'\r') else {
         return if line.len() > 32 {
@@ -333,7 +334,8 @@ pub(crate) struct Writer {
     pub(crate) bytes: Vec<u8>,
     /// True for RESP3.
     pub(crate) is_resp3: bool,
-    /// The maximum size of `bytes`. It is 0 when a reply exceeds it, and `bytes` is incomplete after that.
+    /// The maximum size of `bytes`. It becomes 0 when a reply exceeds it. The writer is then *full*, and `bytes` is
+    /// incomplete.
     limit: usize,
 }
 
@@ -355,7 +357,7 @@ impl Writer {
         }
     }
 
-    /// Returns true if the buffer has `size` bytes, or must be sent earlier to leave room for the next reply.
+    /// Returns true if the buffer should be sent: it has `size` bytes, or half of its limit.
     #[inline]
     pub(crate) fn has_reached(&self, size: usize) -> bool {
         self.bytes.len() >= size.min(self.limit / 2)
@@ -375,7 +377,8 @@ impl Writer {
         self.bytes.shrink_to_fit();
     }
 
-    /// Makes room for more bytes. Returns false if they exceed the limit, or memory is exhausted.
+    /// Makes room for more bytes. Returns false, and marks the writer as full, if they exceed the limit or the
+    /// allocation fails.
     #[inline]
     fn reserve(&mut self, more: usize) -> bool {
         self.bytes.len() + more <= self.bytes.capacity().min(self.limit) || self.grow(more)
@@ -401,6 +404,7 @@ impl Writer {
         }
     }
 
+    /// Writes a type byte, a text and a line ending.
     fn line(&mut self, mark: u8, text: &[u8]) {
         if self.reserve(text.len() + 3) {
             self.bytes.push(mark);
@@ -417,6 +421,7 @@ impl Writer {
         }
     }
 
+    /// Writes a line with a type byte and a number, such as `:7` or `*2`.
     #[inline]
     fn head(&mut self, mark: u8, number: i64) {
         match u8::try_from(number) {
@@ -433,12 +438,12 @@ impl Writer {
         self.head(mark, i64::try_from(length).unwrap_or(i64::MAX));
     }
 
-    /// Writes a text that clients show as it is.
+    /// Writes a verbatim string of the format `txt`, which is a bulk string in RESP2.
     pub(crate) fn text(&mut self, text: &[u8]) {
         self.verbatim(*b"txt", text);
     }
 
-    /// Begins a message that is not a reply.
+    /// Begins a push message with `length` elements, which is an array in RESP2.
     pub(crate) fn push(&mut self, length: usize) {
         self.length(if self.is_resp3 { b'>' } else { b'*' }, length);
     }

@@ -1,4 +1,5 @@
-//! Messages that only the two ends of a connection see. They belong to format 6.
+//! *Signals*: the control messages of a link, such as acknowledgements and chunks. The server handles them itself, and
+//! the site's state machine never sees them. They exist since format 6.
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
@@ -42,11 +43,12 @@ pub(crate) enum Signal<'a> {
     },
     /// The site is stopping, and has sent all published messages.
     Closing,
-    /// The following published messages wait until the receiver has this encoded version of a range.
+    /// A stamp: the following published messages wait until the receiver has this encoded version of a range.
     After { range: u16, version: &'a Bytes },
     /// This many bytes of the other site's published messages wait here for their writes.
     Holding(u64),
-    /// The messages before this signal were published before the sender counted the subscribers of this barrier.
+    /// Confirms a *barrier*, the number that a site has given to a change of its subscriptions. The sender has applied
+    /// the change to all messages after this signal, and to none before it.
     Barrier(u64),
 }
 

@@ -1,4 +1,4 @@
-//! Both ends of a connection: plain, or encrypted by TLS.
+//! The read half and the write half of a connection: plain TCP, TLS, a Unix socket, or in memory.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -58,14 +58,14 @@ pub(crate) enum ReadEnd {
     Plain(OwnedReadHalf),
     Unix(unix::OwnedReadHalf),
     Tls(ReadHalf<TlsStream<TcpStream>>, TlsSession),
-    /// Nothing arrives. The other end is a part of this program.
+    /// The read half of an in-process client. A read never completes.
     Quiet,
 }
 
-/// An encrypted connection, as sites see it.
+/// The properties of a TLS connection that the handshake between sites needs.
 #[derive(Clone, Copy)]
 pub(crate) struct TlsSession {
-    /// Bytes that only both ends of this connection know.
+    /// The channel binding: key material that only the two ends of this connection know.
     pub(crate) binding: [u8; 32],
     /// True if the other end has shown a valid certificate.
     pub(crate) has_certificate: bool,
@@ -76,7 +76,7 @@ pub(crate) enum WriteEnd {
     Plain(OwnedWriteHalf),
     Unix(unix::OwnedWriteHalf),
     Tls(RefCell<WriteHalf<TlsStream<TcpStream>>>),
-    /// The bytes stay here. The other end is a part of this program.
+    /// The write half of an in-process client, which collects the bytes in a buffer.
     Memory(RefCell<Vec<u8>>),
 }
 
@@ -175,7 +175,8 @@ impl AsyncRead for ReadEnd {
 }
 
 impl WriteEnd {
-    /// Sends as much as the operating system accepts at once.
+    /// Writes as much as possible without waiting, and returns the number of bytes. Fails with `WouldBlock` if that is
+    /// none.
     #[inline]
     pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
@@ -197,7 +198,7 @@ impl WriteEnd {
         }
     }
 
-    /// Returns true if no encrypted bytes wait for the operating system.
+    /// Tries to flush the TLS buffer without waiting. Returns true if no bytes remain in it, or there is no TLS.
     #[inline]
     pub(crate) fn is_flushed(&self) -> bool {
         match self {

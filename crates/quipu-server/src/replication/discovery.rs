@@ -54,6 +54,7 @@ pub(crate) async fn exchange(
     }
 }
 
+/// Applies another server's announcement, and logs an error if that server has a different number of ranges.
 fn receive(server: &mut Server, announcement: &[u8]) {
     let Some(ranges) = &mut server.ranges else {
         return;
@@ -67,7 +68,7 @@ fn receive(server: &mut Server, announcement: &[u8]) {
     }
 }
 
-/// Announces the ranges of this server. A shard that lacks its data does not count yet.
+/// Announces the ranges of this server. A shard that has not caught up is not announced as ready for clients.
 async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), NatsError> {
     let announcement = {
         let mut server = server.borrow_mut();

@@ -1,6 +1,7 @@
-//! The beginning and the end of a link between sites.
+//! Establishing, authenticating and closing a link between sites.
 //!
-//! A link begins with a command on the client port. Both ends prove the secret without revealing it.
+//! The dialing site sends `QUIPU.LINK` with its hello to the other site's client port. Each end then answers the
+//! other's challenge with an HMAC, which proves that it has the cluster's secret without revealing it.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -62,7 +63,7 @@ impl Transport {
         }
     }
 
-    /// Returns bytes that only both ends know.
+    /// Returns the TLS channel binding, or no bytes without TLS.
     fn binding(self) -> Vec<u8> {
         self.tls()
             .map(|session| session.binding.to_vec())
@@ -70,7 +71,7 @@ impl Transport {
     }
 }
 
-/// Accepts the link of a site that has connected and sent `hello`.
+/// Authenticates a site that has connected and sent `hello`, and then runs the link until one end stops.
 pub(crate) async fn accept(
     shard: ShardHandle,
     mut reader: impl AsyncRead + Unpin,
@@ -82,7 +83,7 @@ pub(crate) async fn accept(
     let theirs = match read_hello(&hello) {
         Ok(theirs) => theirs,
         Err(error) => {
-            // The other end reports the difference.
+            // Send only the first byte of a hello, so that the other end can report the incompatibility.
             send(&mut writer, &ByteBuf::from([Hello::BEGIN])).await?;
             return Err(error);
         }
@@ -218,7 +219,8 @@ fn ends_after_hellos(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool 
         || ours.incarnation == theirs.incarnation && shard.global().config.peers.len() > 1
 }
 
-/// Connects to a site, with TLS if wanted. If it is optional, a site without TLS gets a plain connection.
+/// Connects to a site, with TLS if `tls-cluster` enables it. If TLS is optional and the handshake fails, it connects
+/// again without TLS.
 pub(crate) async fn connect(
     server: &ServerHandle,
     address: &str,
@@ -258,7 +260,8 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
     })
 }
 
-/// Returns the cluster's secret as the other site reads it from a settings file.
+/// Returns the secret for the handshake with a site. The first release parses a settings file differently, so it gets
+/// the [legacy secret](crate::config::LegacyCredentials) if there is one.
 fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
     let Config { secret, legacy, .. } = &shard.global().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
@@ -269,7 +272,8 @@ fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
     }
 }
 
-/// Exchanges messages until one end stops. If a reason prevents the link, both ends report it.
+/// Runs an authenticated link until one end stops. Returns at once if the sites are already linked. The reason for the
+/// end is logged, and also sent to the other site if it concerns both.
 async fn run(
     shard: &ShardHandle,
     mut reader: impl AsyncRead + Unpin,
@@ -372,9 +376,11 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
     }
 }
 
-/// Returns true if the error of a link through the shared log need not be logged. That is so if the shared log is
-/// unreachable, which is already logged, if the peer may not have noticed this site's new connection yet, or if a
-/// retry will give a more specific error.
+/// Returns true if the error of a link through the shared log need not be logged:
+///
+/// - The shared log is unreachable, which is already logged.
+/// - The peer may not have noticed this site's new connection yet.
+/// - The tunnel was closed, and a retry will give a more specific error.
 fn is_expected_error(shard: &Shard, error: &io::Error) -> bool {
     matches!(
         error.kind(),

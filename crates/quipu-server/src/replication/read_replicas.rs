@@ -1,7 +1,7 @@
-//! Published messages for read replicas.
+//! Pub/Sub for read replicas. They have no links, so sites send them published messages through NATS.
 //!
-//! A site sends one batch at a time, and waits until NATS has processed it. Sites do not know the read replicas,
-//! so these cannot slow a publisher down. One that misses a batch disconnects its subscribers.
+//! A site sends one batch at a time, and waits until NATS has processed it. Sites do not know their read replicas, so a
+//! read replica cannot slow a publisher down. A read replica that misses a batch disconnects its subscribers.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -40,7 +40,7 @@ const PART_TIMEOUT: u64 = 60_000;
 
 const FAILED: &str = "cannot pass on published messages";
 
-/// Several messages, each after its length, or a part of a large one.
+/// One part of a run of length-prefixed messages. A run that fits into one batch is both first and last.
 #[derive(Serialize, Deserialize)]
 struct PublishedBatch<'a> {
     site: &'a str,
@@ -58,7 +58,7 @@ struct BatchSender<'a> {
     inbox: String,
     replies: Subscriber,
     number: u64,
-    /// The size of a batch, in bytes.
+    /// The current maximum size of a batch, in bytes. It adapts to the round-trip time.
     limit: usize,
     min_round_trip: u64,
 }
@@ -156,7 +156,7 @@ impl BatchSender<'_> {
         Ok(true)
     }
 
-    /// Publishes messages, and adapts the batch size to their time. Returns false if no replica listens.
+    /// Publishes messages, and adapts the batch size to their round-trip time. Returns false if no replica listens.
     async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let engine = &self.session.engine;
         let begin = monotonic();
@@ -214,6 +214,7 @@ impl BatchSender<'_> {
 /// The state of the messages that a read replica has received from one site.
 #[derive(Default)]
 struct Publisher {
+    /// The number of the batch that is expected next.
     next: Option<u64>,
     /// The first parts of a large message, and the time of the latest one.
     partial: Vec<u8>,

@@ -50,7 +50,8 @@ pub(crate) async fn relay_all(server: ServerHandle) {
     }
 }
 
-/// Serves a route until its server has been gone for long. A connection outlasts missing announcements.
+/// Sends a route's messages to its server, and reconnects after errors. Ends once the server has been absent for
+/// [`ROUTE_TIMEOUT`]. An open connection is kept even if the server's announcements stop.
 async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
     let mut last_seen = monotonic();
@@ -134,6 +135,7 @@ impl RelayConnection<'_> {
         }
     }
 
+    /// Sends the feed's messages, stamps and lists of dropped messages as `QUIPU.RELAY` commands.
     async fn write_all(&self, mut writer: WriteEnd) -> io::Result<Infallible> {
         let mut sent_stamps = BTreeMap::new();
         loop {
@@ -166,6 +168,7 @@ impl RelayConnection<'_> {
         }
     }
 
+    /// Reads the replies, each of which acknowledges one message. Fails on `BUSY`, or on a reply to no message.
     async fn read_all(&self, mut reader: BufReader<ReadEnd>) -> io::Result<Infallible> {
         loop {
             let reply = read_reply(&mut reader).await?;
@@ -204,7 +207,8 @@ impl RelayConnection<'_> {
     }
 }
 
-/// Commits all shards, and returns the stamps that differ from those that were `sent` for their ranges.
+/// Commits all shards, and returns the stamps that have changed. `sent` has the latest stamp of each range, and is
+/// updated.
 fn new_stamps(server: &mut Server, sent: &mut BTreeMap<u16, Rc<[u8]>>) -> Vec<Rc<[u8]>> {
     let mut stamps = Vec::new();
     for shard in server.shards.iter_mut() {

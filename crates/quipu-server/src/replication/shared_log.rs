@@ -1,7 +1,7 @@
 //! `--shared-log`: frames through a log that NATS JetStream keeps, in place of connections between sites.
 //!
-//! The site decides what to append and to read. This module executes its requests, one session after the
-//! other: when a connection ends or a request fails, the site begins a new one.
+//! The site decides what to append and to read, and this module executes its requests. A *session* is one connection to
+//! NATS with its tasks. When the connection ends or a request fails, the site asks for a new session.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -74,7 +74,8 @@ async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<()
     }
 }
 
-/// Stops holding publishers back for read replicas.
+/// Marks the feed for read replicas as disconnected, so that publishers no longer wait for it. Its messages are dropped
+/// if one is in flight, or if a new connection `has_failed`.
 fn stall_read_replicas(shard: &ShardHandle, has_failed: bool) -> Result<(), ShardMoved> {
     shard.with(|shard, global| {
         shard
@@ -93,7 +94,8 @@ async fn notify_after_commits(shard: ShardHandle) -> Result<(), ShardMoved> {
     Ok(())
 }
 
-/// Connects to NATS, and starts the tasks of the session. Returns `None` if that fails.
+/// Connects to NATS, starts the tasks of the session, and notifies the site. Returns `None` if the connection fails.
+/// `was_down` is true if this is not the first attempt.
 async fn begin_session(
     shard: &ShardHandle,
     shared_log: &SharedLog,
@@ -144,7 +146,8 @@ async fn begin_session(
     Ok(Some(session))
 }
 
-/// Fails when the connection is lost or silent, or a stream could lose messages.
+/// Checks the streams periodically, and reports removed messages to the site. Fails when the connection is lost or
+/// silent, or a stream could lose messages.
 async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let check = async {
         loop {
@@ -159,6 +162,8 @@ async fn monitor_session(shard: ShardHandle, session: Rc<NatsSession>) -> Result
     }
 }
 
+/// Executes one request, and passes the reply to the site. While the WAL is unwritable, only replies to appends are
+/// passed on.
 async fn execute(
     shard: ShardHandle,
     session: Rc<NatsSession>,
@@ -173,7 +178,7 @@ async fn execute(
     Ok(notify_site(&shard, answer.as_reply()).await?)
 }
 
-/// Passes a reply of the engine to the site.
+/// Passes a reply of the engine to the site. Does nothing at a witness, which does not use the log.
 async fn notify_site(shard: &ShardHandle, reply: EngineReply<'_>) -> Result<(), ShardMoved> {
     if shard.global().config.is_witness() {
         return Ok(());

@@ -32,7 +32,7 @@ const READ_BUFFER: usize = 64 << 10;
 /// behind a window of data for longer than the election timeout.
 const HEARTBEAT_BYTES: usize = 4 << 10;
 
-/// The bytes that are being written.
+/// The batch that is being written. It outlives the writer's task, so that the end of the link can complete it.
 #[derive(Default)]
 pub(crate) struct WriteBatch {
     bytes: Vec<u8>,
@@ -40,7 +40,7 @@ pub(crate) struct WriteBatch {
 }
 
 impl WriteBatch {
-    /// Returns the bytes that must precede any further message.
+    /// Returns the unwritten part of the batch, which must precede any further message.
     pub(crate) fn rest(&self) -> &[u8] {
         &self.bytes[self.written..]
     }
@@ -53,7 +53,7 @@ struct NextBatch {
     keepalive: Option<Vec<u8>>,
 }
 
-/// Offers room to the site, and sends the queued messages.
+/// Repeatedly asks the site for messages to the peer `name`, and writes them in batches. Returns only with an error.
 pub(crate) async fn write_all(
     shard: &ShardHandle,
     writer: &mut SharedWriter,
@@ -135,7 +135,8 @@ pub(crate) async fn read_all(
         if let Received::Message(message) =
             shard.with(|shard, global| receive(shard, global, name, message))??
         {
-            // The other site would consider frames durable that are only in memory.
+            // Stop reading while the WAL is unwritable, or the other site would count frames as durable that are only
+            // in memory.
             while shard.get()?.wal.disk().has_error() {
                 sleep(RETRY_INTERVAL).await;
                 shard
@@ -154,7 +155,8 @@ pub(crate) async fn read_all(
     }
 }
 
-/// Takes the next bytes for a site, or returns the reason for which its link ends.
+/// Commits, asks this site for messages if the link has room or a heartbeat is due, and takes the next batch for the
+/// peer `name`. Fails if the link was closed.
 fn next_batch(
     shard: &mut Shard,
     global: &mut Global,

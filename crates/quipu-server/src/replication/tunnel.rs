@@ -1,4 +1,4 @@
-//! Links through NATS: a stream of bytes between two sites, as messages with numbers.
+//! Links through NATS. A *tunnel* is a byte stream between two sites, sent as numbered NATS messages.
 //!
 //! With a shared log, frames need no links, but heartbeats, requests to homes and published messages do.
 //!
@@ -24,7 +24,8 @@ use crate::tasks::spawn;
 /// The maximum number of bytes of one message.
 const MAX_MESSAGE: usize = 64 << 10;
 
-/// Maximum bytes that wait for a link. Only a release without flow control sends that many, and is cut off.
+/// The maximum number of received bytes that the link has not read yet. Only a release without flow control sends that
+/// many, and its tunnel then ends.
 const MAX_RECEIVED: usize = 48 << 20;
 
 /// The header with the subject for the bytes to the site that begins a link.
@@ -64,7 +65,8 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
     Ok(spawn_tunnel(session, messages, [local, remote.into()]))
 }
 
-/// Accepts the links of other sites until the session ends.
+/// Accepts the links of other sites until the session ends. It also receives the requests of read replicas, which
+/// arrive on the same subject.
 pub(crate) async fn accept_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,
@@ -157,6 +159,7 @@ fn spawn_tunnel(
     (incoming, outgoing)
 }
 
+/// Publishes the link's outgoing bytes as numbered messages to the subject `remote`.
 async fn send_all(
     client: &Client,
     mut reader: DuplexStream,
@@ -177,7 +180,8 @@ async fn send_all(
     Ok(())
 }
 
-/// Receives bytes until a message is missing. An empty one says that nobody listens at the other end.
+/// Passes received bytes to the link, until a message is missing or empty. An empty message means that the other end
+/// has closed the tunnel, or no longer listens.
 async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else {

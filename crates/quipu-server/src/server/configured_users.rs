@@ -1,7 +1,9 @@
-//! The users in a site's configuration, and when they replace those of the cluster.
+//! The users in a site's configuration, and the rules for when they replace the cluster's stored users.
 //!
-//! Users belong to the cluster, but each site has its own ACL file or `user` lines. A site applies them at its start
-//! only if the operator has changed them there. Otherwise every restart would undo the changes made at other sites.
+//! Users are replicated data, but each site has its own *source* of users: an ACL file or `user` lines. A site applies
+//! its source at startup only if the operator has changed it. Otherwise every restart would undo the changes made at
+//! other sites. To detect a change, the store records the source that each site has last *applied*, and the *latest*
+//! source that any site has loaded or saved.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -44,14 +46,15 @@ impl Pending {
         }
     }
 
-    /// Returns the users that are in effect until the range is ready, or `None` if the stored ones are.
+    /// Returns the configured users if they are in effect until the range is ready, or `None` if the stored ones are.
     pub(super) fn provisional_users(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
         (site.is_loading() || self.must_replace_stored(site)).then_some(&self.source.users)
     }
 }
 
 impl Server {
-    /// Reads the configured users for a range that has just been opened. They take effect at once.
+    /// Reads the configured users for a range that has just been opened, and applies them once the range is ready.
+    /// Until then, [`Pending::provisional_users`] decides which users are in effect.
     pub(crate) fn load_configured_users(&mut self, range: u16) -> Result<(), UserError> {
         let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
         if source.kind == UserSourceKind::File
@@ -119,7 +122,7 @@ impl Server {
             return;
         }
 
-        // A client that came early may have logged in by rules that the cluster does not have.
+        // A client that logged in under the provisional users may have used rules that the cluster does not have.
         let users = self.acl.users();
         let is_outdated = |client: &&Rc<Client>| {
             let name = client.user();
@@ -149,6 +152,8 @@ impl Server {
         }
     }
 
+    /// Replaces the stored users if the source has changed, or else only records the source as applied. Then propagates
+    /// a changed `requirepass`. Does nothing at a read replica.
     fn apply_to_store(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
         let site = &self.shards.get(range).ok_or(UserError::RangeMoved)?.site;
         let source = &pending.source;
@@ -185,6 +190,7 @@ impl Server {
         self.replace_users(range, &source)
     }
 
+    /// Replaces all stored users with those of a source, and records the source as the latest.
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
         let site = &self.shards.get(range).ok_or(UserError::RangeMoved)?.site;
         let before = stored_users(self.acl.catalog(), site);
@@ -211,7 +217,7 @@ impl Server {
         Ok(())
     }
 
-    /// Writes all users into the ACL file.
+    /// Writes all users into the ACL file, and records it as the latest source.
     pub(crate) fn save_acl_file(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
         let source = UserSource::saved(UserSourceKind::File, self.acl.users().text());
         file::write(path, &source.text)?;
@@ -219,7 +225,8 @@ impl Server {
         Ok(())
     }
 
-    /// Returns the `user` lines that `CONFIG REWRITE` must write. `None` if those of the file are current.
+    /// Returns the `user` lines that `CONFIG REWRITE` must write. Returns `None` if the configured lines are current or
+    /// invalid, an ACL file is used, or the site is loading.
     pub(crate) fn changed_user_lines(&self) -> Option<String> {
         let catalog = self.acl.catalog();
         let config = &self.global.config;
@@ -242,7 +249,7 @@ impl Server {
         }
     }
 
-    /// Makes the site's password the only one of `default`, if that user has passwords of its own.
+    /// Makes `requirepass` the only password of the stored user `default`, unless that user needs no password.
     pub(crate) fn apply_password(&mut self) -> Result<(), UserError> {
         let first = self.shards.first();
         let stored = stored_users(self.acl.catalog(), &first.site).remove(DEFAULT);
@@ -254,7 +261,8 @@ impl Server {
         self.store_users(first.range(), &[(DEFAULT, Some(&default))])
     }
 
-    /// Passes a changed `requirepass` on to `default`, if that user has the site's former one among its passwords.
+    /// Replaces the site's previous `requirepass` with the current one among the passwords of `default`, if it is
+    /// there.
     fn propagate_password_change(&mut self, range: u16) -> Result<(), UserError> {
         let Some(password) = &self.global.config.password else {
             return Ok(());
@@ -277,7 +285,8 @@ impl Server {
         Ok(())
     }
 
-    /// Records the hash of the site's password if `default` has it. The other sites then know that hash anyway.
+    /// Records the hash of `requirepass`, so that a later start can detect a change. It is recorded only if `default`
+    /// has that password, because the other sites then know the hash anyway.
     pub(super) fn record_password(&mut self, range: u16) {
         let Some(password) = &self.global.config.password else {
             return;
@@ -292,7 +301,7 @@ impl Server {
         }
     }
 
-    /// Records that the cluster's users are those of a source.
+    /// Records a source as the cluster's latest one, and as applied by this site. Does nothing at a read replica.
     fn record_latest(&mut self, range: u16, source: &UserSource) {
         if let Some(shard) = self.shards.get_mut(range)
             && !shard.site.is_read_replica()

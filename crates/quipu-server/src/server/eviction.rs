@@ -16,13 +16,14 @@ const TIME_SLICE: Duration = Duration::from_micros(500);
 /// policy removes first, and its cost does not grow with the number of ranges.
 #[derive(Default)]
 pub(super) struct EvictingRange {
+    /// The range that was chosen last.
     range: u16,
-    /// The position of the shard that was compared last.
+    /// The index of the shard that was compared last.
     candidate: usize,
 }
 
 impl EvictingRange {
-    /// Returns the range that evicts next, or `None` if no range has a key to remove.
+    /// Chooses the range that evicts next. Returns `None` if there are several ranges and none has a key to evict.
     fn choose(&mut self, shards: &mut Shards) -> Option<u16> {
         if !shards.has_several() {
             return Some(shards.first().range());
@@ -31,6 +32,7 @@ impl EvictingRange {
         let ranked = |shard: &mut Shard| Some((shard.eviction_rank()?, shard.range()));
         let count = shards.iter().count();
         let latest = shards.get_mut(self.range).and_then(ranked);
+        // The candidate is the next other shard, in round-robin order, that has a key to evict.
         let candidate = (0..count).find_map(|_| {
             self.candidate = (self.candidate + 1) % count;
             shards
@@ -40,6 +42,7 @@ impl EvictingRange {
                 .and_then(ranked)
         });
 
+        // The lower rank evicts.
         (_, self.range) = latest.into_iter().chain(candidate).min()?;
         Some(self.range)
     }
@@ -53,7 +56,7 @@ pub(crate) fn make_room(server: &mut Server, range: u16) {
     }
 }
 
-/// Rechecks a range whose memory was full. Returns true if there is room now.
+/// Runs the eviction again if a range's memory is full. Returns true if it was full and no longer is.
 #[cold]
 pub(crate) fn recheck_if_full(server: &mut Server, range: u16) -> bool {
     let is_full = |server: &Server| server.shards.get(range).is_some_and(Shard::is_full);
@@ -88,7 +91,7 @@ pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
     }
 }
 
-/// Returns true while eviction must wait: memory is being freed, or clients are paused.
+/// Returns true while eviction must wait in any shard: memory is about to be freed, or clients are paused.
 pub(crate) fn is_eviction_blocked(server: &Server) -> bool {
     server
         .shards

@@ -81,7 +81,7 @@ impl ShardHandle {
         .map_err(|_| ShardMoved)
     }
 
-    /// Calls a function with the shard and the global state.
+    /// Calls a function with the shard and the global state. Fails if the shard has moved away.
     pub(crate) fn with<T>(
         &self,
         f: impl FnOnce(&mut Shard, &mut Global) -> T,
@@ -92,7 +92,8 @@ impl ShardHandle {
             .map(|(shard, global)| f(shard, global))
     }
 
-    /// Passes an event to the site once no script is paused: the store must not change before its end.
+    /// Passes an event to the site, and then refreshes the users. Waits first until no script is paused, because the
+    /// store must not change during a script.
     pub(crate) async fn step(&self, input: Input<'_>) -> Result<(), ShardMoved> {
         wait_for_script(&self.server).await;
         self.with(|shard, global| shard.step(global, input))?;

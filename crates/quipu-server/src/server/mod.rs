@@ -64,11 +64,12 @@ pub(crate) struct Server {
     pub(crate) http: HttpCounters,
     pub(crate) quotas: Quotas,
     pub(crate) startup: Startup,
-    /// Takes connections from threads of this process, each with the user that it is logged in as.
+    /// Passes in-process connections to the listener, each with the name of its user. `REPLICAOF` uses one.
     pub(crate) own_connections: mpsc::Sender<(UnixStream, String)>,
-    /// Ends the server.
+    /// Notified to begin a clean stop, as by `SHUTDOWN`.
     pub(crate) stop: Rc<Notify>,
     evicting: EvictingRange,
+    /// The shards' metadata versions after the latest [`Server::merge_shared`].
     merged: Merged,
     /// The configured users of each range that has not applied them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
@@ -81,7 +82,7 @@ pub(crate) struct Startup {
     pub(crate) port: u16,
     /// The memory that was allocated before the data was read, in bytes.
     pub(crate) memory: u64,
-    /// True if the port answers scrapers on other machines.
+    /// True if the client port serves Prometheus metrics to other machines.
     pub(crate) has_open_metrics: bool,
 }
 
@@ -159,7 +160,7 @@ impl Server {
         self.shards.first().site.now()
     }
 
-    /// Does the periodic work of one shard. The first one also does that of the whole server.
+    /// Does the periodic work of one shard. The tick of the first shard also does the server-wide work.
     pub(crate) fn tick(&mut self, range: u16) {
         if range == self.shards.first().range() && !self.global.script.is_paused() {
             self.refresh_users();
@@ -184,7 +185,8 @@ impl Server {
         }
     }
 
-    /// Enforces the limits on clients, and samples the traffic rates.
+    /// Enforces the memory limit of all clients. Once a second, it also samples the traffic rates, checks each client's
+    /// buffers, and closes idle clients.
     fn tick_clients(&mut self) {
         let global = &mut self.global;
         let Counters {
@@ -213,7 +215,8 @@ impl Server {
         }
     }
 
-    /// Releases a batch of held TTLs unless a client replays commands, and checks on the followed Redis.
+    /// Does the periodic work of [migrations](crate::migration::state): releases a batch of held TTLs unless a client
+    /// is replaying commands, and logs the state of the followed Redis.
     fn tick_migration(&mut self) {
         let Global {
             migration,
@@ -299,7 +302,8 @@ impl Server {
         }
     }
 
-    /// Removes a shard that no task uses any more.
+    /// Removes a shard that no task uses any more. Invalidates all tracked keys, and disconnects the subscribers of its
+    /// shard channels.
     pub(crate) fn remove_shard(&mut self, range: u16) {
         self.shards.remove(range);
         self.global.broker.set_pressure(range, Pressure::default());

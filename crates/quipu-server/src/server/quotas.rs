@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The size of a burst: the time for which a client may accumulate unused rate, in microseconds.
+/// The burst allowance, in microseconds: an idle account may use this much of its rate at once.
 const BURST: u64 = 2_000_000;
 
 /// The owner of a quota.
@@ -12,7 +12,7 @@ pub(crate) enum Account {
     Client(String),
     /// A key, which all its writers share.
     Key(Vec<u8>),
-    /// A page that is present at a key. Other users can see its id, so the id alone does not name it.
+    /// A web page's presence entry at a key. Other users can see the page's id, so the account includes the user.
     Presence {
         user: Option<String>,
         client: String,
@@ -47,7 +47,7 @@ impl Quotas {
         is_allowed
     }
 
-    /// Counts operations even if the rate is used up.
+    /// Counts operations even if the rate is used up. Does nothing if `rate` is 0.
     pub(crate) fn charge(&mut self, account: Account, operations: u64, rate: u64, now: u64) {
         let Some(cost) = (operations * 1_000_000).checked_div(rate) else {
             return;

@@ -1,4 +1,6 @@
-//! The state that all ranges of a server share: users and functions. If they differ, the latest change wins.
+//! Keeps users and function libraries the same in all ranges of a sharded server.
+//!
+//! Each range stores and replicates its own copy. Each entry has a *revision*, and the latest revision wins.
 
 use quipu_site::{MetadataVersion, Site};
 use quipu_store::Revisions;
@@ -14,7 +16,8 @@ const FIELDS: [&[u8]; 3] = [b"\0user ", b"\0function ", b"\0aclfile"];
 pub(crate) type Merged = Vec<(MetadataVersion, u8)>;
 
 impl Server {
-    /// Copies the latest users and functions to all shards, if those of any shard have changed.
+    /// Copies the latest users and functions to all shards, if those of any shard have changed. Skips a shard that is
+    /// being released. Does nothing without sharding, or while a script is paused.
     pub(crate) fn merge_shared(&mut self) {
         let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else {
             return;
@@ -39,7 +42,7 @@ impl Server {
         }
     }
 
-    /// Copies the shared state to a shard that has loaded its data, including legacy entries without revisions.
+    /// Copies the users and functions to a newly acquired shard, including legacy entries without revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.latest_revisions();
         let first = &self.shards.first().site;
@@ -71,6 +74,7 @@ impl Server {
             .map(|shard| &shard.site)
     }
 
+    /// Returns the latest revision of each entry in any loaded shard.
     fn latest_revisions(&self) -> Revisions {
         let mut latest = Revisions::default();
         for site in self.loaded_sites() {
@@ -79,6 +83,7 @@ impl Server {
         latest
     }
 
+    /// Returns the sorted metadata versions of all loaded shards. Comparing two results detects a change.
     fn metadata_versions(&self) -> Merged {
         let version = |site: &Site| (site.metadata_version(), site.format());
         let mut state: Merged = self.loaded_sites().map(version).collect();

@@ -1,7 +1,8 @@
 //! The site that this server names as the master to clients of Redis Sentinel.
 //!
-//! It is the home, or the leader of an elected one, because such programs expect all clients at one server.
-//! Each site chooses on its own. One that is cut off names none, so that clients ask the others.
+//! The master is the fixed home or the elected leader, because Sentinel clients expect to share one server. Each site
+//! chooses independently. A site that is partitioned from the others names no master, so that clients ask the next
+//! server.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -38,6 +39,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
+    /// Splits a member's announced address into host and port. The port is 0 if the address has none.
     fn new(name: String, address: &str) -> Self {
         let (host, port) = SharedLog::direct(address)
             .rsplit_once(':')
@@ -49,7 +51,8 @@ impl Member {
         }
     }
 
-    /// Returns true if a client that has connected to the address `reached` can use this member's host.
+    /// Returns true if a client that has connected to the address `reached` can use this member's host. No client can
+    /// use a wildcard address, and only a client on this machine can use loopback.
     fn has_usable_host(&self, reached: Option<IpAddr>) -> bool {
         let is_local_client = reached.is_none_or(|reached| reached.is_loopback());
         match self.host.parse::<IpAddr>() {
@@ -143,7 +146,7 @@ pub(crate) const fn is_master_down(server: &Server) -> bool {
     server.sentinel.is_down
 }
 
-/// Returns the master for a client.
+/// Returns the master with the address that a client should use, or `None` if this site names no master.
 pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
     if !server.sentinel.has_master {
         return None;

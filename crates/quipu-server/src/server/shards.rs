@@ -73,7 +73,8 @@ impl Shards {
         self.iter().map(number).sum()
     }
 
-    /// Returns the long site names, which replace their hashes in text for operators.
+    /// Returns the full names of the sites whose names are too long for a `NodeName`. Text for operators shows them in
+    /// place of their hashes.
     pub(crate) fn long_names(&self) -> SiteNames {
         let mut names = SiteNames::default();
         for shard in self.iter() {

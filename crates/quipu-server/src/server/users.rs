@@ -12,6 +12,7 @@ use crate::shard::script::gauges;
 /// The first format in which `FLUSHALL` leaves the reserved key.
 const MIN_FORMAT: u8 = 5;
 
+/// The error for a change of users while the site's provisional users are in effect.
 const AWAITS_MEMBERS: &str = "LOADING this site uses its own ACL file until it has caught up with all members: \
     change users at another site, or run ACL LOAD";
 
@@ -118,7 +119,8 @@ impl Server {
         AclCheck::new(&mut self.acl, &self.global, now)
     }
 
-    /// Changes the users of a range, or removes those without rules, at all sites.
+    /// Writes users to the store of a range, from where they replicate to all sites, and reloads the users. A user that
+    /// is given as `None` is removed.
     pub(crate) fn store_users(
         &mut self,
         range: u16,
@@ -153,7 +155,7 @@ impl Server {
         Ok(())
     }
 
-    /// Applies pending users, and reads the users again if they may have changed.
+    /// Applies pending users, and reloads the users if they may have changed.
     pub(super) fn refresh_users(&mut self) {
         self.apply_pending_users();
         if self.acl.is_outdated(&self.shards.first().site) {
@@ -161,7 +163,8 @@ impl Server {
         }
     }
 
-    /// Reads the users, and disconnects clients whose users no longer exist, or have lost their channels.
+    /// Reloads the users from the first shard, and gives every shard the new guard for scripts. Disconnects the clients
+    /// whose user no longer exists, or may no longer use a channel that they subscribe to.
     pub(crate) fn reload_users(&mut self) {
         let Self {
             acl,

@@ -35,7 +35,7 @@ impl Backpressure {
         Rc::clone(&self.cleared)
     }
 
-    /// Call this after a write. It makes further writes wait if the uncommitted changes are large.
+    /// Makes further writes wait if the uncommitted changes are large. Call this after each write.
     #[inline]
     pub(crate) fn record_write(&mut self, site: &Site) {
         if site.pending_bytes() > MAX_UNCOMMITTED {
@@ -43,7 +43,7 @@ impl Backpressure {
         }
     }
 
-    /// Decides whether writes may continue, after a commit or a sync.
+    /// Turns backpressure on or off after a commit or a sync. Requests a sync if too much of the WAL is unsynced.
     pub(super) fn update(&mut self, site: &Site, wal: &FileWal, max_memory: u64) {
         let is_unsynced = wal.end().since(wal.synced()) > max_unsynced(max_memory);
         // A disk that fails makes the server refuse writes instead.

@@ -20,7 +20,10 @@ use crate::storage::wal::FileWal;
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Shard {
-    /// Appends the changes since the last commit to the WAL as one frame, and wakes the links.
+    /// Appends the changes since the last commit to the WAL as one frame, and hands the WAL to the disk.
+    ///
+    /// It also sends pending keyspace events and invalidations, wakes the links, releases the replies that are durable,
+    /// and updates the backpressure. It does nothing while a script is paused.
     pub(crate) fn commit(&mut self, global: &mut Global) {
         if global.script.is_paused() {
             // All changes of a script are in one frame.
@@ -61,7 +64,8 @@ impl Shard {
         self.share_excluded_memory(global);
     }
 
-    /// Moves a large transaction's or script's complete frames to disk. It cannot yield, so this blocks.
+    /// Writes the complete frames of a running transaction or script to disk, if its pending changes are too large. A
+    /// transaction cannot yield, so this blocks the thread until they are synced or [`SYNC_TIMEOUT`] has passed.
     #[inline]
     pub(crate) fn spill(&mut self, config: &Config) {
         if self.site.pending_bytes() as u64 > max_unsynced(config.max_memory) {
@@ -106,7 +110,8 @@ impl Shard {
         !self.held_replies.is_empty()
     }
 
-    /// Sends the replies that no longer have to wait. A sale from a stock is always on disk before its reply.
+    /// Sends the held replies whose changes are durable. While a change of escrow rights is unsynced, only synced data
+    /// counts as durable, whatever `--fsync` says.
     fn release_replies(&mut self, config: &Config) {
         if self.held_replies.is_empty() {
             return;
@@ -128,7 +133,7 @@ impl Shard {
         self.held_replies.release(done, is_stuck);
     }
 
-    /// Resumes everything that waits for the disk. Call this after it has written or synced something.
+    /// Resumes everything that waits for the disk. Call this after the disk has written or synced something.
     pub(crate) fn on_disk_progress(&mut self, global: &mut Global) {
         if self.site.leadership().is_some() && !global.script.is_paused() {
             self.step(global, Input::Poll);
@@ -170,7 +175,8 @@ impl Shard {
         }
     }
 
-    /// Runs a step of the site, and applies its effects. Returns true if the WAL has grown.
+    /// Runs a step of the site, and applies its effects. Before the effects, it sends the invalidations, keyspace
+    /// events and published messages that the step has made due. Returns true if the WAL has grown.
     pub(super) fn drive(
         &mut self,
         global: &mut Global,
@@ -253,6 +259,8 @@ impl Shard {
         }
     }
 
+    /// Queues a message on the link to a site, and drops it if there is no link. A read replica has no links, and sends
+    /// through NATS instead.
     fn send(&mut self, global: &mut Global, name: NodeName, message: Rope) {
         global.counters.sent_to_sites += message.len() as u64;
         if self.site.is_read_replica() {
@@ -284,7 +292,7 @@ impl Shard {
         successor
     }
 
-    /// Sets the store's clock, unless a script is paused: time stands still for a script.
+    /// Sets the store's clock, unless a script is paused. A script sees one time from its start to its end.
     pub(crate) fn set_time(&mut self, global: &Global) {
         if !global.script.is_paused() {
             self.site.set_time(now());
@@ -299,7 +307,7 @@ impl Shard {
         }
     }
 
-    /// Does the periodic work, every tenth of a second.
+    /// Does the periodic work, every 100 ms. While a script is paused, it skips everything that can change the store.
     pub(crate) fn tick(&mut self, global: &mut Global) {
         self.wal.disk().set_voter(self.site.leadership().is_some());
         // Any site can become a leader, and begin long work, before its next tick.
@@ -369,6 +377,7 @@ impl Shard {
         self.logger.read_names(&self.site);
     }
 
+    /// Logs the warnings of the disk threads, and the start or end of a WAL failure.
     fn log_disk_errors(&mut self) {
         let disk = self.wal.disk();
         let error = if disk.has_error() {
@@ -401,7 +410,7 @@ impl Shard {
         }
     }
 
-    /// Removes some expired keys. Returns true if there may be more.
+    /// Removes a batch of expired keys, and commits. Returns true if there may be more.
     pub(crate) fn expire(&mut self, global: &mut Global) -> bool {
         if global.script.is_paused() {
             return false;
@@ -414,7 +423,8 @@ impl Shard {
         has_more
     }
 
-    /// Saves the next chunk of a snapshot. Returns false if there is none, or enough wait for the disk.
+    /// Commits, and passes the next chunk of a running snapshot to the disk. Returns false, and does nothing, if no
+    /// snapshot is running, too many chunks are queued, or a script is paused.
     pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global) -> bool {
         if global.script.is_paused() || !self.site.is_snapshotting() || !self.wal.disk().has_room()
         {
@@ -426,7 +436,7 @@ impl Shard {
         true
     }
 
-    /// Frees the frames in memory that all linked sites have. Others receive them from the WAL's files.
+    /// Frees the cached frames that all linked sites have. Unlinked sites later get them from the WAL's files.
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
         let needed = linked.map(|(_, peer)| peer.confirmed_offset()).min();

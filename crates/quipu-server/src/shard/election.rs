@@ -1,4 +1,5 @@
-//! The elected home of a shard, as its operator and its subscribers see it.
+//! Watches the elected home of a shard. It logs changes of the leader and the voters, disconnects the subscribers that
+//! depended on a former leader, and describes problems for `INFO`. The election itself is in `quipu_site`.
 
 use std::collections::VecDeque;
 
@@ -14,10 +15,10 @@ use crate::storage::wal::FileWal;
 /// The time for which a change of the leader counts as recent, in milliseconds.
 const RECENT: u64 = 15 * 60_000;
 
-/// The time for which subscriptions wait for a leader, in milliseconds. Decisions wait as long.
+/// The time for which subscriptions wait for a leader, in milliseconds. Coordinated commands wait equally long.
 const MAX_VACANCY: u64 = 5000;
 
-/// The time for which a home must have been fixed before the log says so, in milliseconds.
+/// The time for which advice about a fixed home must apply before it is logged, in milliseconds.
 const ADVISE_AFTER: u64 = 5000;
 
 const IGNORED_FLAG: &str = "--failover has no effect, because this cluster exists with a fixed home: run \
@@ -27,7 +28,7 @@ const FIXED: &str = "the home is fixed, so locks, pops and scripts fail while it
 const AWAITS_VOTERS: &str =
     "the home is fixed until there are three voters: add sites, or a --witness";
 
-/// The problem of a home that was elected, and has become a fixed one without an operator's command.
+/// The problem that is reported when an elected home has become fixed because too few sites are left.
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
     resume once a third site or a witness has joined, and `quipu home SITE --fixed` keeps a fixed home";
 
@@ -48,10 +49,10 @@ pub(crate) struct ElectionWatch {
     vacant_since: Option<u64>,
     /// The voters that were logged last. There are none while the home is fixed.
     voters: Vec<Voter>,
-    /// The number of leaders since the start, and the monotonic times of the recent ones.
+    /// The number of new leaders since the start, and the monotonic times at which the recent ones appeared.
     changes: u64,
     recent: VecDeque<u64>,
-    /// The synced position of the WAL, and the monotonic time since which an fsync is due without advancing it.
+    /// While an fsync is due: the WAL's synced position, and the monotonic time since which it has not advanced.
     pending_sync: Option<(WalOffset, u64)>,
     /// The advice about a fixed home, and the monotonic time since which it applies.
     advice: Option<(&'static str, u64)>,
@@ -81,7 +82,8 @@ impl ElectionWatch {
         (self.changes, self.recent.len())
     }
 
-    /// Returns true if the WAL cannot be written, or an fsync has taken more than `timeout` milliseconds.
+    /// Returns true if the WAL cannot be written, or a due fsync has made no progress for `timeout` milliseconds. It
+    /// measures that time across calls, so call it at each tick.
     pub(super) fn is_disk_stuck(&mut self, site: &Site, wal: &FileWal, timeout: u64) -> bool {
         let synced = wal.synced();
         let now = monotonic();
@@ -144,6 +146,7 @@ impl ElectionWatch {
         }
     }
 
+    /// Stores the current voters, and logs a change. An empty list means that the home is fixed.
     fn log_voters(&mut self, voters: Vec<Voter>, logger: &Logger) {
         if voters.is_empty() && !self.voters.is_empty() {
             self.latest = None;
@@ -157,7 +160,8 @@ impl ElectionWatch {
         self.voters = voters;
     }
 
-    /// Logs how a fixed home can become an elected one. Returns true once it has.
+    /// Logs advice on turning a fixed home into an elected one, once it has applied for [`ADVISE_AFTER`]. `has_flag` is
+    /// true if `--failover` is set. Returns true if the advice was logged.
     fn advise(&mut self, site: &Site, has_flag: bool, logger: &Logger) -> bool {
         let advice = match (site.awaited_election().is_some(), has_flag) {
             _ if site.is_loading() || site.is_read_replica() => None,

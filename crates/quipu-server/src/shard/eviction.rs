@@ -1,12 +1,13 @@
 //! `maxmemory`: evicting keys if there is a policy for that, and refusing commands otherwise.
 //!
-//! Keys are removed before commands are executed, for a short time. If that does not suffice, a task
-//! continues between the turns of the clients. Commands that need memory wait for it, and all others are
-//! executed. They also wait while another thread frees removed values.
+//! Before commands run, keys are evicted for one time slice. If that does not suffice, a background task continues
+//! between the clients' turns. Meanwhile, commands that need memory wait, and all others run. Commands that need memory
+//! also wait while another thread frees removed values.
 //!
 //! `server/eviction.rs` chooses the range that evicts.
 //!
-//! The speculative store (draft) of an elected home never causes an eviction or an error: its copies are freed first.
+//! The speculative store (draft) of an elected home holds copies of keys. They never cause an eviction or an error,
+//! because they are freed first. This is called *releasing* the draft.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -26,17 +27,18 @@ use crate::pubsub::feed::Feed;
 /// The minimum time between two warnings about full memory, in milliseconds.
 const WARNING_INTERVAL: u64 = 60_000;
 
-/// The number of keys after which the clock is read.
+/// The number of keys that are evicted between two checks of the time slice.
 const KEYS_PER_CHECK: usize = 16;
 
-/// The time after a release of the draft in which new copies are measured instead, in milliseconds. A cache is
-/// always at its limit, and would otherwise release the draft after each decision.
+/// The minimum time between two releases of the draft that leave memory over the limit, in milliseconds. Meanwhile the
+/// size of new copies is subtracted from the used memory. A cache is always at its limit, and would otherwise release
+/// the draft after each coordinated command.
 const RELEASE_INTERVAL: u64 = 50;
 
-/// The time for which one range relies on the latest tick of another one, in milliseconds.
+/// The time for which a range's report that its draft has copies stays valid, in milliseconds.
 const TWO_TICKS: u64 = 200;
 
-/// The time after full memory for which all ranges release their drafts at each tick, in milliseconds.
+/// The time for which all ranges release their drafts at each tick after memory was full, in milliseconds.
 const PRESSURE_DURATION: u64 = 10_000;
 
 /// Coordinates the release of drafts between a server's ranges, which share one limit. Times are monotonic.
@@ -44,7 +46,7 @@ const PRESSURE_DURATION: u64 = 10_000;
 pub(super) struct DraftReleases {
     /// The time until which each leader releases its draft at each tick.
     pressure_until: u64,
-    /// The time until which some draft may have old copies.
+    /// The time until which some draft may still have copies to release. Eviction waits until then.
     pending_until: u64,
 }
 
@@ -73,7 +75,7 @@ impl Drop for ExcludedShare {
 /// The state of the eviction in one shard.
 #[derive(Default)]
 pub(super) struct Eviction {
-    /// True while too much memory is used, and more will soon be free.
+    /// True while the status is [`MemoryStatus::Reclaiming`].
     is_evicting: bool,
     /// Wakes the task that continues the eviction.
     wake: Rc<Notify>,
@@ -87,15 +89,17 @@ pub(super) struct Eviction {
     share: Option<ExcludedShare>,
 }
 
-/// The state of the memory, before or after removing keys.
+/// The result of comparing the used memory with `maxmemory`, before or after an eviction.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemoryStatus {
+    /// No eviction is needed.
     WithinLimit,
-    /// Keys must be removed now.
+    /// Memory is over the limit, and keys must be evicted now.
     MustEvict,
-    /// More keys can be removed, or removed ones are being freed.
+    /// Memory is over the limit, but more keys can be evicted, or memory is about to be freed. Commands that need
+    /// memory wait.
     Reclaiming,
-    /// No key may be removed.
+    /// Memory is over the limit, and no key may be evicted. Commands that need memory fail.
     Full,
 }
 
@@ -108,6 +112,7 @@ impl Shard {
         allocated(global.config.allocated).saturating_sub(self.excluded_memory(global) + of_others)
     }
 
+    /// Returns this range's memory that does not count against `maxmemory`, in bytes.
     fn excluded_memory(&self, global: &Global) -> u64 {
         let own = self.site.spare_memory() + self.site.uncommitted_bytes();
         own as u64 + self.link_memory(global) + self.wal_memory()
@@ -135,7 +140,8 @@ impl Shard {
         (self.site.pending_memory() + self.wal.memory() + SharedBytes::memory_in_transit()) as u64
     }
 
-    /// Compares the memory with the limit. Returns `None` while nothing may change.
+    /// Compares the used memory with the limit, after freeing removed values and, if needed, the draft's copies. Also
+    /// updates the peak. Returns `None` while a script is paused or the site is loading.
     pub(crate) fn check_memory(&mut self, global: &mut Global) -> Option<MemoryStatus> {
         global.counters.peak = global.counters.peak.max(self.used_memory(global));
         if global.script.is_paused() || self.site.is_loading() {
@@ -163,7 +169,8 @@ impl Shard {
         })
     }
 
-    /// Applies a measurement: commands that need memory then run, wait or fail.
+    /// Applies a memory status: commands that need memory then run, wait or fail. Wakes the eviction task if it has
+    /// work.
     pub(crate) fn set_memory_status(&mut self, global: &mut Global, status: MemoryStatus) {
         self.eviction.is_evicting = status == MemoryStatus::Reclaiming;
         if self.eviction.is_evicting {
@@ -177,7 +184,8 @@ impl Shard {
         }
     }
 
-    /// Releases the draft if memory is full and that is due. Returns true if memory is still full.
+    /// Releases the draft, unless that was done within [`RELEASE_INTERVAL`], and asks the other ranges to release
+    /// theirs. Call this when memory is over the limit. Returns true if it still is.
     fn release_draft_and_recheck(&mut self, global: &mut Global) -> bool {
         let now = clock::monotonic();
         global.draft_releases.pressure_until = now + PRESSURE_DURATION;
@@ -193,7 +201,8 @@ impl Shard {
         exceeds_limit
     }
 
-    /// Releases the draft if another range needs that. Call it at each tick.
+    /// Releases the draft if any range has recently exceeded the limit. Otherwise records that this draft has copies.
+    /// Call it at each tick.
     pub(super) fn release_draft_for_other_ranges(&mut self, global: &mut Global) {
         if global.config.ranges.is_none() || self.site.copied_bytes().is_none() {
             return;
@@ -223,7 +232,8 @@ impl Shard {
         config.max_memory > 0 && self.site.has_eviction_policy()
     }
 
-    /// Counts the keys removed by other sites since the count was `before`, if that can be eviction.
+    /// Counts the keys that other sites have removed as possible evictions, for the summary of a migration. `before` is
+    /// the earlier value of `remote_removals`. Nothing is counted if every other member is known not to evict.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
         let removed = self.site.remote_removals().saturating_sub(before);
         let non_evicting = self.links.all().filter(|link| !link.may_evict());
@@ -232,11 +242,12 @@ impl Shard {
         }
     }
 
+    /// Returns true while commands that need memory are refused.
     pub(crate) fn is_full(&self) -> bool {
         self.site.rejection(true) == Some(Rejection::Full)
     }
 
-    /// Logs that commands are refused, at most once a minute.
+    /// Logs that commands are refused if `is_full`, at most once a minute.
     fn warn_if_full(&mut self, is_full: bool) {
         let now = clock::monotonic();
         let is_due = self
@@ -292,7 +303,7 @@ impl Shard {
         }
     }
 
-    /// Removes a few keys, or fewer if that suffices.
+    /// Evicts up to [`KEYS_PER_CHECK`] keys, and stops early once memory is within the limit.
     pub(crate) fn evict(&mut self, global: &Global) -> MemoryStatus {
         // The commit writes the removals.
         self.request_commit();
@@ -301,7 +312,7 @@ impl Shard {
         status.unwrap_or(MemoryStatus::Reclaiming)
     }
 
-    /// Evicts a key. Returns `None` if the caller should evict another one.
+    /// Tries to evict one key. Returns `None` if it did, and memory is still over the limit.
     fn evict_one(&mut self, global: &Global) -> Option<MemoryStatus> {
         match self.site.evict() {
             EvictionResult::Evicted(_) => {}
@@ -315,7 +326,7 @@ impl Shard {
         (!self.exceeds_limit(global)).then_some(MemoryStatus::WithinLimit)
     }
 
-    /// Returns true while eviction must wait: memory is being freed, or clients are paused.
+    /// Returns true while eviction must wait: memory is about to be freed, or clients are paused.
     pub(crate) fn is_eviction_blocked(&self, global: &Global) -> bool {
         self.is_freeing() || awaits_draft_release(global) || global.pause.is_active()
     }

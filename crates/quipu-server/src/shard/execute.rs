@@ -1,4 +1,5 @@
-//! Running a command of the store, with the notifications that follow from it.
+//! Running commands on a shard: the availability checks before a command, and the keyspace events and client tracking
+//! after it.
 
 use std::collections::BTreeSet;
 
@@ -78,7 +79,8 @@ impl Shard {
         is_tracked && self.site.format() >= SCRIPT_READS
     }
 
-    /// Records the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
+    /// Tracks the undeclared keys that the scripts of a forwarded task have read, and invalidates those that have
+    /// changed since. Invalidates all of the client's keys if the result does not list the reads.
     #[cold]
     pub(crate) fn track_result(
         &mut self,
@@ -113,6 +115,7 @@ impl Shard {
         }
     }
 
+    /// Records that a tracking client has read these keys.
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
         global.tracking.record_reads(
             &mut self.site,
@@ -123,7 +126,8 @@ impl Shard {
         );
     }
 
-    /// Invalidates the changed keys of tracking clients. `author` is the client that changed them.
+    /// Sends invalidations for the changed keys to tracking clients. `author` is the client that changed them, if
+    /// known.
     #[inline]
     pub(crate) fn invalidate(&mut self, global: &mut Global, author: Option<u64>) {
         let author_of = |request: Option<u64>, key: &[u8]| match request {
@@ -200,7 +204,7 @@ impl Shard {
         self.request_commit();
     }
 
-    /// Passes `maxmemory` to the store's scripts, and logs the messages of `redis.log`.
+    /// Sets the memory limit of scripts to `maxmemory`, and logs the messages that scripts have passed to `redis.log`.
     pub(crate) fn update_script_limit_and_log(&mut self, config: &Config) {
         self.site.limit_script_memory(
             usize::try_from(config.max_memory)
@@ -288,7 +292,7 @@ impl Shard {
         config.fsync == Fsync::SharedLog && self.site.shared_log_confirmed_offset().is_none()
     }
 
-    /// Finds the cause for which a command is refused. Succeeds if the disk has just recovered.
+    /// Returns the reason why a command is refused. Returns `Ok` if the disk has recovered since the caller's check.
     #[cold]
     fn explain_unavailability(
         &self,

@@ -1,4 +1,7 @@
-//! The health of the homes, for the operator, and the mark that lets a home with a full disk move.
+//! The health of a shard's homes, for `INFO` and the log.
+//!
+//! This file also maintains the *behind mark* in the data directory. The mark says that other sites may have frames
+//! that the WAL lacks. While it is set, a home with a full disk can still move to another site.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +17,7 @@ use crate::logging::Logger;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 
-/// The time for which a problem must last before it is logged, in milliseconds. Every start has a short one.
+/// The time for which a problem must last before it is logged, in milliseconds. Every start causes a brief one.
 const LOG_AFTER: u64 = 3000;
 
 const NO_HOME: &str = "the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home SITE` \
@@ -23,17 +26,17 @@ const NO_HOME: &str = "the cluster has no home, so every site grants locks and p
 /// The homes of one shard, as of the latest tick.
 #[derive(Default)]
 pub(crate) struct HomeHealth {
-    /// The status of each home, and its problem.
+    /// The status and the problem of each home, by the name of its site. `AUTO` stands for the elected home.
     homes: BTreeMap<String, (&'static str, Option<String>)>,
     /// True if several sites have no home of all keys, and no operator has chosen that.
     is_missing: bool,
     /// True if a home is fixed only because too few voters are left.
     is_suspended: bool,
-    /// The time since which there are problems.
+    /// The monotonic time since which there are problems.
     problems_since: Option<u64>,
     /// The problems that were logged last.
     logged: Vec<String>,
-    /// True once the modes were compared with those of a new cluster.
+    /// True once the modes have been checked for missing presets.
     has_checked_modes: bool,
     /// The mode of each prefix, or `None` while the site is loading.
     modes: Option<BTreeMap<Vec<u8>, Mode>>,
@@ -43,7 +46,7 @@ pub(crate) struct HomeHealth {
 /// The state of the directory's [mark](mark_behind).
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum BehindMark {
-    /// The start may have left the mark.
+    /// The mark may exist from before the start.
     #[default]
     Inherited,
     /// The mark is there because the WAL cannot be written.
@@ -83,7 +86,7 @@ impl HomeHealth {
             .chain(self.is_suspended.then_some(election::SUSPENDED))
     }
 
-    /// Updates the state of the homes, and logs changes.
+    /// Updates the behind mark and the state of the homes, and logs changes.
     pub(super) fn tick(
         &mut self,
         site: &mut Site,
@@ -232,7 +235,8 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
     (status, Some(format!("the home {site} {problem}")))
 }
 
-/// Returns the advice for a cluster that lacks modes which a new one has, unless an operator has decided.
+/// Returns advice if the cluster lacks default presets that a new cluster would get. Prefixes whose mode an operator
+/// has chosen do not count.
 fn missing_presets(homes: &HomeMap) -> Option<String> {
     let is_missing =
         |prefix: &[u8]| homes.mode_of(prefix) == Mode::Decisions && !homes.has_choice(prefix);

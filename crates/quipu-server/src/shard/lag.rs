@@ -1,4 +1,5 @@
-//! The replication lag of a shard: the other sites whose reported changes take too long to arrive.
+//! The replication lag of a shard, for the readiness check. Each site reports its version in heartbeats. This site lags
+//! behind another one if the reported changes take more than [`MAX_LAG`] to arrive.
 
 use std::collections::BTreeMap;
 
@@ -30,11 +31,12 @@ struct LagSource {
     /// A reported version that has not arrived, with the time of the report. Later reports do not replace it, or a
     /// site that keeps writing would always seem ahead.
     awaited: Option<(VersionVector, u64)>,
-    /// Whether the latest report that has arrived or is overdue was late.
+    /// True if the latest awaited version arrived late or is overdue. `None` until one has arrived or become overdue.
     is_late: Option<bool>,
 }
 
 impl LagSource {
+    /// Begins to await the `reported` version unless one is awaited, and checks whether the awaited one is here.
     fn update(
         &mut self,
         reported: &VersionVector,
@@ -61,12 +63,14 @@ impl Lag {
         self.ahead
     }
 
-    /// Returns true from a start with old data until the site has caught up.
+    /// Returns true from the start until the site has caught up. A site that loads a snapshot and a read replica count
+    /// as caught up from their first tick.
     pub(crate) const fn is_starting(&self) -> bool {
         !self.has_started
     }
 
-    /// Compares the reports with the store. `home` is the site that decides about all keys.
+    /// Compares the reported versions with the store. `home` is the home of all keys. `reads_backlog` is true while the
+    /// site is still reading the shared log for the first time.
     pub(super) fn tick(
         &mut self,
         site: &Site,

@@ -62,6 +62,7 @@ pub(crate) struct Shard {
     pub(crate) wal: FileWal,
     pub(crate) links: Links,
     pub(crate) logger: Logger,
+    /// The clients that wait for a home or in a blocking command.
     pub(crate) requests: WaitingClients,
     pub(crate) backpressure: Backpressure,
     pub(crate) saves: Saves,
@@ -73,27 +74,32 @@ pub(crate) struct Shard {
     directory: PathBuf,
     /// The lock that keeps other servers out of the directory.
     _lock: File,
+    /// Replies that wait until their changes are durable.
     held_replies: HeldReplies,
     eviction: Eviction,
-    /// The buffer for effects of the site.
+    /// The buffer for the site's effects, which is reused between steps.
     effects: Vec<Effect>,
     dials: UnboundedSender<String>,
     engine_requests: UnboundedSender<EngineRequest>,
     nats: Weak<NatsSession>,
-    /// Published messages for read replicas.
+    /// The queue of published messages for read replicas.
     read_replicas: Rc<Feed>,
+    /// Published messages of other sites that wait for the writes that preceded them.
     held_messages: HeldMessages,
     stamp: Option<Stamp>,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     /// The homes of strong keys whose loss was reported to tracking clients.
     lost_homes: BTreeSet<NodeName>,
-    /// True once the site had everything in the shared log. Before that, clients could find an older state.
+    /// True once the site has loaded its data and caught up with the shared log. Before that, clients could read an
+    /// older state. It stays false without a shared log.
     has_caught_up: bool,
-    /// The latest snapshot whose completion or failure was reported to the site.
+    /// The WAL position of the latest snapshot whose completion or failure was reported to the site.
     last_snapshot: Option<u64>,
     commit_requested: Rc<Notify>,
+    /// See [`Shard::notify_progress`].
     progress: watch::Sender<()>,
+    /// See [`Shard::watch_confirmations`].
     confirmed: watch::Sender<()>,
 }
 
@@ -174,6 +180,7 @@ impl Shard {
         self.commit_requested.notify_one();
     }
 
+    /// Returns the notification that [`Shard::request_commit`] triggers.
     pub(crate) fn commit_requested(&self) -> Rc<Notify> {
         Rc::clone(&self.commit_requested)
     }
@@ -183,7 +190,7 @@ impl Shard {
         self.progress.send_replace(());
     }
 
-    /// Makes the link to the home of a request send it at once.
+    /// Wakes the link to a request's home, so that the request is sent at once.
     pub(crate) fn send_request(&mut self, number: u64) {
         if let Some(home) = self.site.next_hop_of_request(number) {
             self.requests.link_waker(home).notify_one();
@@ -209,7 +216,7 @@ impl Shard {
         }
     }
 
-    /// Puts back the elements in a result that its client does not get. Returns false if it has none.
+    /// Puts back the popped elements in a result that no client will receive. Returns false if the result has none.
     pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) -> bool {
         let has_elements = self.site.put_back(task, result);
         self.serve_blocked(global);
@@ -217,6 +224,7 @@ impl Shard {
         has_elements
     }
 
+    /// Returns a receiver that wakes at each [`Shard::notify_progress`].
     pub(crate) fn watch_progress(&self) -> watch::Receiver<()> {
         self.progress.subscribe()
     }
@@ -234,7 +242,8 @@ impl Shard {
                 .can_run_here(&self.site.placement_of_key(b"", Mode::Decisions))
     }
 
-    /// Returns the site that decides about all keys: the fixed home, or the leader that this site knows.
+    /// Returns the home of all keys: the fixed home, or the leader that this site knows. Returns `None` if there is no
+    /// home or no leader.
     pub(crate) fn home_site(&self) -> Option<NodeName> {
         match self.site.home_of(b"")? {
             "" => None,
@@ -263,7 +272,7 @@ impl Shard {
         self.nats = Rc::downgrade(session);
     }
 
-    /// Returns true once the site had everything in the shared log.
+    /// Returns true once the site has loaded its data and caught up with the shared log.
     pub(crate) const fn has_caught_up(&self) -> bool {
         self.has_caught_up
     }
@@ -301,7 +310,7 @@ impl Shard {
         (host.to_owned(), port.parse().unwrap_or(0))
     }
 
-    /// Returns the error for a stop at which the disk refuses the latest changes.
+    /// Returns the error for a stop that could not write the latest changes. It names the affected keys.
     pub(crate) fn unsaved(&self) -> StartError {
         let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);

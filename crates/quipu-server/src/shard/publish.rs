@@ -1,4 +1,7 @@
-//! Published messages between a shard and other servers.
+//! Pub/Sub between a shard and other servers.
+//!
+//! A sender puts a *stamp*, its current version, before its messages. The receiver holds the messages until it has that
+//! version, so that a subscriber can read every write that preceded a message.
 
 use std::rc::Rc;
 
@@ -29,7 +32,8 @@ pub(super) struct Stamp {
 
 /// Sending.
 impl Shard {
-    /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
+    /// Publishes a message at all sites. Returns the number of receivers here and at the linked sites. In a sharded
+    /// cluster, only the local receivers of an ordinary channel count.
     pub(crate) fn publish(&mut self, global: &mut Global, message: Publication<'_>) -> i64 {
         let mut receivers = global.broker.channels().publish_from(None, message) as u64;
         self.report_weakened_channel(global, message.kind, message.channel);
@@ -59,7 +63,7 @@ impl Shard {
         i64::try_from(receivers).unwrap_or(i64::MAX)
     }
 
-    /// Reports the use of a strong channel that this server can only treat as an ordinary one.
+    /// Counts the use of a strong channel that this server can only treat as an ordinary one, and logs the first use.
     pub(crate) fn report_weakened_channel(
         &self,
         global: &mut Global,
@@ -89,7 +93,8 @@ impl Shard {
         }
     }
 
-    /// Records at a stop whether the next start must report lost messages.
+    /// Removes the mark for unreported messages at a stop, if every published message was delivered or reported as
+    /// lost. If the mark stays, the next start reports a loss on all channels.
     pub(crate) fn end_publishing(&mut self, global: &Global) {
         let has_read_replicas = global.config.shared_log.is_some();
         if self.links.have_reported_all()
@@ -100,7 +105,8 @@ impl Shard {
         }
     }
 
-    /// Returns the signal that makes later messages wait for all writes that this shard has committed.
+    /// Returns the encoded stamp, which makes later messages wait for all writes that this shard has committed. It is
+    /// cached until the WAL grows or the incarnation changes.
     ///
     /// A message cannot get its stamp when it is published. Increments have no number before the commit, and
     /// a commit at that moment would split a transaction.
@@ -210,7 +216,8 @@ impl Shard {
         self.held_messages.memory_of(name)
     }
 
-    /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
+    /// Adds a link to the site that has sent this hello. Returns the notification for its writer. If the site has a new
+    /// data directory, the subscribers that may have missed its messages are disconnected.
     pub(crate) fn begin_link(
         &mut self,
         global: &Global,
@@ -248,7 +255,8 @@ impl Shard {
         !is_strong || home.required.iter().chain(&home.optional).any(is_site)
     }
 
-    /// Ends the link to a site, and disconnects the subscribers that cannot do without it.
+    /// Removes the link to a site, passes that event to this site, and disconnects the subscribers that depend on the
+    /// link.
     pub(crate) fn end_link(&mut self, global: &mut Global, name: NodeName) {
         let channels = global.broker.channels();
         let has_stopped = self.links.get(name).is_some_and(Link::is_closing);
@@ -271,6 +279,7 @@ impl Shard {
         self.election.update(&self.site, global, &self.logger);
     }
 
+    /// Passes a message of another site to the local subscribers, or confirms the subscription barrier that it carries.
     fn deliver(&self, global: &mut Global, from: NodeName, message: &[u8]) {
         if let Some(message) = Publication::decode(message) {
             // Subscribers that the site has served are disconnected if its link breaks.

@@ -1,4 +1,5 @@
-//! The clients of a shard that wait for a home, and the queues that `INFO` shows: keys with blocked clients.
+//! The clients of a shard that wait for the result of a request: a command that was forwarded to a home, or a blocking
+//! command. This file also tracks the *queues* that `INFO` shows, which are keys used by blocking commands.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -40,6 +41,7 @@ pub(crate) struct WaitingClients {
 }
 
 impl WaitingClients {
+    /// Returns the outcome of a request, if it has arrived.
     pub(crate) fn answer(&self, number: u64) -> Option<&Outcome> {
         self.answers.get(&number)
     }
@@ -48,6 +50,8 @@ impl WaitingClients {
         !self.answers.is_empty()
     }
 
+    /// Stores the outcome of a request, and wakes its client. The reply to a forwarded request counts towards the
+    /// client's buffers.
     pub(super) fn add_answer(&mut self, number: u64, outcome: Outcome) {
         if let Some((client, _)) = self.forwarded.get(&number) {
             client.buffers.set(
@@ -68,7 +72,7 @@ impl WaitingClients {
             .insert(number, (Rc::clone(client), Arc::clone(task)));
     }
 
-    /// Returns the client of a request, if one of its commands may write a key.
+    /// Returns the id of a request's client, if one of the request's commands may write `key`.
     pub(super) fn writer_of(&self, number: u64, key: &[u8]) -> Option<u64> {
         let (client, task) = if let Some((client, task)) = self.forwarded.get(&number) {
             (client, &**task)
@@ -140,7 +144,7 @@ impl WaitingClients {
         outcome
     }
 
-    /// Ends the waits of all blocked clients with an error: `MOVED`, if another server has their keys.
+    /// Wakes all blocked clients with an error. The error is `MOVED` if another server has their keys.
     pub(crate) fn redirect_blocked(&self) {
         for (client, _) in self.blocked.values() {
             client.set_block(Block::Failed);
@@ -178,7 +182,7 @@ impl WaitingClients {
         })
     }
 
-    /// Adds to the number of blocked clients for each key of a task.
+    /// Adds `clients`, which may be negative, to the number of blocked clients of each key that a task waits for.
     fn adjust_waiting(&mut self, task: &Task, clients: isize) {
         let keys: BTreeSet<&[u8]> = task.sources().into_iter().collect();
         for key in keys {

@@ -1,4 +1,5 @@
-//! `dump.rdb`: the data as a file that Redis 7.0 loads.
+//! `SAVE` and `BGSAVE`: exporting a shard as `dump.rdb`, which Redis can load. The server never reads this file, and
+//! recovers from its own WAL and snapshots.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read};
@@ -41,6 +42,7 @@ impl Saves {
         }
     }
 
+    /// Returns true while a requested save has not ended.
     pub(crate) const fn is_running(&self) -> bool {
         self.last_requested > self.last_ended
     }
@@ -69,7 +71,7 @@ impl Saves {
         Rc::clone(&self.wake)
     }
 
-    /// Requests a save, and returns its number. It begins at once, unless another one is running.
+    /// Requests a save, and returns its number. It begins at once, or else after the running save has ended.
     pub(crate) fn request(&mut self, site: &mut Site) -> u64 {
         self.last_requested = self.last_begun + 1;
         self.begin(site);
@@ -77,7 +79,7 @@ impl Saves {
         self.last_requested
     }
 
-    /// Begins the next save, unless one has begun.
+    /// Begins the next save, unless one is in progress.
     pub(crate) fn begin(&mut self, site: &mut Site) {
         if self.last_begun == self.last_ended {
             self.last_begun += 1;
@@ -85,6 +87,7 @@ impl Saves {
         }
     }
 
+    /// Records the result of the save that was in progress.
     pub(crate) fn end(&mut self, result: io::Result<()>) {
         self.last_ended = self.last_begun;
         if result.is_ok() {
@@ -93,7 +96,7 @@ impl Saves {
         self.error = result.err();
     }
 
-    /// Opens the saved file. Returns it with its size.
+    /// Opens the saved file, and returns it with its size. Fails if the latest save has failed.
     pub(crate) fn open(&self, directory: &Path) -> io::Result<(File, u64)> {
         if let Some(error) = self.error() {
             return Err(io::Error::other(error.to_string()));
@@ -126,7 +129,8 @@ pub(crate) fn foreign_dump(directory: &Path) -> Option<ForeignDump> {
     quipu_rdb::is_from_redis(&head).then_some(ForeignDump(path))
 }
 
-/// Writes a file from its chunks. The old one stays until the new one is complete.
+/// Writes `dump.rdb` from chunks, each with a flag that is true for the last one. The old file stays until the new one
+/// is complete. Fails if the old file is a [`ForeignDump`].
 pub(crate) fn write_rdb(
     directory: &Path,
     version: u16,

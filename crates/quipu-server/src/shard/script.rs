@@ -1,4 +1,4 @@
-//! The script that is paused, so that other clients are served.
+//! The state of a long script that has yielded to the event loop, so that other clients can be served.
 //!
 //! While a script is paused, the store must not change. Commands on keys wait for its end, or are refused
 //! with `BUSY` after a while. Nothing is committed, and messages of other sites wait.
@@ -108,14 +108,14 @@ impl PausedScript {
         }
     }
 
-    /// Forgets the script of a client. Returns the time since its first pause, if it has one.
+    /// Clears the paused script if it belongs to this client, and then returns the time since its first pause.
     pub(crate) fn end(&mut self, client: u64) -> Option<Duration> {
         self.0
             .take_if(|running| running.client == client)
             .map(|running| running.since.elapsed())
     }
 
-    /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
+    /// Returns the `BUSY` error for other commands, once `timeout` milliseconds have passed since the first pause.
     pub(crate) fn busy_error(&self, timeout: u64) -> Option<Busy> {
         let running = self.0.as_ref()?;
         (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy_error())
@@ -125,7 +125,8 @@ impl PausedScript {
         self.0.as_ref().is_some_and(|running| running.is_killed)
     }
 
-    /// Writes the paused function, with its call and its time in milliseconds. Returns false if there is none.
+    /// Writes the paused function's name, call and duration for `FUNCTION STATS`. Returns false if no function is
+    /// paused.
     pub(crate) fn show_function(&self, out: &mut dyn Output) -> bool {
         let Some(script) = &self.0 else { return false };
         let Some((name, args)) = &script.function else {
@@ -145,7 +146,8 @@ impl PausedScript {
         true
     }
 
-    /// Ends the paused script or function at its next step.
+    /// Marks the paused script or function as killed, so that it ends at its next step. `is_function` is true for
+    /// `FUNCTION KILL`.
     pub(crate) fn kill(&mut self, is_function: bool) -> Result<(), KillError> {
         match &mut self.0 {
             None => Err(KillError::NotBusy),

@@ -123,7 +123,8 @@ impl Info {
         self.add(name, u8::from(is_set));
     }
 
-    /// Adds fields about things that only Redis has, such as forks. Monitors fail without some of them.
+    /// Adds fields with the value 0, for features that only Redis has, such as forks. Monitoring tools fail without
+    /// some of them.
     fn add_zeros(&mut self, names: &[&str]) {
         for name in names {
             self.add(name, 0_u64);
@@ -137,7 +138,7 @@ impl Info {
         );
     }
 
-    /// Adds an amount of memory in bytes, and in the largest unit that it fills.
+    /// Adds a size in bytes, and a second field with the suffix `_human`, such as `1.50M`.
     fn add_size(&mut self, name: &str, bytes: u64) {
         let units = [('T', 40), ('G', 30), ('M', 20), ('K', 10)];
         let amount = match units.into_iter().find(|(_, bits)| bytes >> bits > 0) {
@@ -308,7 +309,8 @@ fn memory(server: &Server, info: &mut Info) {
     );
 }
 
-/// Writes the state of the WAL. Redis calls it an AOF, and a snapshot a rewrite.
+/// Writes the state of the first shard's WAL, snapshots and saves. In Redis's terms, the WAL is the AOF, and a snapshot
+/// is a rewrite.
 fn persistence(server: &Server, info: &mut Info) {
     let Shard {
         site, wal, saves, ..

@@ -1,4 +1,4 @@
-//! The memory of the server, by its use.
+//! The breakdown of the server's memory, for `INFO` and `MEMORY`.
 
 use crate::metrics::process::{allocated, resident};
 use crate::server::Server;
@@ -13,9 +13,9 @@ pub(crate) struct MemoryUsage {
     pub(crate) startup: u64,
     /// The buffers of clients, and messages that are not sent yet.
     pub(crate) clients: u64,
-    /// Messages to other sites.
+    /// The first shard's messages to and from other sites.
     pub(crate) links: u64,
-    /// Changes on their way to the WAL and to other sites.
+    /// The first shard's changes on their way to the WAL and to other sites.
     pub(crate) wal: u64,
     /// The resident set size.
     pub(crate) resident: u64,

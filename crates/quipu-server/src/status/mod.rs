@@ -55,7 +55,8 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     all
 }
 
-/// Returns whether all shards follow the shared log, and its lag in bytes. Returns `None` without a shared log.
+/// Returns whether all shards follow the shared log, and the number of WAL bytes that the log lacks. Returns `None`
+/// without a shared log.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     server.global.config.shared_log.as_ref()?;
     Some((
@@ -64,7 +65,7 @@ fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     ))
 }
 
-/// A shard does not follow its shared log.
+/// The error for a shard that cannot reach the shared log, or has missed some of its messages.
 #[derive(Debug, thiserror::Error)]
 #[error("the shared log is down: {link_state}")]
 pub(crate) struct SharedLogDown {

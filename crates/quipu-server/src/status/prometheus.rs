@@ -46,7 +46,7 @@ fn is_local(address: &str) -> bool {
 /// The number of buckets in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
 const BUCKETS: i32 = 11;
 
-/// Returns all metrics in the text format.
+/// Returns all metrics in the text format. The server is mutable only to flush the pending counts of calls.
 pub(crate) fn text(server: &mut Server) -> String {
     server.command_stats.flush_repeated();
 

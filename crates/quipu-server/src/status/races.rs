@@ -1,4 +1,5 @@
-//! The races of all shards of a server.
+//! Combines the race counts of all shards. A *race* is a set of concurrent writes at several sites whose merge differs
+//! from what one Redis would have done.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use quipu_store::{Race, RaceKind};
 
 use crate::server::Shards;
 
-/// Returns one entry for each kind and prefix, with the latest example of any shard.
+/// Returns one entry for each kind and prefix, with the total count and the latest example of all shards.
 pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
     let mut all: BTreeMap<(RaceKind, &str), Race> = BTreeMap::new();
     for race in races(shards) {

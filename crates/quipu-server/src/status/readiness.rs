@@ -32,7 +32,7 @@ pub(crate) enum NotReady {
     NoHomeForAnyKey,
 }
 
-/// Fails if the server is not ready for clients. With `needs_home`, local commands are not enough.
+/// Fails if the server is not ready for clients. With `needs_home`, the home of all keys must be available too.
 pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotReady> {
     let Server { shards, global, .. } = server;
     let first = shards.first();
@@ -87,13 +87,14 @@ fn serves_some_key(shard: &Shard) -> bool {
         .any(|(prefix, mode)| mode != Mode::Strong || has_home(shard, prefix))
 }
 
-/// Returns true if the home of a prefix decides for the clients of this site, or there is none.
+/// Returns true if the home of a prefix is available to this site, or the prefix has no home.
 fn has_home(Shard { site, election, .. }: &Shard, prefix: &[u8]) -> bool {
     let Some(home) = site.home_of(prefix) else {
         return true;
     };
 
-    // Commands wait for a short election. Before the first leader, nothing shows that it will be short.
+    // Commands wait out a short election, so one does not count as an outage. Before the first leader, there is no
+    // reason to expect a short one.
     let has_had_leader = || {
         election.latest_leader().is_some()
             || site

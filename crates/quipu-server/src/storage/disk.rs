@@ -1,4 +1,4 @@
-//! The threads that write to the disk. Clients are served while they wait.
+//! The threads that write to the disk, so that the main thread can serve clients during I/O.
 //!
 //! One thread writes the WAL. The compactor writes snapshots and deletes old segments, so that records of the
 //! WAL never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
@@ -55,7 +55,7 @@ const MAX_UNSYNCED: u64 = 64 << 20;
 
 /// A job for the thread that writes the WAL.
 enum DiskJob {
-    /// Append these records. With `--fsync always`, the flag says that a client waits for the sync.
+    /// Append these records. The flag is true if a client waits for them, so that `--fsync always` syncs at once.
     Append(Rope, bool),
     /// Sync everything, regardless of the configuration, and confirm it.
     Sync(Sender<()>),
@@ -98,7 +98,7 @@ struct DiskState {
     writer: Mutex<WalWriter<Directory>>,
     watermark: Watermark,
     progress: watch::Sender<DiskProgress>,
-    /// Positions up to which the WAL was handed over, written, and synced.
+    /// The positions up to which the WAL was passed to [`Disk::append`], written to the operating system, and synced.
     sent: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
@@ -109,7 +109,7 @@ struct DiskState {
     has_sync_request: AtomicBool,
     /// True while the status has an error. Every write command checks this, so it takes no lock.
     has_error: AtomicBool,
-    /// Number of jobs that are not done, and of syncs that are running.
+    /// The number of unfinished jobs and running syncs. The main thread writes the WAL itself only while this is 0.
     busy_count: AtomicU64,
 }
 
@@ -166,7 +166,8 @@ impl DiskState {
 }
 
 impl Disk {
-    /// Starts the threads. The writer has begun its file, unless that failed with `error`.
+    /// Starts the WAL thread and the compactor. `snapshot` is the WAL position of the newest snapshot. `error` is that
+    /// of the writer's first write, if it failed. The WAL thread then retries the write.
     pub(crate) fn start(
         writer: WalWriter<Directory>,
         snapshot: Option<u64>,
@@ -217,7 +218,8 @@ impl Disk {
         disk
     }
 
-    /// Appends records to the WAL, emptying the buffer. `is_urgent` means that a client waits for it.
+    /// Appends records to the WAL, and empties `records`. A small write happens on this thread if the disk is idle, and
+    /// any other on the WAL thread. `is_urgent` is true if a client waits for the records.
     pub(crate) fn append(&self, records: &mut Rope, is_urgent: bool) {
         let state = &self.state;
         state
@@ -241,13 +243,13 @@ impl Disk {
         }
     }
 
-    /// Syncs everything soon, regardless of the configuration.
+    /// Asks the WAL thread to sync everything, regardless of the configuration. Does not wait.
     pub(crate) fn request_sync(&self) {
         // Nobody waits for the confirmation.
         self.send(DiskJob::Sync(channel().0));
     }
 
-    /// Syncs everything soon, unless a request of this method is still waiting.
+    /// Like [`Disk::request_sync`], but does nothing while an earlier request from this method is still queued.
     pub(crate) fn request_sync_once(&self) {
         if !self.state.has_sync_request.swap(true, Ordering::Relaxed) {
             self.request_sync();
@@ -279,7 +281,7 @@ impl Disk {
 
     fn send(&self, job: DiskJob) {
         self.state.busy_count.fetch_add(1, Ordering::Relaxed);
-        // The thread ends only with the process.
+        // The thread runs as long as this sender exists.
         let _ = self.jobs.send(job);
     }
 
@@ -291,12 +293,12 @@ impl Disk {
         let _ = self.compactor_jobs.send(CompactorJob::Snapshot(step));
     }
 
-    /// Deletes the segments that only hold records before a position.
+    /// Asks the compactor to delete the segments that only hold records before a position.
     pub(super) fn drop_before(&self, position: u64) {
         let _ = self.compactor_jobs.send(CompactorJob::DropBefore(position));
     }
 
-    /// Returns true if the next chunk of a snapshot may be made.
+    /// Returns true if the compactor's queue has room for another chunk of a snapshot.
     pub(crate) fn has_room(&self) -> bool {
         lock(&self.state.status).queued_chunks < MAX_QUEUED_CHUNKS
     }
@@ -311,12 +313,12 @@ impl Disk {
         self.state.written.load(Ordering::Relaxed)
     }
 
-    /// Returns the position up to which the WAL can be read from its files.
+    /// Returns the position up to which the WAL is synced. Frames before it can be read back from the files.
     pub(crate) fn synced(&self) -> u64 {
         self.state.synced.load(Ordering::Relaxed)
     }
 
-    /// Returns the memory in bytes of what is not synced yet, with what is kept for the next records.
+    /// Returns the memory of the writer's buffer in bytes: the unsynced records, and spare capacity.
     pub(crate) fn memory(&self) -> u64 {
         self.state.memory.load(Ordering::Relaxed)
     }
@@ -330,7 +332,7 @@ impl Disk {
         lock(&self.state.status).snapshots
     }
 
-    /// Returns the part of the WAL that is as durable as configured.
+    /// Returns the current progress. Unless `--fsync always` is set, everything written counts as durable.
     pub(crate) fn durable(&self) -> DiskProgress {
         let progress = *self.progress.borrow();
         let done = if self.fsync == Fsync::Always {
@@ -346,7 +348,8 @@ impl Disk {
         self.progress.clone()
     }
 
-    /// Waits until all queued data is on disk. Returns false if the disk refuses writes for some seconds.
+    /// Waits until all queued data is synced and the manifest is updated. Returns false if the disk refuses writes for
+    /// [`STOP_TIMEOUT`].
     pub(crate) async fn finish(&self) -> bool {
         let (done, mut wait) = mpsc::unbounded_channel();
         let _ = self.compactor_jobs.send(CompactorJob::Finish(done));
@@ -434,7 +437,7 @@ impl WalThread {
             }
 
             self.write_and_sync(!waiting.is_empty());
-            // The receiver is gone if the server was stopped a second time.
+            // The receiver is gone if the requester does not wait, or has timed out.
             for done in waiting {
                 let _ = done.send(());
             }
@@ -442,7 +445,7 @@ impl WalThread {
         }
     }
 
-    /// Writes what was added, and syncs it if that is due or `is_requested`.
+    /// Writes the added records, syncs them if that is due or `is_requested`, and publishes the progress.
     fn write_and_sync(&mut self, is_requested: bool) {
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
@@ -471,7 +474,8 @@ impl WalThread {
         }
     }
 
-    /// Syncs a full file once, in the background. Its final sync, which clients wait for, is then short.
+    /// Starts one background sync when the current segment becomes full. The sync that ends the segment, which clients
+    /// wait for, is then short.
     fn prepare_next_file(&mut self) {
         let is_full = self.state.with_writer(|writer| writer.is_file_full());
         if is_full && !self.was_full && self.fsync != Fsync::Always {
@@ -489,7 +493,7 @@ impl WalThread {
         self.state.written.load(Ordering::Relaxed)
     }
 
-    /// Notifies waiting clients of how much is as durable as configured.
+    /// Publishes everything written as durable, and wakes the main thread if the progress has changed.
     fn confirm(&mut self) {
         self.is_urgent = false;
 
@@ -516,7 +520,7 @@ impl WalThread {
         self.state.with_writer(WalWriter::write)
     }
 
-    /// Begins a sync in another thread, unless one is running.
+    /// Begins a sync in another thread, unless one is running or nothing is unsynced.
     fn sync_in_background(&mut self) {
         let Some(sync) = self.state.with_writer(WalWriter::begin_sync) else {
             return;
@@ -532,7 +536,7 @@ impl WalThread {
         }));
     }
 
-    /// Records the result of the running sync, if it has ended or `is_needed`.
+    /// Records the result of the background sync if it has finished. With `is_needed`, waits for it to finish.
     fn end_sync(&mut self, is_needed: bool) {
         if let Some(syncing) = self
             .syncing
@@ -553,7 +557,8 @@ impl WalThread {
         }
     }
 
-    /// Retries until the work succeeds, and reports the error meanwhile.
+    /// Retries an operation every [`RETRY_DELAY`] until it succeeds. Meanwhile the error is published, so the server
+    /// refuses writes.
     #[expect(
         clippy::disallowed_methods,
         reason = "the disk's thread has nothing else to do"

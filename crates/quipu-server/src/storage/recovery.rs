@@ -19,8 +19,8 @@ use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
-/// The file that marks a directory created by the release with format 4. Its server keeps answering scrapers on
-/// other machines on the client port, so that an upgrade locks none out.
+/// The file that marks a directory created by the release with format 4. A server with such a directory keeps serving
+/// metrics to other machines on the client port, so that an upgrade does not break its scrapers.
 const OPEN_METRICS: &str = "open-metrics";
 
 /// The warning of a server that shows its metrics to other machines, as the first release did.
@@ -135,7 +135,8 @@ fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
     Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
 }
 
-/// Returns the ids of a directory that was just opened. Writes the directory's first manifest before that.
+/// Returns the directory ids, with `new` as the id if the directory needs a new one. Writes the manifest first if it is
+/// missing, because an id without a manifest counts as corruption.
 fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
@@ -150,12 +151,13 @@ fn identify(
     data_dir::identify(files, new, config.has_moved)
 }
 
-/// Returns true if the release with format 4 created the directory. That release writes a name, and no manifest.
+/// Returns true if the release with format 4 created the directory, and records that in the file [`OPEN_METRICS`]. That
+/// release writes a name, and no manifest.
 fn has_open_metrics(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
     let is_format_4 = has("site") && !has("folder") && !has("identity");
     if is_format_4 {
-        // If the disk is full, the next start may not know it. The site can be read meanwhile.
+        // On a full disk the marker is lost, but the site must still start and serve reads.
         let _ = File::create(dir.join(OPEN_METRICS));
     }
     is_format_4 || has(OPEN_METRICS)
@@ -269,12 +271,13 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
     copy().map_err(unusable(to))
 }
 
+/// Writes the site's name to its data directory.
 pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
     write_name(&Directory(dir.to_path_buf()), name).map_err(unusable(&dir.join("site")))
 }
 
-/// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also
-/// returns the directory's previous name, if it is another one.
+/// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns
+/// the directory's previous name, if it differs. A new name is saved in the directory, except with `--rename`.
 fn resolve_site_name(
     config: &Config,
     directory: &Directory,

@@ -1,4 +1,4 @@
-//! The write-ahead log (WAL): every frame that this site made or received, in the order of learning them.
+//! The write-ahead log (WAL): every frame that this site has made or received, in the order in which it applied them.
 //!
 //! This is the main thread's side. [`quipu_site::data_dir`] describes the files. A segment is deleted once a
 //! snapshot covers it and every member has its frames.
@@ -29,22 +29,26 @@ pub(crate) struct FileWal {
     unwritten: Rope,
     /// The position up to which clients have waited for the WAL.
     awaited: WalOffset,
+    /// The latest frames, which peers read without a file access. A frame stays at least until it is synced.
     recent: VecDeque<CachedFrame>,
     /// The memory of the recent frames, without their shared values.
     recent_bytes: usize,
-    /// The end of each recent frame that has shared values, and their length.
+    /// The end position of each recent frame that shares large values with the store, and the length of those values.
     shared: VecDeque<(WalOffset, usize)>,
     /// The sum of these lengths.
     shared_bytes: usize,
-    /// The latest frame that was read from a file, and that file.
+    /// The latest frame that was read from a file.
     last_read: Option<CachedFrame>,
+    /// The segment that was read last, with the position at which it begins.
     open_segment: Option<(u64, OpenFile)>,
 }
 
 /// A frame in memory.
 struct CachedFrame {
     position: WalOffset,
+    /// The position of the following frame.
     next: WalOffset,
+    /// The time of the append, or zero for a frame that was read from a file.
     since: MonotonicTime,
     frame: Frame,
     extent: Extent,
@@ -90,7 +94,8 @@ impl FileWal {
         }
     }
 
-    /// Frees frames in memory that are on disk: those before `needed`, and the oldest if there are too many.
+    /// Frees cached frames that are synced: those before `needed`, and further ones, oldest first, while the cache
+    /// exceeds [`MAX_CACHED`].
     pub(crate) fn free_frames(&mut self, needed: WalOffset) {
         let synced = self.synced();
         while let Some(&CachedFrame {
@@ -170,7 +175,8 @@ impl FileWal {
             .sum()
     }
 
-    /// Lists the segments again. Some that this side no longer needs may not be deleted yet.
+    /// Fetches the list of segments from the disk thread. Leaves out those that were dropped here and are not deleted
+    /// yet.
     fn refresh_segments(&mut self) {
         let begin = self.begin();
         self.segments = self.disk.segments();
@@ -221,6 +227,7 @@ impl FileWal {
         }
     }
 
+    /// Reads a frame from the last known segment that begins at or before `position`.
     fn read_from_known_segments(
         &mut self,
         position: WalOffset,

@@ -35,9 +35,9 @@ impl Watermark {
         files_in(dir).filter_map(position).max().unwrap_or(0)
     }
 
-    /// Replaces the files of a directory.
+    /// Replaces all watermark files of a directory with one that has the position `synced`.
     pub(super) fn create(dir: &Path, synced: u64) -> Self {
-        // A file that stays costs the site its vote at the next start, which is safe.
+        // If a removal fails, the site can at worst lose its vote at the next start, which is safe.
         for path in files_in(dir) {
             _ = fs::remove_file(path);
         }

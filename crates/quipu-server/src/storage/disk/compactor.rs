@@ -53,6 +53,8 @@ impl Compactor {
         }
     }
 
+    /// Executes jobs until all senders are gone. Between jobs, it updates an outdated manifest if the WAL has stopped
+    /// growing, or after [`MAX_MANIFEST_LAG`].
     pub(super) fn run(mut self, inbox: &Receiver<CompactorJob>) {
         self.update_manifest();
         loop {
@@ -108,7 +110,7 @@ impl Compactor {
             CompactorJob::Finish(done) => {
                 self.sync_wal();
                 self.update_manifest();
-                // The receiver is gone if the server was stopped a second time.
+                // The receiver is gone if `Disk::finish` has given up.
                 let _ = done.send(());
             }
         }
