@@ -14,7 +14,9 @@ const MAX_TRIES: usize = 100;
 
 type KeylessHandler = fn(&mut Store, &mut Store, Database, Args<'_>, &mut dyn Output) -> Result;
 
-/// Executes a valid call of a command that needs all keys. Returns false for any other command.
+/// Executes a valid call of a command that needs all keys, and returns true if it has written the reply. Otherwise
+/// the caller must run the command in the draft. For `FLUSHDB` and `FLUSHALL`, this has then removed the keys that
+/// the draft did not hold.
 pub(super) fn run(
     draft: &mut Store,
     source: &mut Store,

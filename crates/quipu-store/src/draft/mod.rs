@@ -9,8 +9,8 @@
 //! tasks between [`enter`] and [`leave`], proposes the [frames](Store::take_frames), and calls [`trim`] at
 //! each tick. A draft seals a frame only between tasks, so a task and its result commit together.
 //!
-//! - `state/`: the content of a draft, and the source's changes on their way to it. [`Store`] composes these parts.
-//! - This file runs commands in a draft. `keyless.rs` has those that go through all keys.
+//! - `state/`: the content of a draft, and the queue of the source's changes for it. [`Store`] composes these parts.
+//! - This file runs commands in a draft. `keyless.rs` has those that iterate over all keys.
 
 mod keyless;
 pub(crate) mod state;
@@ -34,7 +34,8 @@ use crate::script::{Caller, Script};
 use crate::store::Store;
 use crate::types::{Fields, Kind, Stream};
 
-/// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys.
+/// Executes a command in a draft, as [`run`](crate::run) does in a store that has all keys. The command's keys are
+/// copied from the source first. A read runs in the source instead if its reply is the same there.
 pub fn run(
     draft: &mut Store,
     source: &mut Store,

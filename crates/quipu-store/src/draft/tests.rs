@@ -573,7 +573,7 @@ fn the_clock_starts_at_the_last_time_of_the_raft_group() {
 }
 
 #[test]
-fn what_the_source_hides_is_alive_in_a_draft_whose_clock_trails() {
+fn keys_that_expired_in_the_source_are_visible_in_a_draft_whose_clock_trails() {
     let mut cluster = cluster_with("SET lock a PX 1000; HSETEX h PX 1000 FIELDS 1 f v");
     cluster.elect(1, 0, 10_000);
     cluster.tick(10_500);

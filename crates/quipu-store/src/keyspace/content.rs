@@ -28,12 +28,12 @@ use crate::types::{
     Text, Typed, Visible,
 };
 
-/// The part of a key that the table stores.
+/// The content of a key as the table of names stores it: inline, or as a reference into [`Contents`].
 #[derive(Clone, Copy)]
 pub(crate) enum Short {
     /// A counter with one writer.
     Here(PackedSum),
-    /// The rest is in the [`Contents`] under this cell.
+    /// The slab of [`Contents`] that has the content, and the cell in that slab as little-endian bytes.
     Elsewhere(Storage, [u8; 4]),
 }
 
@@ -126,7 +126,7 @@ impl Contents {
         })
     }
 
-    /// Returns the increments of a counter without an object.
+    /// Returns each writer's sum of a compact counter, or `None` for any other content.
     #[inline]
     pub(crate) fn partials_mut<'a>(
         &'a mut self,
@@ -155,6 +155,7 @@ impl Contents {
             .as_deref_mut()
     }
 
+    /// Stores a compact counter, in the smallest encoding for its number of writers.
     pub(crate) fn insert_partials(&mut self, partials: &[PackedSum]) -> Short {
         let (storage, cell) = match *partials {
             [one] => return Short::Here(one),
@@ -297,11 +298,13 @@ impl super::Keyspace {
 }
 
 impl<'a> Content<'a> {
+    /// Returns true if there is a value. The key's expiry is not checked.
     #[inline]
     pub(crate) fn is_alive(self) -> bool {
         self.kind().is_some()
     }
 
+    /// Returns the type that readers see, or `None` if there is no value.
     #[inline]
     pub(crate) fn kind(self) -> Option<Kind> {
         match self {
@@ -314,6 +317,8 @@ impl<'a> Content<'a> {
         }
     }
 
+    /// Returns the part that readers see, or `None` for a string. A collection that is alone in its key is returned
+    /// even if it has no visible entry.
     pub(crate) fn visible_part(self) -> Option<&'a dyn Part> {
         match self {
             Self::Counter(_) => None,
@@ -334,11 +339,11 @@ impl<'a> Content<'a> {
             put_text(bytes, key);
         }
 
-        if let Some(mark) = self
+        if let Some(stock_type) = self
             .object()
             .and_then(|object| object.put_refunded(bytes, history))
         {
-            bytes[start] = mark;
+            bytes[start] = stock_type;
             return;
         }
 
@@ -348,7 +353,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the content of one type, unless that is the string.
+    /// Returns the part of type `T`, even if readers see another type. The string is not a part.
     #[inline]
     pub(crate) fn part<T: Typed>(self) -> Option<&'a T> {
         match self {
@@ -385,6 +390,7 @@ impl<'a> Content<'a> {
         }
     }
 
+    /// Returns the time from which the key is hidden, or [`NEVER`].
     #[inline]
     pub(crate) fn expiry(self) -> u64 {
         self.object().map_or(NEVER, Object::expiry)
@@ -426,7 +432,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the string, for readers of its length or of a part.
+    /// Returns the string for commands that read only its length or a range, such as `STRLEN` and `GETRANGE`.
     pub(crate) fn text(self, history: &History) -> Option<Text<'a>> {
         let changed = self
             .object()
@@ -442,6 +448,7 @@ impl<'a> Content<'a> {
         }
     }
 
+    /// Returns the content as an object. A compact encoding is cloned into a new one.
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
         match self {
             Self::Counter(partials) => Cow::Owned(Object::of_partials(partials)),
@@ -461,7 +468,8 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the content with a range of cells, for a snapshot of the store.
+    /// Returns the entries in a range of cells for a snapshot, as far as format 4 has their type. The other types are
+    /// in [`Self::parts_snapshot`].
     pub(crate) fn snapshot(self, cells: &Range<u32>) -> ObjectSnapshot<'a> {
         let rest = ObjectSnapshot::default();
         match self {

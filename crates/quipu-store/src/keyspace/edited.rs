@@ -1,4 +1,8 @@
 //! The strings with logged edits, and the limit on their memory.
+//!
+//! An *edit*, such as an `APPEND` or a `SETRANGE`, stays in the string's [`EditLog`] while a concurrent edit can
+//! still be ordered before it. *Folding* makes it a part of the value, and drops it from the log. If that happens too
+//! early, sites can show different values, which is a *conflict*.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +20,7 @@ const MAX_EXAMINED: usize = 10_000;
 /// The cells of the strings that have logged edits or conflicts.
 #[derive(Default)]
 pub(super) struct EditedStrings {
-    /// True for each cell whose conflict was reported.
+    /// The cells, each with true if its conflict was reported.
     cells: BTreeMap<u32, bool>,
     /// The sum of their [backlogs](EditLog::backlog).
     backlog: usize,
@@ -61,7 +65,8 @@ impl Keyspace {
         self.edited.backlog > MAX_BACKLOG / 2
     }
 
-    /// Folds the stable edits of some strings, and returns the conflicts among these strings.
+    /// Folds the stable edits of the next [`MAX_EXAMINED`] strings, and returns the conflicts among these strings.
+    /// Each call continues where the previous one has stopped.
     pub(crate) fn fold_edits(
         &mut self,
         is_stable: &dyn Fn(Dot) -> bool,
@@ -96,7 +101,8 @@ impl Keyspace {
         conflicts
     }
 
-    /// Folds all edits of the string at a cell if the logs take too much memory. `last` is being applied.
+    /// Folds the known edits of the string at a cell, stable or not, if the logs take too much memory. `last` is the
+    /// edit that is being applied, which counts as known.
     pub(super) fn limit_edits(&mut self, cell: u32, last: Dot, history: &History) {
         if self.edited.backlog > MAX_BACKLOG {
             // A snapshot can have edits that are not known yet, and that a replay may remove first.
@@ -122,6 +128,7 @@ impl Keyspace {
         }
     }
 
+    /// Returns the stored name at a cell and the changes in its conflict, unless it has none or has expired.
     fn conflict_at(&self, cell: u32) -> Option<(Vec<u8>, Vec<Dot>)> {
         let (key, content) = self.at(cell)?;
         if content.expiry() <= self.now {

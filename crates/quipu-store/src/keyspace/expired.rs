@@ -1,11 +1,11 @@
 //! Values that an expiry hides while newer ones under the same key are visible.
 //!
 //! An expired key can get new values before all sites know that it has expired. The older values
-//! are then set aside, so that reads and counts need not look at them. They stay until no site can
+//! are then *set aside*, so that reads and counts need not look at them. They stay until no site can
 //! have extended their TTL. If a site has, both parts are joined again.
 //!
 //! The values are split at the last effective expiry after which a value was written. This depends only on
-//! the known changes, not on a clock.
+//! the known changes, not on a clock. [`expiries`](crate::types::expiries) defines marks and effective expiries.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -42,12 +42,14 @@ impl Object {
         }
     }
 
-    /// Returns the last expiry that has passed, or 0.
+    /// Returns the latest effective expiry up to `now`, or the one that hides the values set aside if that is later.
+    /// Returns 0 if there is neither.
     pub(crate) fn last_passed_expiry(&self, now: u64) -> u64 {
         self.expiries.last(now).max(self.hidden_until())
     }
 
-    /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
+    /// Returns the times of the passed expiries that a change must keep, because they can still hide values. `passed`
+    /// is the [last one](Self::last_passed_expiry).
     pub(crate) fn expiries_to_keep(&self, passed: u64, history: &History) -> Vec<u64> {
         let written = self.expiries.write_times(history);
         self.expiries.kept(passed, |times| {
@@ -121,8 +123,7 @@ impl Object {
         }
     }
 
-    /// Recomputes which values are set aside, after the expiries have changed. Returns false if no
-    /// value has moved.
+    /// Recomputes which values are set aside, after the expiries have changed. Returns true if values may have moved.
     pub(crate) fn recompute_split(&mut self, env: Env<'_>) -> bool {
         if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;
@@ -165,7 +166,7 @@ impl Object {
         self.strings().any(|string| string.has(test)) || self.all_parts().any(|part| part.has(test))
     }
 
-    /// Returns this object, and the one with the values that are set aside.
+    /// Iterates over this object, and then over the object with the values that are set aside, if there is one.
     pub(crate) fn with_expired(&self) -> impl Iterator<Item = &Self> {
         std::iter::once(self).chain(self.expired.iter().map(|expired| &expired.content))
     }
@@ -229,6 +230,7 @@ impl Object {
         self.expired = Some(expired);
     }
 
+    /// Changes the string or a field, without the values set aside. A missing hash is created.
     fn with_scalar(&mut self, at: &Target<'_>, seed: u64, change: impl FnOnce(&mut Scalar)) {
         match at.field {
             None => change(&mut self.scalar),
@@ -256,6 +258,8 @@ impl Object {
         self.expired = Some(expired);
     }
 
+    /// Adds members to the set. The addition is itself set aside if it was made before the expiry that splits the
+    /// key.
     pub(crate) fn add_members(&mut self, members: &[&Bytes], author: &Author<'_>, env: Env<'_>) {
         let mut parts = &mut self.parts;
         if let Some(expired) = &mut self.expired {
@@ -277,7 +281,8 @@ impl Object {
         }
     }
 
-    /// Removes the old values that the author had seen.
+    /// Removes the values for which `is_old` is true and that the author had seen, and the listed `increments` of
+    /// other incarnations.
     pub(crate) fn free(
         &mut self,
         is_old: &dyn Fn(Dot) -> bool,
@@ -320,6 +325,7 @@ impl Object {
         }
     }
 
+    /// Moves the values whose change satisfies `is_old` into a new object, which has no expiries.
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let scalar = if self.scalar.has(is_old) {
             self.scalar.split_off(is_old)

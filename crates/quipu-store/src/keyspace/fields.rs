@@ -1,4 +1,4 @@
-//! The keys whose hashes have fields with expiries.
+//! The index of the keys whose hashes have fields with expiries. It finds the fields to hide, remove or release.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +7,18 @@ use crate::types::FieldTimes;
 /// The cells of these keys, indexed by the work that is due for them.
 #[derive(Default)]
 pub(crate) struct FieldIndex {
-    /// The keys with a field that will expire, as (first such time, cell).
+    /// The keys with a field that is not hidden yet and has an expiry, as (earliest such expiry, cell).
     upcoming: BTreeSet<(u64, u32)>,
+    /// The keys with expired fields that are not removed yet.
     with_hidden: BTreeSet<u32>,
+    /// The keys with a field whose expiry is [held](crate::causal::HELD).
     with_held: BTreeSet<u32>,
     /// The number of keys in which some field has expiry metadata.
     count: usize,
 }
 
 impl FieldIndex {
-    /// Records a change of the key at a cell.
+    /// Updates the index for the key at a cell, from its field times before and after a change.
     pub(super) fn update(&mut self, cell: u32, old: FieldTimes, new: FieldTimes) {
         self.count =
             self.count + usize::from(new.has_annotations) - usize::from(old.has_annotations);
@@ -68,7 +70,7 @@ impl FieldIndex {
         &self.with_hidden
     }
 
-    /// Returns the keys with expiries of fields that are held for a followed Redis.
+    /// Returns the keys with a field whose expiry is [held](crate::causal::HELD) for a followed Redis.
     pub(crate) const fn with_held(&self) -> &BTreeSet<u32> {
         &self.with_held
     }

@@ -1,4 +1,7 @@
 //! The counters that remember increment ids, and the removal of old ids.
+//!
+//! An id makes an increment idempotent. If two sites have counted the same id, the duplicate is *excluded*: it stays
+//! in its sum, and reads subtract it.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -16,7 +19,7 @@ const MAX_EXAMINED: usize = 100;
 #[derive(Default)]
 pub(super) struct CountersWithIds {
     cells: BTreeSet<u32>,
-    /// The next one to examine.
+    /// The cell at which the next call of [`Keyspace::forget_ids`] begins.
     next: u32,
 }
 
@@ -36,8 +39,8 @@ impl Keyspace {
         !self.with_ids.cells.is_empty()
     }
 
-    /// Forgets some ids whose increments satisfy `is_over`. `time` is how long ids are retained;
-    /// each counter is examined several times within it.
+    /// Forgets the ids whose increments satisfy `is_over`, in the next [`MAX_EXAMINED`] counters. `time` is how long
+    /// ids are retained, in milliseconds. Each counter is examined several times within it.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
         let cells: Vec<u32> = self
             .with_ids
@@ -74,6 +77,7 @@ impl Object {
         self.all_parts().find_map(Ids::of)
     }
 
+    /// Returns the string as readers see it, without the excluded increments.
     #[inline]
     pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
         self.without_excluded(self.scalar.visible(history))
@@ -134,6 +138,7 @@ impl Object {
         Some(fields.put_pairs(bytes, &refunded.collect::<Vec<_>>()))
     }
 
+    /// Forgets the ids whose increments satisfy `is_over`.
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
         // The ids of a stock belong to the increments of its shares.
         let shares = self

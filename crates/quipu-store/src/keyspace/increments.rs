@@ -18,7 +18,8 @@ use crate::types::{Change, Target};
 const MAX_SEARCHED: usize = 1024;
 
 impl Keyspace {
-    /// Adds to a counter without an object, and returns the sum. Returns `None` if it needs the slow path.
+    /// Adds to a compact counter, or creates one, and returns its new value. Returns `None` and changes nothing if
+    /// the increment needs [`Self::increment`].
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         if self.me >= INCARNATIONS {
@@ -68,7 +69,7 @@ impl Keyspace {
         Some(sum)
     }
 
-    /// Adds a writer to a counter. Returns false if the counter needs an object.
+    /// Adds a writer's sum to a compact counter. Returns false if the cell has other content.
     fn add_partial(&mut self, cell: u32, partial: PackedSum) -> bool {
         let Some(short) = self.table.at_mut(cell) else {
             return false;
@@ -85,8 +86,8 @@ impl Keyspace {
         true
     }
 
-    /// Adds to any counter. The value must be a number, and the sum must fit. `format` is that of
-    /// this site's frames.
+    /// Adds a pending increment to any counter. The caller must have checked that the value is a number, and that the
+    /// sum fits. `format` is that of this site's frames.
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
         let me = self.me;
         let cell = self.find_or_insert(key);
@@ -132,12 +133,14 @@ impl Keyspace {
         }
     }
 
-    /// Takes the counters whose pending increments exceed 64 bits, each with the sum before them.
+    /// Takes the pending counters in which this site's sum has a fraction or exceeds 64 bits. Each entry has the
+    /// cell, and the sum before the pending increments.
     pub(crate) fn take_pending_decimals(&mut self) -> Vec<(u32, Number)> {
         std::mem::take(&mut self.pending_decimals)
     }
 
-    /// Numbers all other pending increments, beginning after `known`, and puts them into `writer`.
+    /// Gives each pending counter with a 64-bit sum the next change number after `known`, and puts its increment into
+    /// `writer`. Call [`Self::take_pending_decimals`] first for the other counters.
     pub(crate) fn number_all_increments(&mut self, mut known: u64, writer: &mut IncrementWriter) {
         let mut pending = std::mem::take(&mut self.pending);
         for (at, &(cell, before)) in pending.iter().enumerate() {
@@ -168,9 +171,9 @@ impl Keyspace {
         self.pending = pending;
     }
 
-    /// Takes the pending increments of a counter, with its sum before them. If the counter is not among the
-    /// newest pending counters, the increments of all counters are taken, because repeated searches would be
-    /// slow.
+    /// Takes a counter out of the pending lists, and returns its cell and this site's sum before its pending
+    /// increments. If the counter is not among the newest pending counters, all of them are taken, because repeated
+    /// searches would be slow.
     pub(crate) fn take_pending_at(&mut self, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
         let Some(cell) = self.find(key).filter(|cell| self.is_pending(*cell)) else {
             return SmallVec::new();
@@ -212,7 +215,8 @@ impl Keyspace {
         }
     }
 
-    /// Numbers the pending increments at a cell, and returns the key and the sum, unless none is pending.
+    /// Gives the pending increments at a cell the change number `number`. Returns the stored name and this site's
+    /// sum, or `None` if no increment is pending.
     pub(crate) fn number_increments(
         &mut self,
         cell: u32,
@@ -275,6 +279,7 @@ impl Keyspace {
             .iter_mut()
             .find(|partial| partial.incarnation() == dot.incarnation())
         {
+            // The frame is applied again, and a later sum is already known.
             Some(partial) if partial.last().number() > dot.number() => Some(()),
             // The incarnation has begun a new sum.
             Some(partial)

@@ -1,11 +1,14 @@
-//! All keys of a store, and what changes do to them. The keyspace makes no changes of its own.
+//! All keys of a store, and the effect of changes on them. The keyspace applies changes, and the store creates them.
+//!
+//! A key stays in memory after it has expired or was removed, as long as a concurrent change may need its metadata. It
+//! is *alive* if it has a value, *hidden* if it is alive but has expired, and *visible* if it is alive and not hidden.
 //!
 //! - `content.rs`: the compact encodings of a key's content. `object.rs`: the general encoding.
-//! - `expired.rs`: hidden values beside newer ones.
+//! - `expired.rs`: expired values in a key that also has newer ones.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: counters whose increments have ids.
 //! - `increments.rs`, `plain.rs`: the fast paths of counters and of strings.
 //! - `edited.rs`: the strings with logged edits.
-//! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
+//! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
 
 mod content;
 mod edited;
@@ -44,18 +47,31 @@ pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use uses::Measure;
 use uses::Uses;
 
-/// Maximum number of newly expired keys that are counted in one step.
+/// Maximum number of newly expired keys that one call of [`Keyspace::set_time`] counts as hidden.
 const MAX_COUNTED: usize = 1000;
 
 /// The number of keys that are prefetched at a time.
 pub const PREFETCHED: usize = 32;
+
+/// One of the two indexes that order keys by a time.
+#[derive(Clone, Copy)]
+pub(crate) enum TimeIndex {
+    /// The keys with an expiry, by that expiry.
+    Expiries,
+    /// The keys with marks, or with both expired and newer values, by their [cleanup time](Object::cleanup_time).
+    Cleanups,
+}
+
+impl TimeIndex {
+    pub(crate) const ALL: [Self; 2] = [Self::Expiries, Self::Cleanups];
+}
 
 /// The key counts of one namespace. A namespace holds the keys of one database.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Count {
     /// Keys that have a value.
     alive: usize,
-    /// Keys that have a value and an expiry up to `counted`.
+    /// Keys that have a value and an expiry up to [`Keyspace::counted_until`].
     hidden: usize,
     /// Keys with an expiry.
     pub(crate) expiring: usize,
@@ -64,7 +80,8 @@ pub(crate) struct Count {
 }
 
 impl Count {
-    /// Returns the number of live keys. If many have expired at once, some of them can still count.
+    /// Returns the number of visible keys. If many have expired at once, it includes those that are not counted as
+    /// hidden yet.
     pub(crate) const fn visible(&self) -> usize {
         self.alive - self.hidden
     }
@@ -72,6 +89,7 @@ impl Count {
 
 /// All keys of a store.
 pub struct Keyspace {
+    /// The stored names. Each has its content inline, or a reference into `contents`.
     table: Table<Short, LARGE_BLOCK>,
     contents: Contents,
     /// The incarnation that the store writes as.
@@ -88,7 +106,7 @@ pub struct Keyspace {
     /// The cells of the keys in each namespace.
     cells: [Cells; DATABASES],
     now: u64,
-    /// The latest expiry that has passed, with its cell. It lags while many keys are still to be counted.
+    /// The position in `expiries` up to which keys are counted as hidden. It lags behind `now` after a mass expiry.
     counted_until: (u64, u32),
     /// The number of keys whose expiry has passed.
     expired: u64,
@@ -107,7 +125,8 @@ pub struct Keyspace {
     edited: EditedStrings,
     /// The cells of the CRDT states for which sites may hold different contents under the same writer id.
     disputed: BTreeSet<u32>,
-    /// The cells of the counters with own increments that are in no frame yet, and the sums before these.
+    /// The cell of each counter with increments of this site that are in no frame yet, and this site's sum before
+    /// them.
     pending: Vec<(u32, i64)>,
     /// Like `pending`, for the counters whose sum is not a 64-bit integer.
     pending_decimals: Vec<(u32, Number)>,
@@ -169,7 +188,8 @@ impl Keyspace {
         &mut self.counts[usize::from(namespace_of(name))]
     }
 
-    /// Hides the keys and the fields whose expiry has passed.
+    /// Sets the clock, and hides the keys and the fields whose expiry has passed. An earlier time makes them visible
+    /// again.
     pub(crate) fn set_time(&mut self, now: u64) {
         let is_set_back = now < self.now;
         if is_set_back {
@@ -196,7 +216,8 @@ impl Keyspace {
         }
     }
 
-    /// Brings the hash at a cell up to the current time.
+    /// Hides the expired fields of the hash at a cell, and records them for [`Self::take_expired_fields`] unless the
+    /// whole key has expired.
     #[cold]
     fn hide_fields(&mut self, cell: u32) {
         let Self { now, seed, .. } = *self;
@@ -222,7 +243,7 @@ impl Keyspace {
         &self.fields
     }
 
-    /// Counts at most `max` further keys whose expiry has passed.
+    /// Adds at most `max` newly expired keys to the counts of hidden and of expired keys.
     pub(crate) fn count_hidden(&mut self, max: usize) {
         let mut last = self.counted_until;
         let end = (self.now, u32::MAX);
@@ -277,7 +298,7 @@ impl Keyspace {
             .filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
     }
 
-    /// Returns the key at a cell, with its content.
+    /// Returns the stored name and the content at a cell, even if the key has expired or has no value.
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], Content<'_>)> {
         let (name, short) = self.table.at(cell)?;
         Some((name, self.contents.get(short)?))
@@ -289,13 +310,14 @@ impl Keyspace {
         self.contents.get(self.table.at(self.find(key)?)?.1)
     }
 
-    /// Returns the content of a key that has not expired at the time `now`.
+    /// Returns the content of a key that has not expired at the time `now`. It may be metadata without a value.
     #[inline]
     pub(crate) fn get(&self, key: &[u8], now: u64) -> Option<Content<'_>> {
         self.content(key).filter(|content| content.expiry() > now)
     }
 
-    /// Prefetches the keys of the next commands or changes, each with the field or member that it may name.
+    /// Looks up the keys of the next commands or changes, and prefetches their content. Each entry is a key and the
+    /// field or member that the command may name. Call [`Self::expect_cell`] before each command to reuse its lookup.
     pub fn prefetch_keys(&mut self, names: &[[&[u8]; 2]]) {
         self.table.find_all(
             names.iter().map(|[key, _]| *key),
@@ -367,6 +389,7 @@ impl Keyspace {
             .unwrap_or(u32::MAX);
     }
 
+    /// Returns the cell of a key. Tries the expected cell first, which needs no hashing.
     #[inline]
     fn find(&self, key: &[u8]) -> Option<u32> {
         if self.table.is_at(self.expected, key) {
@@ -508,17 +531,18 @@ impl Keyspace {
         }
     }
 
-    /// Takes the cell of a key whose state may need a settlement.
+    /// Takes the cell of a key whose CRDT state may have conflicting versions under one writer id.
     pub(crate) fn take_disputed(&mut self) -> Option<u32> {
         self.disputed.pop_first()
     }
 
-    /// Takes the cells of the keys with an expiry that this site has written to. Some can occur twice.
+    /// Takes the cells of the keys with an expiry that this site has written to since the last call. Some can occur
+    /// twice.
     pub(crate) fn take_written_with_expiry(&mut self) -> Vec<u32> {
         std::mem::take(&mut self.written)
     }
 
-    /// Returns the keys that may have leftovers of a concurrent removal, which only this site can remove.
+    /// Returns the queue of keys that may have leftovers. The store removes these when it seals its frame.
     pub(crate) const fn leftovers_mut(&mut self) -> &mut Vec<Vec<u8>> {
         &mut self.leftovers
     }
@@ -606,7 +630,7 @@ impl Keyspace {
         Some(())
     }
 
-    /// Returns true if a key has no content, or a plain string that has not expired.
+    /// Returns true if a key has no content, or a [plain string](plain) that has not expired.
     #[inline]
     pub(crate) fn is_missing_or_plain(&self, key: &[u8]) -> bool {
         let expiry = |content: Content<'_>| content.object().and_then(plain::expiry_of);
@@ -614,7 +638,8 @@ impl Keyspace {
             .is_none_or(|content| expiry(content).is_some_and(|expiry| expiry > self.now))
     }
 
-    /// Changes the object at a cell, updates the counts and indexes, and frees spare memory.
+    /// Changes the content at a cell as an object, and updates the counts and indexes. Afterwards it hides expired
+    /// fields, and either compacts the content or removes the key if nothing is left.
     fn change_object(&mut self, cell: u32, change: &mut dyn FnMut(&mut Object)) {
         let Some((name, short)) = self.table.entry_mut(cell) else {
             return;
@@ -693,7 +718,8 @@ impl Keyspace {
         }
     }
 
-    /// Removes a key. Another key will get its cell.
+    /// Removes the key at a cell, which another key can then reuse. The caller updates the counts and the index of
+    /// expiries.
     fn remove(&mut self, cell: u32) {
         if let Some((name, short)) = self.table.at(cell) {
             self.cells[usize::from(namespace_of(name))].remove(cell);
@@ -704,8 +730,8 @@ impl Keyspace {
         self.moves.forget(cell);
     }
 
-    /// Removes all keys except the reserved one. Returns them, unless there was nothing else. Even a few keys
-    /// can have many members, so freeing them can take seconds.
+    /// Removes all keys except the reserved one, and returns the old keyspace, because freeing it can take seconds.
+    /// If it had at most one key, normally the reserved one, it is freed at once and the result is `None`.
     pub(crate) fn take_all(&mut self) -> Option<Self> {
         let uses = self.uses.renewed(self.now);
         let mut new = Self {
@@ -727,7 +753,8 @@ impl Keyspace {
         (old.table.len() > 1).then_some(old)
     }
 
-    /// Changes the content of a key while a snapshot is restored.
+    /// Changes the content of a key directly, without a [`Change`], as snapshots and drafts do. A missing key starts
+    /// as an empty object.
     pub(crate) fn restore(&mut self, key: &[u8], change: impl FnOnce(&mut Object)) {
         let cell = self.find_or_insert(key);
         let mut change = Some(change);
@@ -779,12 +806,12 @@ impl Keyspace {
 
         // A hash whose fields have all expired is visible again at an earlier time.
         if time < self.now {
-            let hiding = self
+            let with_hidden_fields = self
                 .fields
                 .with_hidden()
                 .iter()
                 .filter_map(|cell| self.at(*cell));
-            let hidden = hiding.filter(|(_, hash)| !hash.is_alive());
+            let hidden = with_hidden_fields.filter(|(_, hash)| !hash.is_alive());
             names.extend(hidden.map(|(name, _)| name.to_vec()));
         }
 
@@ -804,20 +831,19 @@ impl Keyspace {
             .map(|(name, _)| name)
     }
 
-    /// Returns the keys with an expiry up to `until`, in the order of (expiry, cell), starting after
-    /// `after`. List 0 has those that the expiry hides, and list 1 those with newer values.
+    /// Returns the keys of an index whose time is at most `until`, in order, starting after the position `after`.
+    /// Each item has the position, which is a time and a cell, the stored name, and the object.
     pub(crate) fn objects_by_time(
         &self,
-        list: usize,
+        index: TimeIndex,
         after: (u64, u32),
         until: u64,
     ) -> impl Iterator<Item = ((u64, u32), &[u8], &Object)> {
-        let list = if list == 0 {
-            &self.expiries
-        } else {
-            &self.cleanups
+        let positions = match index {
+            TimeIndex::Expiries => &self.expiries,
+            TimeIndex::Cleanups => &self.cleanups,
         };
-        let entries = list.range((Bound::Excluded(after), Bound::Unbounded));
+        let entries = positions.range((Bound::Excluded(after), Bound::Unbounded));
         self.prefetching(entries.take_while(move |(expiry, _)| *expiry <= until))
             .filter_map(|entry| {
                 let (name, content) = self.at(entry.1)?;
@@ -857,7 +883,7 @@ impl Keyspace {
             || self.now < self.latest_overridden + INTERVAL
     }
 
-    /// Returns the first expiry of all keys, or [`NEVER`].
+    /// Returns the earliest expiry or cleanup time of any key, or [`NEVER`].
     pub(crate) fn first_expiry(&self) -> u64 {
         let first = self
             .expiries
@@ -867,7 +893,7 @@ impl Keyspace {
         first.map(|(expiry, _)| *expiry).min().unwrap_or(NEVER)
     }
 
-    /// Returns the number of keys in memory, with removed ones whose removal is not known everywhere yet.
+    /// Returns the number of keys in memory. It includes expired keys, and keys of which only metadata is left.
     pub fn stored_len(&self) -> usize {
         self.table.len()
     }
@@ -891,7 +917,7 @@ impl Keyspace {
         &self.moves
     }
 
-    /// Returns the object under a key, even if it has expired.
+    /// Returns the object under a key, even if it has expired. Returns `None` if the key has a compact encoding.
     pub(crate) fn object(&self, key: &[u8]) -> Option<&Object> {
         self.content(key).and_then(Content::object)
     }
@@ -917,7 +943,7 @@ impl Keyspace {
         std::mem::take(&mut self.lazy_free)
     }
 
-    /// Takes over the settings of a keyspace that this one replaces, and frees its content later.
+    /// Takes over the LFU settings of a keyspace that this one replaces. Its content is removed and freed later.
     pub(crate) fn take_over_from(&mut self, old: &mut Self) {
         self.set_lfu_settings(old.lfu_settings());
         if let Some(keys) = old.take_all() {

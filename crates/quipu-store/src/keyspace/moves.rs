@@ -1,10 +1,14 @@
-//! Keys whose entries have moved to other cells. A snapshot in the middle of such a key restarts it.
+//! Keys whose entries have moved to other cells.
+//!
+//! A snapshot copies a large key cell by cell. If entries move meanwhile, it could miss them, so it copies the key
+//! again.
 
 use std::collections::BTreeMap;
 
 /// The latest move in each key that has had one.
 #[derive(Default)]
 pub(crate) struct Moves {
+    /// The number of moves in all keys. It also serves as the sequence number of the latest move.
     count: u64,
     /// The number of the move, by the cell of the key.
     latest: BTreeMap<u32, u64>,

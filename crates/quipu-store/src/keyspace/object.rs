@@ -1,4 +1,4 @@
-//! The content of one key.
+//! The general encoding of a key's content, and how changes, snapshots and merges affect it.
 //!
 //! Concurrent writes can give a key several types. Readers see the first, in the order of [`Kind`].
 
@@ -89,7 +89,8 @@ impl Object {
         }
     }
 
-    /// Returns the compact encoding, if there is only a counter that has one.
+    /// Returns the sums of a counter in their compact encoding. Returns `None` if the object has anything else, or if
+    /// the sums do not fit.
     #[inline]
     pub(crate) fn partials(&self) -> Option<PartialSums> {
         let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
@@ -122,6 +123,7 @@ impl Object {
         self.parts.get()
     }
 
+    /// Returns the part that readers see, or `None` if they see the string or nothing.
     pub(crate) fn visible_part(&self) -> Option<&AnyPart> {
         if self.scalar.is_alive() {
             None
@@ -138,14 +140,14 @@ impl Object {
         }
     }
 
-    /// Returns the type of the only content, if there is neither a string nor an expiry.
+    /// Returns the type of the object's only part. Returns `None` if there is another part, a string or an expiry.
     #[inline]
     pub(crate) fn only_part(&self) -> Option<Kind> {
         let is_alone = self.scalar.is_empty() && self.expiries.is_empty() && self.expired.is_none();
         if is_alone { self.parts.only() } else { None }
     }
 
-    /// Returns true if there is one written string, and otherwise only expiries. Most keys qualify.
+    /// Returns true if the object has a string from a single write, and otherwise only expiries. Most keys qualify.
     #[inline]
     pub(crate) fn is_written_string(&self) -> bool {
         self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
@@ -185,8 +187,8 @@ impl Object {
             || (!self.has_value() && self.expiries.iter().any(is_own))
     }
 
-    /// Returns true if there is a value, even if readers do not see it because only other sites have it, or
-    /// because it is an expired field. The result does not depend on the clock.
+    /// Returns true if there is any value, even one that readers do not see, such as an expired field. Values that
+    /// are set aside do not count. The result does not depend on the clock.
     pub(crate) fn has_value(&self) -> bool {
         !self.scalar.is_empty()
             || self.kind().is_some()
@@ -198,7 +200,7 @@ impl Object {
         self.part().map(Fields::times).unwrap_or_default()
     }
 
-    /// Hides the fields that have expired by a time, and returns how many were visible.
+    /// Hides the fields that have expired by `now`, and returns the number of newly hidden fields.
     #[inline]
     pub(super) fn hide_fields(&mut self, now: u64, seed: u64) -> usize {
         self.parts
@@ -276,6 +278,7 @@ impl Object {
         is_moved
     }
 
+    /// Applies the effect of a change on the string and the parts. [`Self::apply_to_expiries`] does the rest.
     fn apply_to_values(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
         let mark = self.expiries.mark_of(author.dot.incarnation());
         match change {
@@ -401,6 +404,7 @@ impl Object {
         self.parts.apply(older, change, &cx);
     }
 
+    /// Applies a [`Change::Free`] to the values, and ignores any other change.
     fn apply_free(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
         let Change::Free {
             from,
@@ -613,7 +617,8 @@ impl Object {
         })
     }
 
-    /// Adds the content of a snapshot. `name` translates its dots to the incarnation indexes of this store.
+    /// Adds the content that one chunk of a snapshot has for this key. `name` translates its dots to the incarnation
+    /// indexes of this store.
     pub(crate) fn restore(
         &mut self,
         snapshot: ObjectSnapshot<'_>,
@@ -687,7 +692,8 @@ impl Object {
         self.tidy();
     }
 
-    /// Adds the content that another store has under the same key.
+    /// Merges the content that another store has under the same key. An entry stays if both stores have it, or if the
+    /// other side does not know its change.
     pub(crate) fn merge(&mut self, mut other: Self, sides: &Sides, env: Env<'_>) {
         self.join_expired(env.seed);
         other.join_expired(env.seed);

@@ -1,14 +1,15 @@
 //! LRU and LFU data: the time of each key's last use, or the number of its uses, for eviction.
 //!
-//! While a [measure](Measure) is chosen, each cell of the table has a 4-byte stamp in a separate
-//! array, and most commands cost one more write to memory. Otherwise this costs nothing.
+//! While a [measure](Measure) is chosen, each cell of the table has a 4-byte *stamp* in a separate
+//! array, like the field `lru` of an object in Redis. Most commands then cost one more write to memory.
+//! Otherwise this costs nothing.
 
 use super::Keyspace;
 
 /// Stamps in a block. A block is allocated when the first of its keys is used.
 const BLOCK: usize = 4096;
 
-/// The resolution of time stamps.
+/// The resolution of LRU stamps, in milliseconds. A minute has 600 units.
 const UNIT_MS: u64 = 100;
 
 /// The stamp of the moment at which the measure was chosen. Lower stamps are for restored keys, which can
@@ -46,6 +47,7 @@ pub(crate) struct Uses {
     decay: u32,
     /// True while commands do not count as uses.
     is_no_touch: bool,
+    /// The time at which the measure was chosen. Stamps count from it.
     started_at: u64,
     blocks: Vec<Vec<u32>>,
     /// Keys that were read here, for the first time within a minute.
@@ -88,7 +90,7 @@ impl Uses {
             .unwrap_or(0)
     }
 
-    /// Returns the stamp of a key's last use. Without one, it is from just before the measure was chosen.
+    /// Returns the LRU stamp of a key. A key that was never used counts as used just before the measure was chosen.
     fn time(&self, cell: u32) -> u32 {
         match self.stamp(cell) {
             0 => START_STAMP - 1,
@@ -144,7 +146,7 @@ impl Uses {
         }
     }
 
-    /// Returns the stamp of a count at a time.
+    /// Returns the LFU stamp of a count at a time. Its low 8 bits have the count, and the others the minute.
     fn count_stamp(&self, count: u8, now: u64) -> u32 {
         // The stamp of a count is never 0, because its time begins with 1.
         self.age(now, MINUTE_MS).saturating_add(1) << 8 | u32::from(count)
@@ -188,14 +190,16 @@ impl Keyspace {
         }
     }
 
+    /// Records a use of a key, if it exists. Unlike a [read](Self::record_read), it is not reported to other sites.
     pub(crate) fn record_use(&mut self, key: &[u8]) {
         if let Some(cell) = self.find(key) {
             self.uses.record(cell, self.now);
         }
     }
 
-    /// Gives a restored key its idle time in seconds, or its count. An idle time turns on the
-    /// recording of times.
+    /// Applies `IDLETIME` (in seconds) or `FREQ` of `RESTORE` to a key. Under LFU only the count applies. Otherwise
+    /// only the idle time does, which turns on the recording of times. Without an applicable option, this counts as a
+    /// use.
     pub(crate) fn restore_uses(&mut self, key: &[u8], idle: Option<u64>, count: Option<u8>) {
         let Some(cell) = self.find(key) else { return };
         match (self.is_lfu(), idle, count) {
@@ -210,7 +214,7 @@ impl Keyspace {
         }
     }
 
-    /// Records a read of a key, and queues the key for the next report to other sites.
+    /// Records a read of a key. The first read in each minute also queues the key for the next report to other sites.
     pub(crate) fn record_read(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
         let before = self.uses.stamp(cell);
@@ -252,7 +256,8 @@ impl Keyspace {
         }
     }
 
-    /// Returns the milliseconds since a key was last used, or since recording began if it has not been used.
+    /// Returns the milliseconds since a key was last used, or since recording began if it has not been used. Returns
+    /// 0 unless the measure is [`Measure::Time`].
     pub(crate) fn idle_millis(&self, key: &[u8]) -> u64 {
         let stamp = self
             .find(key)

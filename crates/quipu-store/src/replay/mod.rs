@@ -1,7 +1,9 @@
 //! The commands in the append-only file and replication stream of Redis or Valkey, translated for this store.
 //!
-//! Each command has had its effect at the source, so its conditions no longer matter. Options are recognized
-//! by their position: a key, field or value can have any name.
+//! That server is the *source*. *Clients* are those of Quipu, which can write to the same keys meanwhile.
+//!
+//! Each command has had its effect at the source, so conditions such as `NX` are dropped. Options are recognized
+//! by their position, because a key, field or value can have the name of an option.
 //!
 //! - `state.rs`: held expiries and the changes of Quipu's own clients, a part of [`Store`].
 //! - This file translates commands. `streams.rs` has those for streams.
@@ -74,7 +76,7 @@ impl From<ReplayError> for ErrorReply {
 /// The translation of one command. `None` means that it runs as it is.
 type Translator = for<'a> fn(&SourceCall<'_, 'a>) -> Option<Translation<'a>>;
 
-/// The source's commands that may not run as they are. The store lacks many of them.
+/// The source's commands that may need a translation. The store lacks many of them.
 const TRANSLATORS: &[(&[&str], Translator)] = &[
     (&["del", "unlink"], del),
     (&["delex"], |call| {
@@ -145,7 +147,7 @@ const SPLITTERS: &[(&[&str], Splitter)] = &[
 /// A command of the source, together with the current content of its key in this store.
 struct SourceCall<'s, 'a> {
     store: &'s Store,
-    /// The name, the first key, and the rest.
+    /// The whole call: the command's name, `key`, and `rest`.
     args: &'s [&'a [u8]],
     key: &'a [u8],
     rest: &'s [&'a [u8]],
@@ -154,6 +156,7 @@ struct SourceCall<'s, 'a> {
 }
 
 impl<'a> SourceCall<'_, 'a> {
+    /// Returns a translation into the command `name`, with the same key, followed by `rest`.
     fn renamed(&self, name: &'static str, rest: &[&'a [u8]]) -> Translation<'a> {
         Translation::of(&[&[name.as_bytes(), self.key], rest].concat())
     }
@@ -163,7 +166,7 @@ impl<'a> SourceCall<'_, 'a> {
         (self.rest.len() == count).then(|| self.renamed(name, self.rest))
     }
 
-    /// Returns the source's expiry of the key, if a client has replaced it.
+    /// Returns the expiry that the source has for the key, if a client has replaced it here.
     fn replaced_expiry(&self) -> Option<u64> {
         let expiry = self.store.replay.client_changes(self.stored)?.expiry?;
         if is_held(&self.store.keys, self.stored) {
@@ -173,7 +176,8 @@ impl<'a> SourceCall<'_, 'a> {
         }
     }
 
-    /// Returns the sum of the clients' increments, if the source's new value is a number.
+    /// Returns the sum of the clients' increments of the string or a field. Returns `None` if there are none, or if
+    /// the source's new `value` is not a number.
     fn client_increments(&self, field: Option<&[u8]>, value: &[u8]) -> Option<&Number> {
         let sum = self
             .store
@@ -250,10 +254,12 @@ impl ReplayCall<'_> {
 }
 
 impl<'a> Translation<'a> {
+    /// Returns a translation with one command.
     fn of(args: &[&'a [u8]]) -> Self {
         Self::default().with_call(args, [])
     }
 
+    /// Returns a translation that runs nothing, and reports `reason`.
     const fn diverging(reason: &'static str) -> Self {
         Self {
             calls: Vec::new(),
@@ -266,7 +272,7 @@ impl<'a> Translation<'a> {
         Self { replaces, ..self }
     }
 
-    /// Adds a command that ends with computed arguments.
+    /// Adds a command that consists of `args`, followed by the computed arguments `more`.
     fn with_call(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
         let more = more.into_iter().map(|arg| Cow::Owned(arg.into_bytes()));
         let args = args
@@ -282,7 +288,8 @@ impl<'a> Translation<'a> {
         self
     }
 
-    /// Adds a command that repeats the increments of clients.
+    /// Adds a command that repeats the increments of clients, with their sum `by` as its last argument. Adds nothing
+    /// for `None`.
     fn with_client_increment(self, args: &[&'a [u8]], by: Option<&Number>) -> Self {
         let Some(by) = by else { return self };
         let mut all = self.with_call(args, [by.to_string()]);
@@ -334,7 +341,10 @@ pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(
     result
 }
 
-/// Translates a part of a [split](split_by_key) command, for the current content.
+/// Translates a part of a [split](split_by_key) command. The result depends on the current content, so run it before
+/// the next translation.
+///
+/// This also begins the replay, and forgets the recorded changes of clients to a key that the command replaces.
 pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -> Translation<'a> {
     store.replay.begin();
     let [_, key, rest @ ..] = args else {
@@ -369,6 +379,8 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
     translation
 }
 
+/// Translates `DEL` and `UNLINK`. The source also sends these when it expires a key. A deletion is skipped if the
+/// source's expiry has passed, and a client has replaced that expiry here.
 #[expect(
     clippy::unnecessary_wraps,
     reason = "all translators have one signature"
@@ -399,6 +411,7 @@ fn expire<'a>(
     }
 }
 
+/// Translates a `MOVE` to a database that this store lacks into a `DEL`, and reports that.
 fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let [database] = call.rest else { return None };
     let divergence = Some("ERR DB index is out of range");
@@ -469,7 +482,8 @@ fn fields_clause<'a, 'b>(args: &'b [&'a [u8]], length: usize) -> Option<&'b [&'a
     args[args.iter().position(|arg| is(arg, "fields"))?..].get(..2 + length)
 }
 
-/// Adds the increments of clients to a write of fields. A single field can be the result of an increment.
+/// Adds the increments of clients to a write of a single field, which can be the result of an increment at the
+/// source. A write of several fields is returned unchanged.
 fn with_field_increment<'a>(
     write: Translation<'a>,
     call: &SourceCall<'_, 'a>,
@@ -482,6 +496,7 @@ fn with_field_increment<'a>(
     )
 }
 
+/// Translates `ZADD` with the option `INCR`. Any other `ZADD` runs as it is.
 fn zadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (options, last) = call.rest.split_last_chunk::<2>()?;
     options
@@ -492,7 +507,8 @@ fn zadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     increment_score(call, last)
 }
 
-/// Translates an increment of a score. Redis rounds each sum to a float, and this store does not.
+/// Translates an increment of a score into a `ZADD` of the rounded sum, because Redis rounds each sum to a float and
+/// this store does not. It stays an increment if clients have changed the sorted set, or if the member is new.
 fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<Translation<'a>> {
     let SourceCall {
         store, key, stored, ..
@@ -512,7 +528,8 @@ fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<T
     Some(write)
 }
 
-/// Finds a list such as `FIELDS 2 a b` in options. Items have `width` arguments. Returns it and the options.
+/// Finds a list such as `FIELDS 2 a b` that begins with `name`. Each item has `width` arguments. Returns the items,
+/// and all arguments outside the list.
 fn find_list<'a, 'b>(
     args: &'b [&'a [u8]],
     name: &str,

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use crate::causal::{Dot, HELD, real_expiry};
-use crate::keyspace::{Content, Keyspace, NEVER};
+use crate::keyspace::{Content, Keyspace, NEVER, TimeIndex};
 use crate::number::Number;
 use crate::types::string::expiry::FieldChange;
 use crate::types::{Change, Kind};
@@ -61,8 +61,8 @@ impl Replay {
         self.is_on = true;
     }
 
-    /// Ends the replay, and examines at most `max` further keys with held expiries. Returns each key for
-    /// which `may_release` accepts all authors of its expiry, with the time.
+    /// Ends the replay and drops its records. Then examines at most `max` further keys with held expiries. Returns
+    /// those for which `may_release` accepts all changes that have set the expiry, each with its real expiry.
     pub(crate) fn release(
         &mut self,
         keys: &Keyspace,
@@ -79,7 +79,10 @@ impl Replay {
         let after = self.cursor.unwrap_or((HELD - 1, u32::MAX));
         let mut due = Vec::new();
         let mut examined = 0;
-        for (position, name, object) in keys.objects_by_time(0, after, NEVER).take(max) {
+        for (position, name, object) in keys
+            .objects_by_time(TimeIndex::Expiries, after, NEVER)
+            .take(max)
+        {
             let mut held = object
                 .expiries
                 .iter()
@@ -121,9 +124,11 @@ impl Replay {
         self.size = 0;
     }
 
-    /// Returns a command's expiry as it is stored.
+    /// Returns the expiry to store for a command: a held one while a command of the source runs, and otherwise
+    /// `expiry`.
     pub(crate) fn stored_expiry(&self, expiry: u64) -> u64 {
         if self.is_running {
+            // With `HELD - 1`, the result would be `NEVER`.
             expiry.min(HELD - 2) | HELD
         } else {
             expiry
@@ -135,7 +140,7 @@ impl Replay {
         self.records.get(name)
     }
 
-    /// Must be called before a change is applied.
+    /// Updates the records for a change, if a replay is on. Call it before the change is applied.
     #[inline]
     pub(crate) fn track_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
         if self.is_on {
@@ -143,7 +148,7 @@ impl Replay {
         }
     }
 
-    /// Must be called for an increment of a string that is not a [`Change`].
+    /// Records a client's increment of a string, if a replay is on. Call it for increments that are not a [`Change`].
     #[inline]
     pub(crate) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
         if self.is_on {
@@ -223,7 +228,8 @@ impl Replay {
         });
     }
 
-    /// Changes the record on a key. `more` is the length of the names that this adds.
+    /// Creates or changes the record of a key, and drops it if it becomes empty. `more` is the length of a field name
+    /// that `edit` adds. If the memory limit does not allow that, it only records the overflow.
     fn edit_record(
         &mut self,
         key: &[u8],

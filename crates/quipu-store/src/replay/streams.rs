@@ -1,4 +1,7 @@
-//! Commands for streams. Since Redis 8.2, a removal says what happens to group references.
+//! The translation of the source's stream commands.
+//!
+//! Since Redis 8.2, a trim can say what happens to the entries that consumer groups still reference: `KEEPREF`,
+//! `DELREF` or `ACKED`.
 
 use super::{PRODUCER_IDS, SourceCall, Translation, find_list, number};
 use crate::protocol::is;
@@ -13,6 +16,7 @@ struct TrimOptions<'a, 'b> {
     /// `MAXLEN` or `MINID` with its arguments.
     trim: &'b [&'a [u8]],
     references: References,
+    /// True if there is `IDMP` or `IDMPAUTO`, with which the source deduplicates entries.
     has_producer: bool,
     rest: &'b [&'a [u8]],
 }
@@ -83,6 +87,7 @@ impl<'s> SourceCall<'s, '_> {
     }
 }
 
+/// Translates `XADD` into an addition with the source's ID, followed by its trim.
 pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let options = TrimOptions::parse(call.rest)?;
     let new = *options.rest.first()?;
@@ -103,6 +108,7 @@ pub(super) fn xtrim<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     trim(Translation::default(), call, &options, None)
 }
 
+/// Adds the commands for the trim in `options`, if there is one. `new` is the entry that `before` adds.
 fn trim<'a>(
     before: Translation<'a>,
     call: &SourceCall<'_, 'a>,

@@ -1,3 +1,5 @@
+//! Tests of replayed commands, alone and beside the writes of Quipu's clients.
+
 use super::{OVERWRITTEN, RENUMBERED, REORDERED, ReplayError};
 use crate::testing::{apply, call, frames_of, pass, say, say_all, store_at};
 use crate::{Database, RESERVED, Reply, Store};

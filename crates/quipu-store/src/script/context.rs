@@ -31,7 +31,8 @@ const COMMAND_COST: usize = 3200;
 const ARG_OVERHEAD: usize = 64;
 const FRACTION_COST: usize = 1024;
 
-/// The time after which a script that calls commands pauses. Steps do not show how long a command takes.
+/// The time after which a script that calls commands pauses. The count of Lua steps does not show how long a command
+/// takes.
 const MAX_SLICE: Duration = Duration::from_millis(20);
 
 /// Maximum number of commands with the flag `fast` between two reads of the clock.
@@ -86,6 +87,7 @@ pub(super) struct Context<'a> {
     /// The number of commands since the clock was last read. A potentially slow command counts as
     /// [`MAX_UNTIMED`] commands.
     untimed: u32,
+    /// True once this slice has taken longer than [`MAX_SLICE`].
     is_overdue: bool,
 }
 
@@ -133,7 +135,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Runs `redis.call`, which raises errors, or `redis.pcall`.
+    /// Runs `redis.call` if `raises` is true, and `redis.pcall` otherwise. The first raises an error reply as a Lua
+    /// error.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
         let mut reply = LuaReply::new(call.factory(), self.state.is_resp3);
         let execute = |args: &[&[u8]]| self.execute(args, call.factory().limit(), &mut reply);
@@ -162,7 +165,8 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
-    /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
+    /// Executes a command for a script that may use `memory` bytes. Errors of the command go to `out`. Fails only if
+    /// the script has written too much and must be stopped.
     fn execute(
         &mut self,
         args: &[&[u8]],
@@ -230,7 +234,7 @@ impl<'a> Context<'a> {
         outbox.unsent_memory().max(outbox.uncommitted_bytes())
     }
 
-    /// Fails if this script may not make a call.
+    /// Fails if this script may not call a command with these arguments.
     fn check(&self, command: &CommandSpec, args: &[&[u8]]) -> Result<(), ErrorReply> {
         let error = if command.is_script() {
             NO_SCRIPT
@@ -361,7 +365,8 @@ fn integer(value: &Value) -> i64 {
     value.to_number().map_or(0, quipu_lua::to_integer)
 }
 
-/// Passes the arguments to a function as bytes, and counts the work of a command with them.
+/// Converts the arguments of a Lua call to bytes, charges the script for a command with them, and passes them to
+/// `run`. Fails if there are none, if one is neither a string nor a number, or if they are too large.
 fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, ErrorReply> {
     call.spend(COMMAND_COST + ARG_OVERHEAD * call.len());
     if call.is_empty() {

@@ -33,6 +33,7 @@ thread_local! {
     /// The interpreter for scripts, while it is not in use. Making one takes a hundred times longer than a small script.
     static IDLE: Cell<Option<Box<Interpreter>>> = const { Cell::new(None) };
 
+    /// The interpreters of the function libraries that are loaded and not in use.
     static LOADED: RefCell<LoadedLibraries<Box<Interpreter>>> = const { RefCell::new(LoadedLibraries::new()) };
 }
 
@@ -119,7 +120,7 @@ impl Lease {
         }
     }
 
-    /// Begins a library that only runs to be checked.
+    /// Prepares a library to run in a throwaway interpreter, to find its errors and its functions.
     pub(super) fn check_library(store: &mut Store, text: &[u8]) -> Result<(Self, Registry)> {
         let mut inner = Interpreter::new(&store.rng);
         let (program, registry) = inner.open_library(None, text)?;
@@ -127,8 +128,8 @@ impl Lease {
         Ok((Self { inner: Some(inner) }, registry))
     }
 
-    /// Begins a function of the library with this hash and text. Unless the library is loaded, it runs first, and
-    /// needs the registry.
+    /// Prepares a call of a function in the library with this hash and text. `args` has the keys and the other
+    /// arguments. If the library is not loaded, it will run first, and the result has the registry that it needs.
     pub(super) fn begin_function(
         store: &mut Store,
         (hash, text): (&Hash, &[u8]),
@@ -205,6 +206,7 @@ impl Interpreter {
         self.programs.clear();
     }
 
+    /// Sets `KEYS` and `ARGV`, and prepares the machine to run a script.
     pub(super) fn begin(&mut self, program: &Program, keys: &[&[u8]], args: &[&[u8]], seed: u64) {
         for (name, args) in self.names.iter().zip([keys, args]) {
             self.machine.globals().set(name, self.list_of(args));
@@ -243,7 +245,8 @@ impl Interpreter {
         Ok((program, registry))
     }
 
-    /// Begins the program of the library, if any, and then its function with this name, if any.
+    /// Prepares the machine to run the library's `program`, if any, and then its function `name`, if any. `args` has
+    /// the keys and the other arguments.
     fn launch(
         &mut self,
         program: Option<&Program>,

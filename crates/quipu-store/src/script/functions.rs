@@ -172,6 +172,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
     }
 }
 
+/// Writes libraries into the reserved key, and resets their variables at this site.
 fn store_libraries(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
         let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
@@ -223,6 +224,7 @@ fn flush_libraries(store: &mut Store, mode: Option<&[u8]>, out: &mut dyn Output)
     reply(out, OK)
 }
 
+/// Deletes all libraries, at all sites.
 fn forget_libraries(store: &mut Store) {
     for name in store.libraries().all().keys().cloned().collect::<Vec<_>>() {
         set_shared(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), None);
@@ -289,6 +291,7 @@ impl Script {
     }
 }
 
+/// Writes one entry of the reply of `FUNCTION LIST`.
 fn write_library(library: &Library, name: &str, has_code: bool, out: &mut dyn Output) {
     out.map(3 + usize::from(has_code));
     write_fields(out, &[("library_name", &name), ("engine", &"LUA")]);

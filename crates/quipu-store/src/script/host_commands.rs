@@ -56,14 +56,14 @@ pub const SPUBLISH: Spec = Spec::new(
 /// The entry of `FUNCTION`, which changes the libraries at the home.
 pub const FUNCTION: Spec = Spec::container("function").doc("", "Function libraries");
 
-/// The entry of `SCRIPT`. In the mode `strong`, the scripts of the home count.
+/// The entry of `SCRIPT`. In the mode `strong`, it uses the script cache of the home.
 pub const SCRIPT: Spec = Spec::container("script").doc("", "The script cache");
 
 pub(super) const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
 
 type ScriptHandler = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
 
-/// The commands that a script answers itself.
+/// The commands that scripts can call without the store's table or the host.
 pub(super) static IN_SCRIPTS: [(Spec, ScriptHandler); 4] = [
     (PING, ping),
     (ECHO, |_, args, out| reply(out, args[0])),

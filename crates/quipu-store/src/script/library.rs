@@ -117,6 +117,7 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
         ("REPL_SLAVE", 2.0),
         ("REPL_REPLICA", 2.0),
         ("REPL_ALL", REPL_ALL.into()),
+        // 0x070400, for 7.4.0.
         ("REDIS_VERSION_NUM", 459_776.0),
     ];
     for (name, number) in numbers {
@@ -162,7 +163,8 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     [name, Value::Table(redis), Value::Table(for_libraries)]
 }
 
-/// Returns an error with a code, as commands raise it.
+/// Returns a Lua error in the form that `redis.call` raises: a table whose field `err` is `text`, which begins with
+/// an error code.
 pub(super) fn coded_error(call: &Call<'_>, text: &str) -> Error {
     Error::new(text_field(&call.factory(), b"err", text.as_bytes()))
 }

@@ -1,8 +1,8 @@
 //! The function libraries that have run, with their variables.
 //!
 //! Each library of each store has an interpreter of its own. Its variables are therefore invisible to scripts and to
-//! other stores, and a collection visits only them. Interpreters cannot leave their thread, so they are kept here and
-//! not in the store.
+//! other stores, and a garbage collection visits only them. Interpreters cannot leave their thread, so they are kept
+//! here and not in the store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -64,7 +64,8 @@ impl<T> LoadedLibraries<T> {
         Some(interpreter)
     }
 
-    /// Unloads the libraries of a store that `exists` does not accept, and those of stores that are gone.
+    /// Unloads the libraries of the store of `scripts` for which `exists` is false, and all libraries of dropped
+    /// stores.
     pub(super) fn retain(&mut self, scripts: &Scripts, exists: impl Fn(&Hash) -> bool) {
         self.all.retain(|_, (key, ..)| match key.store.upgrade() {
             Some(store) => !Arc::ptr_eq(&store, scripts.identity()) || exists(&key.hash),

@@ -3,13 +3,13 @@
 //! A script runs in steps, so that a host can serve others meanwhile. It sees the content as it was at its
 //! start: the host must not change the store until the script has ended. Its changes go into one frame.
 //!
-//! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each
-//! begins with the settings of the libraries. So one interpreter serves all stores of a thread. Only function
-//! libraries keep their variables, each in an interpreter of its own.
+//! Scripts leave nothing behind but their changes. The tables that they share are read-only, and each script
+//! begins with the default settings of Lua's libraries. So one interpreter serves all stores of a thread. Only
+//! function libraries keep their variables, each in an interpreter of its own.
 //!
 //! - `state/`: the known scripts and libraries, a part of [`Store`]. All other files run scripts.
 //! - `engine.rs`: the interpreters. `library.rs`: the table `redis`. `context.rs`: its store functions.
-//! - `replies.rs`: replies as values of Lua, and back. `host_commands.rs`: `TIME` and the like.
+//! - `replies.rs`: the conversion between replies and Lua values. `host_commands.rs`: `TIME` and the like.
 //! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
 //!   `loaded.rs`: the libraries that have run.
 
@@ -65,7 +65,7 @@ const TOO_LONG: &str =
 /// Maximum number of bytes that a script may use.
 const MAX_MEMORY: usize = 64 << 20;
 
-/// The host's measures for the budgets of scripts. They decide when a script pauses or is stopped.
+/// The host's clock and memory counter, which decide when a script pauses or is stopped.
 #[derive(Clone, Copy, Debug)]
 pub struct Gauges {
     /// Returns the time since any fixed moment.
@@ -79,15 +79,16 @@ pub trait Caller {
     /// Returns the store.
     fn store(&mut self) -> &mut Store;
 
-    /// Executes a command of the store, in the database of the script's client.
+    /// Executes a command of the store, in the database of the script's client. `args` begins with the command's
+    /// name.
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output);
 
-    /// Executes another command, if scripts can call it. Returns false otherwise.
+    /// Executes a command that the store does not have, such as `PUBLISH`. Returns false if scripts cannot call it.
     fn call_other(&mut self, _args: &[&[u8]], _out: &mut dyn Output) -> bool {
         false
     }
 
-    /// Checks a command that the script answers itself, such as `TIME`. Fails with the error reply.
+    /// Checks that the client may run a command that needs no host, such as `TIME`. Fails with the error reply.
     fn admit(&mut self, _args: &[&[u8]]) -> Result<(), ErrorReply> {
         Ok(())
     }
@@ -112,7 +113,7 @@ pub trait Caller {
         false
     }
 
-    /// Returns the host's measures. Without them, only steps and pending changes limit a script.
+    /// Returns the host's clock and memory counter. Without them, only steps and pending changes limit a script.
     fn gauges(&self) -> Option<Gauges> {
         None
     }
@@ -152,7 +153,8 @@ pub struct Script {
 }
 
 impl Script {
-    /// Begins the script that a command runs. Returns the error reply if there is none.
+    /// Prepares the script or function that a command such as `EVAL` or `FCALL` runs. `EVAL` also caches its script.
+    /// Fails with the error reply if the arguments are invalid, or if the script is unknown or does not compile.
     pub fn begin(
         store: &mut Store,
         command: &CommandSpec,
@@ -195,6 +197,7 @@ impl Script {
             .is_some_and(|source| store.script_flags(source, script).has("no-cluster"))
     }
 
+    /// Parses `script numkeys key... arg...`, and prepares the script. `source` says what its first argument is.
     fn of_source(
         store: &mut Store,
         args: &[&[u8]],
@@ -255,7 +258,8 @@ impl Script {
         })
     }
 
-    /// Runs the script for a number of steps. Returns true if it has ended. `now` is the host's time.
+    /// Runs the script until it ends or pauses, at most until it has made `steps` steps in total. Returns true if it
+    /// has ended. `now` is the host's time at the start of this slice.
     fn advance(
         &mut self,
         caller: &mut dyn Caller,
@@ -277,7 +281,8 @@ impl Script {
         progress.map(|progress| progress == Progress::Done)
     }
 
-    /// Runs the script for some milliseconds. Returns true if it has ended, and has written the reply.
+    /// Runs the script for one time slice. Returns true if it has ended, has failed or was stopped, and its reply is
+    /// written. Returns false if it has paused.
     pub fn run(&mut self, caller: &mut dyn Caller, out: &mut dyn Output) -> bool {
         let steps = self.engine.machine.steps();
         let flags = self.state.flags;

@@ -16,7 +16,7 @@ const REGISTER: &str = "redis.register_function";
 /// The functions that a library has registered.
 pub(super) struct Registry {
     globals: Table,
-    /// The name `redis`, and the value that functions see.
+    /// The string `redis`, and the `redis` table that functions see once the library is loaded.
     redis: [Value; 2],
     /// The functions by name. The table is read-only once the library has reached its end.
     callbacks: Table,

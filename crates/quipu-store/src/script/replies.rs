@@ -1,4 +1,4 @@
-//! Replies as values of Lua, and values as replies.
+//! The conversion of a command's reply into a Lua value, and of a script's result into a reply.
 
 use quipu_lua::{Factory, Table, Text, Value, to_integer};
 
@@ -23,6 +23,7 @@ pub(super) struct LuaReply {
     is_resp3: bool,
     /// Incomplete tables.
     open: Vec<OpenTable>,
+    /// The whole reply, once it is complete.
     done: Value,
     /// True if the whole reply is an error.
     pub(super) is_error: bool,
@@ -66,7 +67,8 @@ impl LuaReply {
         (!self.is_full).then_some(self.done)
     }
 
-    /// Returns true if this many more bytes are allowed.
+    /// Returns true if the script has room for this many more bytes. Otherwise the reply counts as too large from now
+    /// on.
     fn reserve(&mut self, bytes: usize) -> bool {
         self.is_full |= !self.factory.has_room(bytes);
         !self.is_full
@@ -103,6 +105,7 @@ impl LuaReply {
         self.done = value;
     }
 
+    /// Returns a complete table as a value. A map or a set is wrapped in a table with the field `map` or `set`.
     fn wrap(&self, table: Table, kind: TableKind) -> Value {
         let name: &[u8] = match kind {
             TableKind::List => return Value::Table(table),
@@ -112,6 +115,7 @@ impl LuaReply {
         field(&self.factory, name, Value::Table(table))
     }
 
+    /// Opens a table for the next `missing` values. A map needs two for each entry. In RESP2, every table is a list.
     fn begin(&mut self, kind: TableKind, missing: usize) {
         let kind = if self.is_resp3 { kind } else { TableKind::List };
         let (elements, entries) = match kind {
@@ -337,6 +341,7 @@ fn elements(table: &Table) -> impl Iterator<Item = Value> {
         .take_while(|value| !value.is_nil())
 }
 
+/// Returns a text with spaces in place of its line breaks.
 fn line(text: &Text) -> String {
     String::from_utf8_lossy(text.bytes()).replace(['\r', '\n'], " ")
 }

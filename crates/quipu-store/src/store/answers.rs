@@ -1,4 +1,7 @@
 //! The results of requests that were forwarded to a home.
+//!
+//! A result is a change in the home's frames, so every site learns it. The requesting site gets the reply this way,
+//! and a home recognizes a request that it must not run again.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +25,7 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// Returns true if the request of an incarnation has a result, or needs none any more.
+    /// Returns true if the request of an incarnation has a result, or the incarnation has reported it as finished.
     pub fn is_answered(&self, incarnation: ReplicaId, number: u64) -> bool {
         self.answered
             .get(&incarnation)
@@ -34,7 +37,7 @@ impl Answers {
         std::mem::take(&mut self.new_results)
     }
 
-    /// Returns a copy for another incarnation, which has no new results.
+    /// Returns a copy without the results that wait for [`Self::take_results`]. They belong to this incarnation only.
     pub(crate) fn without_new(&self) -> Self {
         Self {
             answered: self.answered.clone(),
@@ -42,7 +45,8 @@ impl Answers {
         }
     }
 
-    /// Records a result. Returns false for any other change.
+    /// Records a [`Change::Result`], and queues its reply if `me` has sent the request. Forgets the results of the
+    /// sender's other incarnations after [`KEPT_AFTER_RESTART`]. Returns false for any other change.
     pub(super) fn record(&mut self, change: &Change<'_>, me: ReplicaId, now: u64) -> bool {
         let Change::Result {
             incarnation,
@@ -91,8 +95,8 @@ impl Answers {
 struct Answered {
     /// All requests before this number are finished.
     before: u64,
-    /// The ranges of later request numbers that have a result. There can be gaps, because one client may
-    /// block while others get their results.
+    /// The later request numbers that have a result, as inclusive ranges: the last number by the first. There can be
+    /// gaps, because one client may block while others get their results.
     ranges: BTreeMap<u64, u64>,
     /// The time since which only other incarnations of the site have got results.
     #[serde(skip)]
@@ -105,6 +109,7 @@ impl Answered {
         number < self.before || range.is_some_and(|(_, last)| *last >= number)
     }
 
+    /// Records a result for `number`, and that all requests before `before` are finished.
     fn add(&mut self, number: u64, before: u64) {
         self.before = self.before.max(before);
         if !self.has(number) {

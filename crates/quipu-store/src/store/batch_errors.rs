@@ -1,6 +1,9 @@
 //! Errors such as `WRONGTYPE` that occur while a batch from an outbox executes.
 //!
-//! The site that runs the transaction stores them at its end, so they are as durable as the source's position. The last
+//! An *outbox* here is an HTTP client's queue of numbered commands, not the store's [`Outbox`](super::Outbox). It
+//! sends each batch as a transaction in which `QUIPU.FROM` advances the *position* of the client's *source* key.
+//!
+//! The site that runs the transaction stores the errors at its end, so they are as durable as the position. The last
 //! command of the transaction has the number of the new position, and each earlier one a number less.
 
 use std::fmt::Write;
@@ -30,7 +33,8 @@ impl BatchErrors {
         [source, b":failed"].concat()
     }
 
-    /// Begins with the call of `QUIPU.FROM` in a transaction. Returns `None` unless its source is an outbox.
+    /// Begins to collect errors, given the call of `QUIPU.FROM` in a transaction. Returns `None` if its source is not
+    /// an outbox, or if the errors cannot be stored: the format is too old, or their key would be in another range.
     pub fn begin(store: &Store, call: &[&[u8]]) -> Option<Self> {
         let [_, source, last, ..] = call else {
             return None;
@@ -85,7 +89,8 @@ impl BatchErrors {
         ])
     }
 
-    /// Returns the error of the command with a number, from the value of that key.
+    /// Returns the error of the command with a number. `value` is the value of the [key with the
+    /// errors](Self::key_of).
     pub fn find(value: &[u8], number: u64) -> Option<&str> {
         let prefix = format!("{number} ");
         str::from_utf8(value)

@@ -1,4 +1,8 @@
 //! The maintenance of edited strings: folding their edits, and ending conflicts.
+//!
+//! An edit, such as an `APPEND`, is logged so that concurrent edits can be put in one order. *Folding* makes it a
+//! part of the value. An edit that arrives after that can make sites differ. One site ends such a *conflict* by
+//! rewriting the string.
 
 use quipu_crdt::{NodeName, VersionVector};
 use serde_bytes::Bytes;
@@ -21,6 +25,7 @@ pub struct CommonProgress {
 }
 
 impl CommonProgress {
+    /// Returns true if all of these sites have a change, and their clocks are past its interval.
     fn has(&self, dot: Dot, history: &History) -> bool {
         dot.number() <= self.version.of(history.id(dot.incarnation()))
             && history.time(dot) < interval(self.time)
@@ -95,7 +100,8 @@ pub fn mark_string_conflicting(store: &mut Store, key: &[u8]) {
         .change_edited_string(key, &Scalar::mark_conflicting);
 }
 
-/// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins.
+/// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins. If the key
+/// has expired or has no value, it is removed instead. If it has another type, only its conflicts are dropped.
 pub fn rewrite_string(store: &mut Store, key: &[u8]) {
     match store
         .string(key)

@@ -1,4 +1,4 @@
-//! Keyspace events on their way to the host, and the events that each site needs.
+//! Keyspace notifications: the queue of events for the host, and the filters that decide which sites get an event.
 //!
 //! A command's handler calls [`Store::raise`] where it makes a change, as Redis calls `notifyKeyspaceEvent`.
 //!
@@ -133,11 +133,13 @@ impl KeyEvents {
         !self.raised.is_empty()
     }
 
+    /// Returns true if this site, another member or a draft's leader has a filter.
     #[inline]
     pub(crate) const fn is_on(&self) -> bool {
         self.is_on
     }
 
+    /// Returns true if this site publishes the events of a class.
     pub(crate) fn includes(&self, class: char) -> bool {
         self.filter.classes.contains(class)
     }
@@ -155,7 +157,7 @@ impl KeyEvents {
         });
     }
 
-    /// Reads the filters of the other members, each after its name.
+    /// Replaces the filters of the other members. Each entry is a site and its encoded filter.
     pub(super) fn read_filters(&mut self, declared: &[(NodeName, Vec<u8>)]) {
         self.others = declared
             .iter()
@@ -179,7 +181,8 @@ impl KeyEvents {
         self.set_filter(std::mem::take(&mut old.filter));
     }
 
-    /// Returns the value of this site's field, unless it needs no events from other sites.
+    /// Returns this site's filter as the reserved key stores it, or `None` if the site needs no events from other
+    /// sites.
     pub(super) fn declaration(&self) -> Option<String> {
         let mut text = self.filter.classes.replace(EXPIRED, "");
         if text.is_empty() {

@@ -2,15 +2,16 @@
 //!
 //! An eviction is a `DEL` by this site: it removes, at all sites, what this site had seen. A site cannot
 //! drop a key only for itself, because sites with the same changes have the same content. A full site
-//! therefore evicts for the others as well, and respects their use of keys: sites exchange which keys are
-//! read, a key counts as used when a change of another site arrives, and a write that this site had not seen
-//! stays.
+//! therefore evicts for the others as well. It respects their use of keys in three ways. Sites report to each
+//! other which keys are read. A key counts as used when a change of another site arrives. A write that this
+//! site had not seen survives the eviction.
 //!
 //! The candidates are found as in Redis. A few random keys are sampled for each eviction, and the best ones
 //! so far are remembered. This comes close to the true order, and needs no list of all keys.
 //!
-//! No policy removes the position of a source of events, which would then count again. The ids of increments
-//! outlive their counter. If random keys are all protected, a sweep finds the remaining ones.
+//! Keys that hold a position of `QUIPU.FROM` are protected from every policy, because their events would otherwise
+//! count again. For the same reason, the ids of increments outlive an evicted counter. If sampling finds only
+//! protected keys, a *sweep* goes through the keys in order.
 
 use std::fmt;
 use std::str::FromStr;
@@ -104,14 +105,14 @@ impl fmt::Display for Policy {
     }
 }
 
-/// The settings, and the candidates so far.
+/// The eviction settings, and the best candidates so far.
 pub struct EvictionPool {
     policy: Policy,
     /// Number of keys that are sampled for each one that is removed.
     samples: usize,
     /// The rank and the cell of each eviction candidate, with the best candidate last.
     pool: Vec<(u32, u32)>,
-    /// The expiry and the cell of the key that the sweep has examined last. The expiry is 0 if all keys can go.
+    /// The expiry and the cell of the key that the sweep has examined last. The expiry is 0 under [`Policy::All`].
     swept: Option<(u64, u32)>,
     /// The number of keys that the sweep has examined since the last candidate.
     misses: usize,
@@ -172,7 +173,8 @@ impl EvictionPool {
         Some(cell)
     }
 
-    /// Returns the rank of the next key to remove, which can be compared between stores. The lowest goes first.
+    /// Chooses the next key to evict, and returns a rank that can be compared between stores. The lowest goes first.
+    /// Returns `u64::MAX` while the sweep is still searching, and `None` if nothing can be evicted.
     pub(super) fn next_rank(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u64> {
         let (Policy::All(order) | Policy::Expiring(order)) = self.policy else {
             return None;
@@ -181,6 +183,7 @@ impl EvictionPool {
             return self.is_searching(keys).then_some(u64::MAX);
         };
         let (name, content) = keys.at(cell)?;
+        // `choose` has taken the candidate out of the pool, but the key is not evicted yet.
         if matches!(order, Idle | Rare) && self.pool.len() < POOL_SIZE {
             self.pool.push((keys.eviction_rank(cell), cell));
         }
@@ -225,7 +228,7 @@ impl EvictionPool {
         found.map(|(_, cell)| cell)
     }
 
-    /// Samples a few more keys, and returns the best candidate in the pool.
+    /// Samples a few more keys, and takes the best candidate out of the pool.
     fn best_candidate(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
         let mut last = None;
         for _ in 0..self.samples {
@@ -268,7 +271,8 @@ impl EvictionPool {
             .find(|cell| self.may_evict(keys, *cell));
 
         found.or_else(|| {
-            // Few keys have an expiry. A near one is as likely as a distant one, however late the last is.
+            // Few keys have an expiry, so pick from the index of expiries. The distance from now is drawn on a
+            // logarithmic scale, so that one very late expiry does not attract all samples.
             let ahead = 1_u64
                 .checked_shl(rng.u32(..40))
                 .map_or(0, |range| rng.u64(..range));
@@ -278,7 +282,8 @@ impl EvictionPool {
         })
     }
 
-    /// Returns true if clients see the key at a cell, and the policy may remove it. Expired keys are removed anyway.
+    /// Returns true if clients see the key at a cell, and the policy may remove it. Expired keys are left to
+    /// [`Store::remove_expired`](super::Store::remove_expired).
     fn may_evict(&self, keys: &Keyspace, cell: u32) -> bool {
         keys.at(cell).is_some_and(|(name, content)| {
             let expiry = content.expiry();
@@ -289,6 +294,7 @@ impl EvictionPool {
     }
 }
 
+/// Returns true if a key holds a position of `QUIPU.FROM`.
 fn is_source(content: Content<'_>) -> bool {
     content
         .object()

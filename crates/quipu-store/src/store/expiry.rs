@@ -1,4 +1,4 @@
-//! Expiries, and the removal of what they hide.
+//! The searches for expired keys and fields that can be removed.
 //!
 //! A site may write to an expired key before all sites know that it has expired. It first marks the key, so
 //! that every site can tell new values from old ones. The old values are kept as long as some site may have
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use crate::causal::History;
-use crate::keyspace::{Expiry, Keyspace, Object};
+use crate::keyspace::{Expiry, Keyspace, Object, TimeIndex};
 use crate::types::hash::ScheduleEntry;
 use crate::types::{Fields, Scalar};
 
@@ -21,12 +21,14 @@ const MAX_MISSES: usize = 10;
 pub(super) struct ExpirySweep {
     /// The time since which absent sites have received nothing, or 0 if there are none.
     since: u64,
-    /// The last examined position in each list of the keyspace. It is kept only while sites are absent.
+    /// The last examined position in each [`TimeIndex`]. It is kept only while sites are absent.
     positions: [(u64, u32); 2],
 }
 
 impl ExpirySweep {
-    /// Returns at most `max` keys expired after `since` and up to `until`. `is_due` decides by expiry time.
+    /// Returns at most `max` keys whose expiry or cleanup time is after `since` and up to `until`, and that `is_due`
+    /// accepts with that time. If `since` is above 0, the search stops at the first rejected key of each index, and
+    /// the next call with the same `since` resumes there.
     pub(super) fn find(
         &mut self,
         keys: &Keyspace,
@@ -43,9 +45,9 @@ impl ExpirySweep {
         };
 
         let mut due = Vec::new();
-        for (list, last) in positions.iter_mut().enumerate() {
+        for (index, last) in TimeIndex::ALL.into_iter().zip(&mut positions) {
             let mut misses = 0;
-            for (position, name, object) in keys.objects_by_time(list, *last, until) {
+            for (position, name, object) in keys.objects_by_time(index, *last, until) {
                 if due.len() == max || misses == MAX_MISSES.saturating_mul(max) {
                     break;
                 }
@@ -141,11 +143,12 @@ impl FieldSweep {
 pub(super) struct FieldSweeps {
     /// The searches for expired fields: with all members, and without the absent ones.
     pub(super) expired: [FieldSweep; 2],
-    /// The search for held expiries.
+    /// The search for expiries that are [held](crate::causal::HELD) for a followed Redis.
     pub(super) held: FieldSweep,
 }
 
-/// Returns the expiries that outlive the hidden values written since a time, or `None` if all must stay.
+/// Returns the times of the expiries that must stay when the values written from `since` on and expired by `until`
+/// are removed. Returns `None` if nothing can be removed, or if the key has a mark from after `until`.
 pub(super) fn kept_expiries(
     object: &Object,
     history: &History,

@@ -1,6 +1,6 @@
 //! Fencing tokens.
 //!
-//! A home numbers its changes consecutively, in a **series**. A series begins above every token that the home
+//! A home gives its changes consecutive tokens, in a **series**. A series begins above every token that the home
 //! knows, and not below the time in microseconds. The first rule is enough after a planned move. The second
 //! covers tokens that the home cannot know: those from before a forced move or a restore. Tokens grow more
 //! slowly than the time, so a partitioned old home stays below the new one.
@@ -20,13 +20,15 @@ pub(super) const MAX_EPOCH: u64 = (1 << 13) - 1;
 /// The bits of a token below the epoch. The reply is a signed integer.
 const POSITION_BITS: u32 = 50;
 
-/// The lowest epoch in the tokens of a series. It is the highest that is exact in Lua and JavaScript.
+/// The lowest epoch in the tokens of a series. It is the highest with which a token stays below 2^53, and so is exact
+/// in Lua and JavaScript.
 const MIN_EPOCH: u64 = 7;
 
 /// The beginning of 2020, in milliseconds since 1970.
 const ORIGIN: u64 = 1_577_836_800_000;
 
-/// Bounds of the time in a token, in microseconds. Format 5 is below them, and a wrong clock leaves room.
+/// The bounds of the time in a token, in microseconds. The positions of format 5 are below the minimum. The maximum
+/// leaves room for further tokens after a clock that was far ahead.
 const MIN_TIME: u64 = 1 << 44;
 const MAX_TIME: u64 = (1 << POSITION_BITS) - MIN_TIME;
 
@@ -39,7 +41,7 @@ const SKIPPED: u64 = 1 << 16;
 /// The number of tokens that are skipped if a wrong clock has put them far ahead of the time.
 const SKIPPED_WITHOUT_CLOCK: u64 = 1 << 24;
 
-/// The number of unknown series that are then skipped after a move by force or a restore.
+/// The factor for [`SKIPPED_WITHOUT_CLOCK`] after a forced move or a restore, when whole series may be unknown.
 const UNKNOWN_SERIES: u64 = 16;
 
 /// The series of all homes.
@@ -75,7 +77,8 @@ impl Fences {
         self.uncertainty = self.uncertainty.max(uncertainty);
     }
 
-    /// Records a series of an earlier incarnation here. It was above those that this site could not know.
+    /// Records that an earlier incarnation of this site has begun a series. That series was above all unknown ones,
+    /// so only its latest tokens can be missing now, unless the data was restored.
     pub(super) fn on_series_of_earlier_start(&mut self) {
         self.uncertainty = if self.is_restored {
             Uncertainty::LostSeries
@@ -130,8 +133,8 @@ impl Fences {
         self.raise_uncertainty(Uncertainty::LostSeries);
     }
 
-    /// Returns the first token of a new series of `me`. Returns `None` if the current series is certainly
-    /// above all other series.
+    /// Returns the first token of a new series of `me`, or `None` if the current series is certainly above all
+    /// others. This resets the uncertainty, so the caller must begin the series.
     pub(super) fn next_series(
         &mut self,
         history: &History,

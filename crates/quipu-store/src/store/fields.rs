@@ -1,4 +1,7 @@
 //! The writes to hash fields that can have expiries. Each makes the same decisions as its counterpart for keys.
+//!
+//! A field is *timed* if its expiries follow the rules of keys, as they do since format 7. It is *untimed* if it has
+//! an expiry of format 6.
 
 use std::borrow::Cow;
 
@@ -22,6 +25,7 @@ use crate::types::{Change, Fields, Scalar, Target};
 pub(crate) enum Lifetime {
     /// A time, which can be [`NEVER`].
     Until(u64),
+    /// The field keeps its expiry, as with `KEEPTTL`.
     Kept,
 }
 
@@ -85,7 +89,7 @@ fn set_untimed(
     until == NEVER || expire_at(store, key, field, until)
 }
 
-/// Removes a field. An expiry that has passed still hides older values.
+/// Removes a field. Its passed expiries stay, because they must still hide older values that can arrive.
 pub(crate) fn remove(store: &mut Store, key: &[u8], field: &[u8]) {
     let keeps = timed_field(store, key, field).and_then(|scalar| {
         let timed = TimedField::of(&scalar);
@@ -122,6 +126,7 @@ fn expire(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Opti
     stays
 }
 
+/// Writes the expiry `until` as it is, even if it has passed. `written` is as in [`expire`].
 fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Option<u64>) {
     if store.format < TIMED_FIELDS {
         return set_untimed_expiry(store, key, field, until, false);
@@ -157,7 +162,8 @@ fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, i
     });
 }
 
-/// Prepares a field for a new value. If the field has expired, it starts empty.
+/// Prepares a field for a new value, so that an expiry which has passed hides only the older values. This can write a
+/// mark or remove the field.
 pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
     let Some(scalar) = field_with_expiry(store, key, field) else {
         return;
@@ -237,8 +243,8 @@ pub(super) fn drop_leftovers(store: &mut Store, key: &[u8], field: &[u8]) {
     }
 }
 
-/// Removes what has expired in at most `max` fields, and returns their number. The arguments are those of
-/// [`Store::remove_expired`].
+/// Removes the expired values of at most `max` fields, and returns the number of these fields. The arguments are
+/// those of [`Store::remove_expired`].
 pub(super) fn free(
     store: &mut Store,
     since: u64,
@@ -287,7 +293,8 @@ pub(super) fn free(
     due.len()
 }
 
-/// Returns true if a field has expiries that all members know and that none needs after the time `until`.
+/// Returns true if the expiries of a field can be cleaned up: all members know those that would go, and no mark is
+/// from after `until`.
 fn is_collectable(
     field: &TimedField<'_>,
     until: u64,
@@ -351,6 +358,7 @@ pub(super) fn release(store: &mut Store, FoundField { key, field, expiry }: &Fou
     set_expiry(store, key, field, until, None);
 }
 
+/// Makes a [`Change::Field`].
 fn change(store: &mut Store, key: &[u8], field: &[u8], change: FieldChange<'_>) {
     store.change(&Change::Field {
         key: Bytes::new(key),

@@ -19,12 +19,14 @@ const MAX_KEPT_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub struct RecentFrames {
     frames: VecDeque<Frame>,
+    /// The size of the frames and its limit, in bytes.
     size: usize,
     max: usize,
     /// For each incarnation, the highest change number that a flush has removed.
     flushed_up_to: Vec<u64>,
     /// True if there is no other site that could flush.
     is_alone: bool,
+    /// True if this site may write `FLUSHALL` as one change. See [`Self::allow_flush`].
     may_flush: bool,
 }
 
@@ -123,6 +125,7 @@ impl RecentFrames {
         }
     }
 
+    /// Adds a frame, and drops the oldest ones beyond the size limit.
     pub(super) fn add(&mut self, frame: Frame) {
         self.size += frame.bytes.len();
         self.frames.push_back(frame);
@@ -185,7 +188,8 @@ impl RecentFrames {
     }
 }
 
-/// Returns the changes that an author had seen when it made the frame with this header, by incarnation.
+/// Returns the changes that an author had seen when it made the frame with this header, by incarnation. It must be
+/// the author's next frame. Returns `None` if the author is unknown.
 pub(super) fn seen_at(history: &History, header: &Header) -> Option<Vec<u64>> {
     let author = history.find(header.incarnation)?;
     let mut seen = history.seen_by(author).to_vec();

@@ -1,6 +1,9 @@
 //! Homes: the sites at which some commands run for all sites.
 //!
-//! The result of another site's request is a change in the home's frames. It arrives there after everything
+//! Homes and modes are chosen by key prefix, and replicated as changes. A move is *forced* if the previous home has
+//! not agreed to it. Each move has a higher *epoch* than all that its author knew.
+//!
+//! The result of another site's request is a change in the home's frames. It reaches that site after everything
 //! that the home knew, so no client reads older data than its reply.
 
 use std::collections::BTreeMap;
@@ -54,7 +57,7 @@ pub struct HomeMap {
     /// The number of times that a home or a mode has changed, since the store was created.
     revision: u64,
     fences: Fences,
-    /// The latest move by force to this site, until the host takes it.
+    /// The site at which an operator has forced a move to this site, until [`Self::take_forced`].
     forced: Option<Forced>,
     /// True if this site is a home.
     has_own: bool,
@@ -62,16 +65,17 @@ pub struct HomeMap {
     has_others: bool,
     /// The latest Raft group. It is active while a prefix is elected.
     group: Option<RaftGroup>,
+    /// True if some prefix has the elected home.
     has_elected: bool,
     /// The Raft group's clock at its latest entry.
     group_time: u64,
     /// The latest Raft group that has given up its last prefix with an entry of its own.
     retired: Option<ReplicaId>,
-    /// True after this site has handed keys to the Raft group, until the host takes it.
+    /// True after this site has handed keys to the Raft group, until [`Self::take_handed_to_raft_group`].
     has_handed_to_group: bool,
-    /// The site that an operator wants as the leader, until the host takes it.
+    /// The site that an operator has asked for as the leader, until [`Self::take_successor`].
     successor: Option<NodeName>,
-    /// True while a home decides: the strings that it writes can be locks.
+    /// True while a coordinated command runs. The strings that it writes can be locks.
     is_deciding: bool,
 }
 
@@ -125,7 +129,7 @@ impl HomeMap {
         }
     }
 
-    /// Records the time of an applied frame.
+    /// Records the time of an applied frame as the Raft group's clock, if the Raft group is its author.
     pub(super) fn record_time(&mut self, author: ReplicaId, time: u64) {
         if self.group.as_ref().is_some_and(|group| group.id == author) {
             self.group_time = time;
@@ -179,7 +183,7 @@ impl HomeMap {
         std::mem::replace(&mut self.has_handed_to_group, false)
     }
 
-    /// Returns the site to which an operator has asked the leader to hand over, since the last call.
+    /// Takes the site to which an operator has asked the leader to hand over.
     pub const fn take_successor(&mut self) -> Option<NodeName> {
         self.successor.take()
     }
@@ -194,7 +198,8 @@ impl HomeMap {
         self.forced.is_some()
     }
 
-    /// Returns the origin of the moves by force to this site since the last call, if there were any.
+    /// Takes the origin of the forced moves to this site since the last call. [`Forced::Here`] wins if there were
+    /// several.
     pub const fn take_forced(&mut self) -> Option<Forced> {
         self.forced.take()
     }
@@ -230,7 +235,7 @@ impl HomeMap {
         self.of_key(prefix.split_last()?.1).map(|(_, home)| home)
     }
 
-    /// Returns the number of moves of homes.
+    /// Returns the highest epoch of any move, or 0.
     pub fn epoch(&self) -> u64 {
         self.by_prefix
             .values()
@@ -240,7 +245,7 @@ impl HomeMap {
             .unwrap_or(0)
     }
 
-    /// Returns the home of a stored name and its prefix: the longest match. Prefixes apply to all databases.
+    /// Returns the longest prefix of a stored name that has a home, and that home. Prefixes apply to all databases.
     pub fn home_of(&self, name: &[u8]) -> Option<(&[u8], &Home)> {
         self.of_key(key_at(name))
     }
@@ -250,13 +255,13 @@ impl HomeMap {
         self.fences.mark_restored();
     }
 
-    /// Returns true while a home decides: the strings that it writes can be locks.
+    /// Returns true while a coordinated command runs. The strings that it writes can be locks.
     #[inline]
     pub(crate) const fn is_deciding(&self) -> bool {
         self.is_deciding
     }
 
-    /// Begins or ends a decision. Returns true if one had begun before.
+    /// Sets whether a coordinated command runs, and returns the previous setting.
     pub(crate) const fn set_deciding(&mut self, is_deciding: bool) -> bool {
         std::mem::replace(&mut self.is_deciding, is_deciding)
     }
@@ -347,6 +352,8 @@ impl HomeMap {
         true
     }
 
+    /// Applies a move or a removal of a home, unless a later one is known. In either case, the next fencing token may
+    /// need a new series.
     fn apply_home(&mut self, prefix: &[u8], home: &Home, format: u8, me: ReplicaId) {
         if format < SERIES {
             self.fences.record_legacy_epoch(home.epoch);
@@ -408,7 +415,7 @@ impl HomeMap {
         }
     }
 
-    /// Derives the remaining fields from the homes and the choices of modes.
+    /// Derives the flags and the table of modes from the homes and the choices, and increments the revision.
     fn update(&mut self, me: ReplicaId) {
         let is_other = |home: &Home| !home.site.is_empty() && home.site != me.node.as_str();
         self.has_others = self.by_prefix.values().any(is_other);
@@ -421,6 +428,7 @@ impl HomeMap {
         self.revision += 1;
     }
 
+    /// Returns the longest prefix of a key that has a home, and that home.
     fn of_key(&self, key: &[u8]) -> Option<(&[u8], &Home)> {
         // Among the prefixes that match a key, the longest sorts last.
         let mut homes = self.by_prefix.iter();
@@ -450,9 +458,10 @@ impl HomeMap {
 }
 
 impl Store {
-    /// Makes a site the home of all keys with a prefix, or lets every site decide if the name is empty. If
-    /// this site is the home, it decides nothing from now on. Otherwise the move is `forced`: the previous
-    /// home does not know of it yet.
+    /// Makes a site the home of all keys with a prefix. With an empty name, every site decides for itself.
+    ///
+    /// A planned move is written by the current home, which stops deciding for the prefix at once. A `forced` move
+    /// can be written by any site, and the previous home does not know of it yet.
     pub fn set_home(&mut self, prefix: &[u8], site: &str, forced: bool) {
         let from = if forced {
             String::new()
@@ -522,11 +531,13 @@ impl Store {
         }
     }
 
-    /// Passes a home on from this site, which may still wait for the `time` of the home's clock.
+    /// Moves a home from this site to another, as [`Store::set_home`] does without force. The move records `time` as
+    /// the home's clock, which this site's own clock may not have reached yet.
     pub fn pass_home(&mut self, prefix: &[u8], site: &str, time: u64) {
         self.move_home(prefix, site, self.id().node.to_string(), time);
     }
 
+    /// Writes a move. `from` is the previous home, or empty if the move is forced. `time` is the clock of that home.
     fn move_home(&mut self, prefix: &[u8], site: &str, from: String, time: u64) {
         let is_forced = from.is_empty();
         let home = Home {
@@ -550,7 +561,8 @@ impl Store {
             .is_some_and(|(_, home)| home.site == ELECTED);
     }
 
-    /// Returns the prefix of a home that another site has moved here, if unconfirmed, and that site's clock.
+    /// Returns a prefix that another site has handed to this one, with the previous home's clock at the move. It is
+    /// returned until this site confirms it by a move to itself.
     pub fn unconfirmed_handover(&self) -> Option<(Vec<u8>, u64)> {
         self.homes.unconfirmed_handover(self.id().node)
     }
@@ -568,8 +580,8 @@ impl Store {
         self.lag > 0
     }
 
-    /// Prolongs the locks whose home is this site by the lag of its clock, and ends that lag. Returns false, and
-    /// changes nothing, if there are too many. It looks at all keys with a TTL.
+    /// Extends the TTLs of the locks whose home is this site by the lag of its clock, and sets the lag to 0. Returns
+    /// false, and changes nothing, if there are too many locks. It looks at all keys with a TTL.
     pub fn end_lag(&mut self) -> bool {
         let Some(names) = locks_to_prolong(self, &[self]) else {
             return false;
@@ -594,7 +606,8 @@ impl Store {
             || self.peers.linked().contains(site)
     }
 
-    /// Adds the result of a request. The incarnation that asked has all results before the number `before`.
+    /// Writes the `reply` to an incarnation's request as a change. That incarnation already has the results of all
+    /// its requests before the number `before`.
     pub fn answer(&mut self, incarnation: ReplicaId, number: u64, before: u64, reply: &[u8]) {
         self.change_metadata(&Change::Result {
             incarnation,
@@ -604,13 +617,14 @@ impl Store {
         });
     }
 
-    /// Appends and applies a change of homes, modes, series or results. These bypass the keyspace.
+    /// Appends and applies a change of homes, modes, series, results or the Raft group. These bypass the keyspace.
     pub(super) fn change_metadata(&mut self, change: &Change<'_>) {
         self.append(change);
         self.apply_metadata(change, self.format);
     }
 
-    /// Applies a change of homes, a series or a result, written in `format`. Returns false for others.
+    /// Applies a change of homes, modes, series, results or the Raft group, written in `format`. Returns false for
+    /// others.
     pub(super) fn apply_metadata(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
         let is_metadata =
@@ -621,7 +635,10 @@ impl Store {
         is_metadata
     }
 
-    /// Returns the rank of a key's next write: above 0 if its home decides. It then has a fencing token.
+    /// Returns the high bits for the time of a key's next write: the home's epoch during a coordinated command, and 0
+    /// otherwise. A write with an epoch beats concurrent plain writes, and has a fencing token.
+    ///
+    /// This first writes a new series of tokens if one is needed.
     pub(crate) fn prepare_rank(&mut self, key: &[u8]) -> u64 {
         if !self.homes.is_deciding() {
             return 0;
@@ -657,11 +674,12 @@ impl Store {
         Some(token.unwrap_or_else(|| legacy_token(epoch, self.history.position(dot, self.me))))
     }
 
-    /// Returns true if the home has decided the string under a key: it may be a lock.
+    /// Returns true if a coordinated command has written the string under a key, so that it may be a lock.
     pub(crate) fn is_claim(&self, key: &[u8]) -> bool {
         self.claim_of(key).is_some()
     }
 
+    /// Returns the home's epoch and the dot of the string under a key, if a coordinated command has written it.
     fn claim_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
         self.get(key)
             .and_then(Content::object)?

@@ -1,20 +1,23 @@
 //! Extending the TTLs of locks, so that a home's clock can jump ahead without ending one early.
+//!
+//! A new home continues the clock of the previous one, and so can *lag* behind its host's clock. It ends the lag
+//! either gradually (*slewing*), or by a jump after it has added the lag to the TTL of each lock.
 
 use std::collections::BTreeSet;
 
 use super::Store;
 use crate::causal::real_expiry;
-use crate::keyspace::{Content, NEVER, Object};
+use crate::keyspace::{Content, NEVER, Object, TimeIndex};
 use crate::mode::Mode;
 use crate::types::raft_group::ELECTED;
 
 /// Maximum number of locks that are prolonged at once. No decision runs meanwhile.
 const MAX_PROLONGED: usize = 100_000;
 
-/// The time in which a home's clock may gain one millisecond, as any clock does while it is corrected.
+/// The time in which a slewed clock gains one millisecond, in milliseconds. That is a rate of 500 ppm.
 pub const SLEW_INTERVAL: u64 = 2000;
 
-/// Adds the lag of a store's clock to the TTL of a key, if it has one.
+/// Adds the lag of a store's clock to the TTL of a key, unless it has none or a followed Redis controls it.
 pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
     let expiry = store.get(name).map_or(NEVER, Content::expiry);
     if expiry != NEVER && real_expiry(expiry) == expiry {
@@ -46,7 +49,9 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
         let mut names = Vec::new();
         for store in stores {
             for ((expiry, _), name, object) in
-                store.keys.objects_by_time(0, (home.now, u32::MAX), until)
+                store
+                    .keys
+                    .objects_by_time(TimeIndex::Expiries, (home.now, u32::MAX), until)
             {
                 if needs_extension(store, expiry, name, object) {
                     names.push(name);
@@ -59,7 +64,7 @@ pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeS
         Some(names.into_iter().map(<[u8]>::to_vec).collect())
     };
 
-    // If there are too many, only those that the jump would shorten are extended.
+    // If there are too many, extend only those that expire before a slewed clock would have caught up.
     expiring_until(NEVER).or_else(|| expiring_until(slewed))
 }
 

@@ -9,7 +9,7 @@ use crate::causal::{Dot, History};
 use crate::keyspace::{Keyspace, Object};
 use crate::types::Scalar;
 
-/// A value, and the change that made it.
+/// The id of a patch, and the whole value that results from it.
 pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);
 
 /// The keys under which a store may lack the value of a patch.
@@ -42,7 +42,7 @@ impl MissingValues {
     }
 }
 
-/// Returns the values of a key that no frame has, each with the change that made it.
+/// Returns the values of a key that result from patches. No frame contains them as a whole.
 pub(crate) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Patched> {
     strings_of(keys, key)
         .flat_map(Scalar::patched)
@@ -69,7 +69,7 @@ mod tests {
     const PATCHING: u8 = crate::format::EDITS - 1;
 
     #[test]
-    fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
+    fn a_patch_has_a_small_frame_and_can_be_replayed_on_a_snapshot_that_contains_it() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         let mut head = Vec::new();
         let mut frames = Vec::new();

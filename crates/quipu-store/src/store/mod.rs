@@ -1,12 +1,15 @@
 //! The store: a keyspace that makes and receives changes. It knows no commands.
 //!
-//! [`Store`] composes parts, each with its own state and methods. Its own methods need several parts:
+//! Local changes collect in the *open frame*. *Sealing* ends that frame and queues it for the *host*, the program that
+//! drives the store and does all I/O.
+//!
+//! [`Store`] composes parts, each with its own state and methods. These files have the methods that need several parts:
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home.
-//! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: the end of a home's lag.
+//! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
 //!
 //! The parts:
 //!
@@ -17,8 +20,8 @@
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
 //! - `races.rs`: concurrent writes whose replies contradict each other.
-//! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must take.
-//! - `batch_errors.rs`: the errors that the transaction of an outbox stores.
+//! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must remove too.
+//! - `batch_errors.rs`: the errors of a batch of commands from an HTTP client.
 //! - `save.rs`: an RDB file in progress.
 //!
 //! Three more parts are in the directories of their features: `draft/state/`, `script/state/` and
@@ -96,10 +99,11 @@ pub(crate) use writes::Portable;
 /// a correction.
 const MAX_CLOCK_STEP_BACK: u64 = 60_000;
 
-/// Time for which ids are remembered by default, in milliseconds: a day.
+/// The default time for which the ids of increments are remembered, in milliseconds: a day.
 const DEFAULT_ID_RETENTION: u64 = 24 * 60 * 60 * 1000;
 
-/// Maximum number of starts. The rest of the 65,535 indexes is for sites that start concurrently.
+/// Maximum number of starts of all sites, each of which is an incarnation. The rest of the 65,535 indexes is for
+/// sites that start concurrently.
 const MAX_STARTS: usize = 65_000;
 
 /// The number of starts that causes a warning. Memory grows with the square of the starts, and is
@@ -135,7 +139,7 @@ pub struct Store {
     pub outbox: Outbox,
     /// The frames that a flush of another site may need.
     pub recent: RecentFrames,
-    /// The policy for full memory.
+    /// The eviction policy and its candidates.
     pub eviction: EvictionPool,
     /// The keys that clients watch or wait for.
     pub watches: Watches,
@@ -155,11 +159,13 @@ pub struct Store {
     pub directories: Directories,
     /// The known scripts.
     pub scripts: Scripts,
-    /// The replay of a Redis's commands.
+    /// The state of following a Redis: its held expiries, and the changes of this cluster's clients.
     pub replay: Replay,
     pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,
+    /// The state of a draft. It is off in any other store.
     pub(crate) draft: Draft,
+    /// The changes that this store passes on to its draft, if it has one.
     pub(crate) feed: Feed,
     pub(crate) databases: Databases,
     pub(crate) missing: MissingValues,
@@ -169,19 +175,21 @@ pub struct Store {
     save: Option<Box<Save>>,
     lookups: Lookups,
     me: Incarnation,
-    /// The host's clock. It only goes back if it was wrong.
+    /// The store's clock: the host's clock minus `lag`. It only goes back if it was wrong.
     now: u64,
     /// The time by which the store's clock is behind the host's, in milliseconds.
     lag: u64,
     /// The format in which the store writes. It only grows.
     format: u8,
+    /// The number of times that all keys were replaced. See [`Store::flushes`].
     flushes: u64,
     /// The changes that every member has, by incarnation.
     known_by_all: Vec<u64>,
     /// True if the store has one range of the keys.
     is_range: bool,
+    /// The number of stream entries that `MAXLEN ~` and `MINID ~` remove together.
     stream_node: usize,
-    /// The time for which an id counts once, in milliseconds.
+    /// The time for which the id of an increment is remembered, in milliseconds.
     id_retention: u64,
 }
 
@@ -255,8 +263,11 @@ impl Store {
         }
     }
 
-    /// Takes over the clock, the format, the settings, the watched keys and the missing values of `old`,
-    /// which this store replaces. The watched keys count as changed.
+    /// Takes over the site-local state of `old`, which this store replaces after a snapshot. That is the clock, the
+    /// format, the retention of ids, the eviction settings, the linked sites, the races, the events, the watched and
+    /// tracked keys, and the values that this store lacks. The watched and tracked keys count as changed.
+    ///
+    /// The keys of `old` are removed, and its running save ends.
     pub fn take_over_from(&mut self, old: &mut Self) {
         self.seal();
         self.now = old.now;
@@ -345,8 +356,8 @@ impl Store {
         Ok(())
     }
 
-    /// Switches to a format that every site can read. The format never decreases, because the stored data
-    /// may need the newer format.
+    /// Seals the open frame and switches to a newer format, which every site must be able to read. An older or equal
+    /// format is ignored, because the stored data may need the current one.
     pub fn upgrade_format(&mut self, format: u8) {
         if format > self.format {
             self.seal();
@@ -355,7 +366,8 @@ impl Store {
         }
     }
 
-    /// Raises the format to that of an inherited frame. Unlike [`Self::upgrade_format`], this seals nothing.
+    /// Raises the format to that of a frame that a draft inherits. Unlike [`Self::upgrade_format`], this seals
+    /// nothing.
     pub(crate) fn inherit_format(&mut self, format: u8) {
         self.format = self.format.max(format);
     }
@@ -370,7 +382,8 @@ impl Store {
         self.stream_node
     }
 
-    /// Sets the time for which an id counts once, in milliseconds. It is a day by default.
+    /// Sets the time for which the id of an increment is remembered, so that a retry does not count again. It is in
+    /// milliseconds, and a day by default.
     pub const fn set_id_retention(&mut self, millis: u64) {
         self.id_retention = millis;
     }
@@ -378,8 +391,11 @@ impl Store {
 
 /// The clock, and the known changes.
 impl Store {
-    /// Sets the wall clock, in ms since 1970. A time up to a minute before an earlier one is ignored, so that
-    /// expired keys stay hidden. If the difference is larger, the clock was wrong and has been corrected.
+    /// Sets the host's wall clock, in milliseconds since 1970. This hides expired keys and fields, raises the events
+    /// of expired fields, and can seal the open frame.
+    ///
+    /// A step back of up to a minute is ignored, so that expired keys stay hidden. A larger one means that the clock
+    /// was wrong and has been corrected.
     pub fn set_time(&mut self, now: u64) {
         let now = now.saturating_sub(self.lag);
         if now > self.now || self.now - now > MAX_CLOCK_STEP_BACK {
@@ -426,8 +442,8 @@ impl Store {
         self.record_time();
     }
 
-    /// Lets the store's clock trail the host's by `lag` ms from now on. It pauses until it is that
-    /// far behind.
+    /// Lets the store's clock trail the host's by `lag` milliseconds from now on. The store's clock pauses until it
+    /// is that far behind.
     pub const fn set_lag(&mut self, lag: u64) {
         self.lag = lag;
     }
@@ -446,7 +462,7 @@ impl Store {
         }
     }
 
-    /// Returns the time set by [`Store::set_time`].
+    /// Returns the store's clock: the time of [`Store::set_time`] minus the [lag](Store::lag).
     pub const fn now(&self) -> u64 {
         self.now
     }
@@ -498,8 +514,8 @@ impl Store {
             .unwrap_or(0)
     }
 
-    /// Returns the number of single-change flushes so far. A flush moves keys to other cells, so an
-    /// unfinished [snapshot](Store::snapshot_chunk) must restart when this number changes.
+    /// Returns the number of single-change flushes and merges so far. Both move keys to other cells, so an unfinished
+    /// [snapshot](Store::snapshot_chunk) must restart when this number changes.
     pub const fn flushes(&self) -> u64 {
         self.flushes
     }
@@ -510,8 +526,8 @@ impl Store {
         self.history.expects_others = are_expected;
     }
 
-    /// Sets the other members, and recomputes which changes are causally stable, so that their metadata can
-    /// be compacted. An elected home counts as a member.
+    /// Recomputes which changes are causally stable, so that their metadata can be compacted. `others` are the other
+    /// members. An elected home counts as a member, too.
     pub fn update_stable(&mut self, others: &[NodeName]) {
         let group = self.homes.awaited_raft_group(self.now);
         let ended = self.homes.ended_raft_group(self.now);
@@ -536,10 +552,9 @@ impl Store {
             .collect();
     }
 
-    /// Forgets some of the ids whose retention time is over. `others` are the other members. `known_by_all`
-    /// must be causally stable: every member has these changes, and this store has every change that the
-    /// members had at that point. While a forgotten site may return, an id stays until that site has
-    /// reported seeing it.
+    /// Forgets some of the increment ids whose retention time is over. `others` are the other members. `known_by_all`
+    /// must be causally stable: every member has these changes, and this store has every change that the members had
+    /// at that point. While a forgotten site may return, an id stays until that site has reported seeing it.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
         let group = self.homes.awaited_raft_group(self.now);
@@ -607,7 +622,7 @@ impl Store {
         Ok(database)
     }
 
-    /// Returns the number of the database that has a stored name, and the key.
+    /// Splits a stored name into the number of its database and the key as clients see it.
     pub fn database_of<'a>(&self, name: &'a [u8]) -> (usize, &'a [u8]) {
         (self.databases.number_of(name), key_at(name))
     }
@@ -670,7 +685,8 @@ impl Store {
         self.len() == 0
     }
 
-    /// Returns the content of a key. Fails if readers see another kind.
+    /// Returns the content of a key, or `None` if it does not exist. Fails with `WRONGTYPE` if readers see another
+    /// type.
     pub(crate) fn of_kind(&self, key: &[u8], kind: Kind) -> Result<Option<Content<'_>>> {
         match self.get(key) {
             Some(content) if content.kind() != Some(kind) => Err(ErrorReply::WRONG_TYPE),
@@ -711,7 +727,8 @@ impl Store {
         Ok(visible.filter(|visible| *visible != Visible::Nothing))
     }
 
-    /// Returns true if Redis would keep the value of a key in one allocation.
+    /// Returns true if a key exists, and its `OBJECT ENCODING` is neither `hashtable` nor `skiplist`. Redis returns
+    /// such a hash, set or sorted set in one page of a scan.
     pub(crate) fn has_small_encoding(&self, key: &[u8]) -> bool {
         let encoding = self.get(key).map(|content| content.encoding(&self.history));
         !matches!(encoding, None | Some("hashtable" | "skiplist"))
@@ -748,7 +765,8 @@ impl Store {
             .map_or(0, Generations::size)
     }
 
-    /// Returns the dots of the additions that keep a member in a set. A removal now would take exactly these.
+    /// Returns the dots of the additions that keep a member in a set. An `SREM` at this moment would remove exactly
+    /// these.
     pub fn additions(&self, key: &[u8], member: &[u8]) -> Vec<quipu_crdt::Dot> {
         let members = self.get(key).and_then(Content::part::<Members>);
         let dots = members
@@ -780,7 +798,7 @@ impl Store {
             .flat_map(|fields| fields.pairs(&self.history))
     }
 
-    /// Returns the libraries of functions.
+    /// Returns the function libraries, as loaded by `FUNCTION LOAD`.
     pub fn libraries(&self) -> &Libraries {
         self.scripts
             .libraries(|| self.reserved_fields(LIBRARY_FIELD))
@@ -794,7 +812,7 @@ impl Store {
         }
     }
 
-    /// Returns the counts of lookups.
+    /// Returns the keyspace statistics.
     pub const fn lookups(&self) -> Lookups {
         Lookups {
             expired: self.keys.expired_count(),

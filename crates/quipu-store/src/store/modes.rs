@@ -1,6 +1,6 @@
 //! The consistency mode of each key, by prefix.
 //!
-//! A mode names no site. The keys follow their home, so a move of the home needs no change here.
+//! A mode does not name a site, so the choice of a mode stays valid when the home moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,7 @@ impl ModeTable {
             match chosen().rfind(|(prefix, _)| key.starts_with(prefix)) {
                 Some((prefix, mode)) if prefix.len() >= home.len() => mode,
                 _ if home.is_empty() => Mode::Decisions,
-                // A prefix with a home of its own has always run all its commands there.
+                // Without a choice, a non-empty prefix with a home of its own runs all its commands there.
                 _ => Mode::Strong,
             }
         };
@@ -95,6 +95,7 @@ impl ModeTable {
     }
 }
 
+/// Returns the slot of a key in the filter, from its first two bytes.
 #[inline]
 const fn hash(key: &[u8]) -> usize {
     if let [first, second, ..] = key {

@@ -30,12 +30,12 @@ impl Outbox {
         self.sealed.drain(..)
     }
 
-    /// Puts frames back that were taken too early.
+    /// Appends frames that were taken too early to the sealed ones, so that the host takes them again.
     pub fn put_back(&mut self, frames: Vec<Frame>) {
         self.sealed.extend(frames);
     }
 
-    /// Returns the size of the changes that the host has not taken yet.
+    /// Returns the encoded size of the changes that the host has not taken yet. Pending increments do not count.
     #[inline]
     pub fn uncommitted_bytes(&self) -> usize {
         let sealed = if self.sealed.is_empty() {
@@ -62,7 +62,7 @@ impl Outbox {
         self.count
     }
 
-    /// Returns true if the next frame should begin.
+    /// Returns true if the open frame has reached its size limit.
     pub(super) fn is_full(&self) -> bool {
         self.changes.len() > MAX_FRAME_BYTES
     }

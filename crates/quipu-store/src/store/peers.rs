@@ -7,7 +7,7 @@ use quipu_crdt::NodeName;
 use crate::protocol::{ErrorReply, Result};
 use crate::types::raft_group::Voter;
 
-/// The other sites.
+/// The status of the other sites, as the host reports it.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PeerStatus {
     linked: BTreeSet<String>,
@@ -18,7 +18,7 @@ pub struct PeerStatus {
 }
 
 impl PeerStatus {
-    /// Sets whether another site is linked. Only linked ones become homes without force.
+    /// Sets whether another site is linked. Moving a home to an unlinked site needs `FORCE`.
     pub fn set_linked(&mut self, site: &str, is_linked: bool) {
         if is_linked {
             self.linked.insert(site.to_owned());

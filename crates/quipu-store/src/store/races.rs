@@ -1,7 +1,7 @@
 //! Races: concurrent writes at two sites whose replies cannot both come from one Redis.
 //!
 //! Frames contain changes, not replies. A site therefore remembers what its own replies have claimed, such as
-//! "this member is new". If a received change makes the same claim, and its author had not seen this site's
+//! "this member is new". If a received change makes the same *claim*, and its author had not seen this site's
 //! write, the two have raced. Each site finds only the races of its own writes since its start, so neither a
 //! replay of the WAL nor a frame in causal order reports any. Races never affect the content.
 //!
@@ -51,7 +51,7 @@ pub struct Races {
     client: u64,
     /// False while the store is loaded. The frames of the WAL were checked when they arrived.
     is_recovered: bool,
-    /// The number of this site's latest change that transferred stock units without a generation, or 0.
+    /// The number of this site's latest change that transferred units of a stock from before format 6, or 0.
     legacy_transfer: u64,
 }
 
@@ -72,14 +72,15 @@ impl Races {
         self.is_recovered = true;
     }
 
-    /// Names the client of the next commands. A client that counts a key's members after its own write may
-    /// depend on the result. One that only counts them, such as a dashboard, causes no race.
+    /// Sets the client of the next commands. A client that counts a key's members after its own write may depend on
+    /// the result. One that only counts them, such as a dashboard, causes no race.
     #[inline]
     pub const fn set_client(&mut self, client: u64) {
         self.client = client;
     }
 
-    /// Takes over the races of a store that this one replaces. Its claims have another incarnation's numbers.
+    /// Takes over the tally of a store that this one replaces. Its claims are dropped, because they refer to the
+    /// change numbers of another incarnation.
     pub(super) fn take_over_from(&mut self, old: &mut Self) {
         self.found = std::mem::take(&mut old.found);
         self.is_recovered = old.is_recovered;
@@ -106,7 +107,7 @@ pub(crate) fn record_removed(
     record_members(store, key, Direction::Removed, members);
 }
 
-/// Counts a key that could not be merged exactly with the changes of a site.
+/// Counts a race for a key that could not be merged exactly with the changes of `site`.
 pub(super) fn record_inexact(
     races: &mut Races,
     kind: RaceKind,
@@ -161,7 +162,7 @@ pub(super) fn record_updated(store: &mut Store, key: &[u8], field: Option<&[u8]>
     }
 }
 
-/// Records that the latest change has given another site units of a stock without a generation.
+/// Records that the latest change has given another site units of a stock from before format 6.
 pub(crate) fn record_legacy_transfer(store: &mut Store) {
     store.races.legacy_transfer = store.last_number();
 }
@@ -183,7 +184,8 @@ pub(super) fn report(
     });
 }
 
-/// Counts the expiries in a frame for which this store no longer knows which values were written before them.
+/// Counts a race for each expiry in a frame that is so old that this store no longer knows which values were written
+/// before it.
 pub(super) fn report_forgotten_times(store: &mut Store, frame: &Parsed<'_>) {
     for change in &frame.changes {
         let is_forgotten = change
@@ -233,6 +235,7 @@ pub(crate) fn record_counted(store: &mut Store, key: &[u8]) {
     }
 }
 
+/// Records a claim of the latest change, unless there is no other site.
 #[inline]
 fn record(store: &mut Store, key: &[u8], claim: Claim) {
     if let Some((key, number)) = claim_context(store, key) {
@@ -240,6 +243,8 @@ fn record(store: &mut Store, key: &[u8], claim: Claim) {
     }
 }
 
+/// Records a claim for each of the first [`MAX_MEMBERS`] members, and that the client has changed their number. An
+/// addition right after a count by the same client turns that count into a claim.
 #[inline]
 fn record_members(
     store: &mut Store,

@@ -67,8 +67,8 @@ pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
     Ok(())
 }
 
-/// Hands a prefix from this site to the elected home, which begins if necessary. Its mode stays. Returns false
-/// if no Raft group can begin here and now.
+/// Hands a prefix from this site to the elected home, and starts a Raft group if none is active. The mode of the
+/// prefix stays. Returns false, and changes nothing, if no Raft group can be started.
 pub fn elect_home(store: &mut Store, prefix: &[u8]) -> bool {
     let has_group = bootstrap_raft_group(store).is_ok();
     if has_group {
@@ -87,7 +87,8 @@ pub fn has_first_voters(store: &Store) -> bool {
     store.format() >= ELECTIONS && voters.iter().filter(|voter| !voter.is_witness).count() >= 2
 }
 
-/// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
+/// Writes a leader's term into its draft, and replaces the voters if `voters` is `Some`. A leader can thus create a
+/// Raft entry without any other change.
 pub fn continue_raft_group(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
     let Some(group) = draft.homes.latest_raft_group().cloned() else {
         return;
@@ -101,7 +102,8 @@ pub fn continue_raft_group(draft: &mut Store, term: Term, voters: Option<Vec<Vot
     }));
 }
 
-/// The latest applied entry of an active Raft group. Later entries have seen all of this, and have later times.
+/// The latest applied entry of an active Raft group. It serves as the Raft group's heartbeat: later entries have seen
+/// at least the same changes, and do not have earlier times.
 pub struct RaftGroupReport {
     /// The entry's position.
     pub position: Position,
@@ -146,7 +148,8 @@ impl RaftGroupReport {
         Some(version)
     }
 
-    /// Returns a Raft group with the position of its latest entry, even if it has ended. `None` if a later one exists.
+    /// Returns the Raft group `id` with the position of its latest entry, even if it has ended. Returns `None` unless
+    /// it is the latest Raft group that the store knows.
     pub fn latest(store: &Store, id: ReplicaId) -> Option<(&RaftGroup, Position)> {
         let group = store
             .homes

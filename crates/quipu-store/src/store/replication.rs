@@ -1,6 +1,7 @@
 //! Replication: local changes become frames, and the frames of other sites become changes.
 //!
-//! Every change passes these parts in order: a running save, a replay's records, the keyspace, and watchers.
+//! Every change of a key goes through these parts in order: the feed of a draft, a running save, the records of a
+//! replay, the keyspace, and the clients that watch or track the key.
 
 use std::ops::Range;
 
@@ -18,7 +19,7 @@ use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::format::{EVENTS, RETAINED_EXPIRIES, TIMED};
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
-use crate::keyspace::{Content, Object, PREFETCHED};
+use crate::keyspace::{Content, Object, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::{Change, Scalar, Target};
@@ -39,13 +40,14 @@ pub enum Receipt {
 
 /// Local changes.
 impl Store {
-    /// Makes a change of this site, and notifies the clients that watch or track its key.
+    /// Adds a local change to the open frame, applies it, and notifies the clients that watch or track its key.
     pub(crate) fn change(&mut self, change: &Change<'_>) {
         self.change_silently(change);
         self.notify(change.key());
     }
 
-    /// Makes a change of this site without notifying clients.
+    /// Adds a local change to the open frame and applies it, without notifying clients. The key's pending increments
+    /// are added first. A frame that becomes too large is sealed.
     pub(crate) fn change_silently(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
         self.replay.track_change(change, &self.keys);
@@ -85,7 +87,7 @@ impl Store {
         }
     }
 
-    /// Removes what a concurrent removal has left under a key, and only this site can remove.
+    /// Removes the leftovers of a key, if it still has any. A key without a value is removed as a whole.
     fn drop_leftovers(&mut self, key: &[u8]) {
         let Some(object) = self.keys.object(key) else {
             return;
@@ -146,13 +148,13 @@ impl Store {
         self.format >= RETAINED_EXPIRIES && !self.history.is_alone()
     }
 
-    /// Returns the changes of the open frame, with those still to come.
+    /// Returns the range of dots of the open frame, including the changes that are still to be added.
     pub(super) fn open_changes(&self) -> Range<Dot> {
         Dot::new(self.me, self.last_number() + 1 - self.outbox.count())
             ..Dot::new(self.me, Dot::PENDING)
     }
 
-    /// Numbers a change and puts it into the open frame.
+    /// Numbers a change and puts it into the open frame, without applying it. Returns its dot.
     pub(super) fn append(&mut self, change: &Change<'_>) -> Dot {
         debug_assert!(
             change.format() <= self.format,
@@ -164,7 +166,8 @@ impl Store {
         Dot::new(self.me, number)
     }
 
-    /// Ends the open frame, if anything was changed.
+    /// Ends the open frame and queues it for the host, unless it is empty. It first adds the deferred changes: the
+    /// removal of leftovers, the retained expiries, and the pending increments.
     pub(crate) fn seal(&mut self) {
         for key in std::mem::take(self.keys.leftovers_mut()) {
             self.drop_leftovers(&key);
@@ -228,7 +231,8 @@ impl Store {
         self.tracking.on_change(key);
     }
 
-    /// Reads the libraries, the event filters and the namespaces of the databases again from the reserved key.
+    /// Reloads the state that is derived from the reserved key: the libraries, the event filters and the namespaces
+    /// of the databases. After a `SWAPDB`, it notifies the clients that watch, await or track keys.
     pub(crate) fn read_reserved(&mut self) {
         self.feed.on_metadata_change();
         self.scripts.forget_libraries();
@@ -307,8 +311,8 @@ impl Store {
         }
     }
 
-    /// Publishes this site's event filter to the other sites, unless they have it or cannot send
-    /// events.
+    /// Writes this site's event filter into the reserved key, unless it is there already. Removes it if the site
+    /// needs no events of other sites, or the format has none.
     pub fn declare_event_filter(&mut self) {
         let field = [FILTER_FIELD, self.id().node.as_str().as_bytes()].concat();
         let declaration = if self.format >= EVENTS {
@@ -338,8 +342,8 @@ impl Store {
         self.events.read_filters(&filters);
     }
 
-    /// Passes another site's event on to the host, if this site needs it. Returns false for other changes.
-    /// The leader needs all events of the Raft group, as a fixed home raises those of all its tasks.
+    /// Queues another site's event for the host, if this site needs it. Returns false if the change is not an event.
+    /// A leader publishes all events of its Raft group, as a fixed home does for all its tasks.
     #[inline]
     fn receive_event(&mut self, change: &Change<'_>, author: Incarnation) -> bool {
         let Change::Event {
@@ -380,7 +384,10 @@ impl Store {
         self.outbox.take_sealed()
     }
 
-    /// Applies a frame, unless it is known or too early. Invalid bytes fail and change nothing.
+    /// Applies a frame, unless the [`Receipt`] says otherwise. Invalid bytes fail and change nothing.
+    ///
+    /// Applying seals the open frame first, and raises the store's format to that of the frame. It can also cause
+    /// local changes, which the host must take as usual.
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
@@ -403,7 +410,8 @@ impl Store {
         updates::remove_missed(self, &parsed, incarnation);
         self.seal();
         if header.time > self.now && self.history.are_of_one_site(incarnation, self.me) {
-            // An earlier incarnation of this site has reported to others that it hides what expired until then.
+            // An earlier incarnation of this site may have told others that its clock had reached this time. They
+            // rely on the keys that expired until then staying hidden.
             self.set_time(header.time.saturating_add(self.lag));
         }
 
@@ -459,8 +467,9 @@ impl Store {
         self.receive(frame)
     }
 
-    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_reapplied`, this follows a
-    /// flush: the frame's own flush and the reserved key are left out.
+    /// Applies the changes of a frame. `seen` has the changes that its author had seen. `is_reapplied` is true if a
+    /// flush has removed the keys since the frame was first applied. Changes of the reserved key are then skipped,
+    /// and so is everything up to the frame's own last flush.
     fn apply(
         &mut self,
         frame: Parsed<'_>,
@@ -538,7 +547,7 @@ impl Store {
     ) {
         let key = change.key();
         let is_reserved = key == RESERVED;
-        // Decisions and events are addressed to the reserved key, but are not part of its content.
+        // Metadata and events are addressed to the reserved key, but are not part of its content.
         if is_reserved
             && (is_reapplied
                 || matches!(change, Change::Watched { .. })
@@ -557,6 +566,7 @@ impl Store {
 
         self.before_change(key);
         self.replay.track_change(change, &self.keys);
+        // Count the deleted keys for `Lookups::removed`.
         let removes = !is_reapplied && matches!(change, Change::Clear { .. } | Change::Free { .. });
         let before = removes.then(|| self.keys.len());
         self.keys.apply(change, author, &self.history);
@@ -567,7 +577,7 @@ impl Store {
         if is_reserved {
             self.read_reserved();
         }
-        // A write in the same frame has reported the key, and with the request that has caused it.
+        // A retained expiry follows a write in the same frame, which has reported the key with the right request.
         if !matches!(change, Change::Retain { .. }) {
             self.on_remote_change(key);
         }
@@ -588,7 +598,8 @@ impl Store {
 
 /// Flushes.
 impl Store {
-    /// Removes everything with one change. Returns false if this is not possible.
+    /// Removes all keys with one change. Returns false, and changes nothing, in a draft, in format 4, or while that
+    /// is not [allowed](super::RecentFrames::allow_flush). The caller must then remove the keys one by one.
     pub(crate) fn try_flush_all(&mut self) -> bool {
         // Other sites may no longer remember what a draft lacked by the time that its frame commits.
         if !self.recent.may_flush() || self.draft.is_on() || self.format < Change::Flush.format() {
@@ -612,9 +623,12 @@ impl Store {
         true
     }
 
-    /// Returns the past expiries with their start times. They still hide older values, which can arrive.
+    /// Returns the stored name, the start and the end of each key's last passed expiry. A flush writes these again,
+    /// because they must still hide older values that can arrive.
     fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
-        let keys = (0..2).flat_map(|list| self.keys.objects_by_time(list, (0, 0), self.now));
+        let keys = TimeIndex::ALL
+            .into_iter()
+            .flat_map(|index| self.keys.objects_by_time(index, (0, 0), self.now));
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
             let passed = object.last_passed_expiry(self.now);
             let expiry = object
@@ -626,7 +640,8 @@ impl Store {
         keys.filter_map(expiry).collect()
     }
 
-    /// Returns true for a frame whose changes the author of a flush had not seen.
+    /// Returns a predicate that is true for the frames that the author of the frame `flush` had not seen. These are
+    /// the frames for [`Self::receive_flush`].
     pub fn unseen_by_flush(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
         let seen = header(flush)
             .ok()
@@ -657,8 +672,8 @@ impl Store {
         receipt
     }
 
-    /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies
-    /// everything again that the author had not `seen`.
+    /// Applies another site's flush, which is the change `number` of `incarnation`. Removes all keys, and then
+    /// reapplies the frames that the author had not `seen`.
     fn apply_remote_flush(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
         seen.resize(self.history.all_known().len(), 0);
@@ -743,8 +758,9 @@ impl Store {
 
 /// The missing values of patches.
 impl Store {
-    /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it.
-    /// A site that has the value can [write it out](Self::write_out).
+    /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it. A site
+    /// that has the value can [write it out](Self::write_out). Keys that are complete again are dropped from the
+    /// list.
     pub fn missing_values(&mut self) -> Vec<(Vec<u8>, NodeName)> {
         self.missing.list(&self.keys, &self.history)
     }
@@ -789,7 +805,7 @@ impl Store {
         }
     }
 
-    /// Sets missing values of a key, which an earlier store of this site had.
+    /// Fills in missing values of a key from another store of this site, without a change.
     pub(crate) fn supply_values(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let history = &self.history;

@@ -1,7 +1,7 @@
 //! Saving the content as an RDB file while it changes.
 //!
 //! The file shows the content of one moment. Keys are written in the order of their cells, in chunks, and
-//! clients are served between them. If a key is about to change before its turn, its old value is written
+//! clients are served between them. If a key is about to change before it was written, its old value is written
 //! first. So a save needs memory only for the names of the keys that have changed meanwhile.
 
 use std::collections::BTreeSet;
@@ -29,6 +29,7 @@ pub(super) struct Save {
     /// Bytes that are written and not taken yet.
     bytes: Vec<u8>,
     databases: Databases,
+    /// The database that the file has selected last.
     database: Option<usize>,
     /// The oldest version of the RDB format that can hold the content.
     version: u16,
@@ -37,7 +38,7 @@ pub(super) struct Save {
 }
 
 impl Save {
-    /// Begins a file with the codes of the libraries.
+    /// Begins a file with the code of the function libraries.
     pub(super) fn new(keys: &Keyspace, databases: Databases, libraries: &Libraries) -> Self {
         let mut bytes = Vec::new();
         for code in libraries.codes() {
@@ -113,6 +114,7 @@ impl Save {
         self.removed = Some(keys);
     }
 
+    /// Appends a key to the file, unless clients do not see it.
     fn put_key(&mut self, name: &[u8], content: Content<'_>, history: &History, now: u64) {
         let expiry = content.expiry();
         if name == RESERVED || !content.is_alive() || expiry <= now {

@@ -1,6 +1,7 @@
 //! The names of sites that are too long for a [`NodeName`].
 //!
-//! Frames and links have a hash of such a name. Its site writes the text into the reserved key, for operators.
+//! Frames and links carry a hash of such a name. Its site writes the full name into the reserved key, so that
+//! messages for operators can show it.
 
 use std::collections::BTreeSet;
 

@@ -36,8 +36,9 @@ use crate::types::{Change, EditLog};
 /// The position at which a chunk of a snapshot begins. The default is that of the first chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
-    /// The cell of a key, and the cell from which its parts are still to be copied.
+    /// The cell of the next key.
     cell: u32,
+    /// The cell inside that key's collections from which entries are still to be copied.
     part: u32,
     /// The [number of moves](crate::keyspace::Keyspace::moves) at the previous chunk.
     moves: u64,
@@ -88,7 +89,8 @@ pub struct LoadedSnapshot {
 }
 
 impl Store {
-    /// Returns the head of a snapshot. Call [`Store::take_frames`] first: unsealed changes reach only chunks.
+    /// Returns the head of a snapshot: its version and metadata, without keys. Call [`Store::take_frames`] first,
+    /// because the head must not count changes that are in no frame yet.
     pub fn snapshot_head(&self) -> Vec<u8> {
         let head = SnapshotHead {
             version: self.format,
@@ -281,8 +283,10 @@ impl Store {
         .map(|(bytes, _)| bytes)
     }
 
-    /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to
-    /// both contents. Fails if there are too many incarnations. The content is then unchanged.
+    /// Merges the snapshot of another store into this one. Call [`Store::take_frames`] first. This takes time in
+    /// proportion to both contents. Other sites can then reach this store's version only through a snapshot.
+    ///
+    /// Fails if the snapshot is corrupt, or if there are too many incarnations. The content is then unchanged.
     pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
@@ -298,7 +302,7 @@ impl Store {
         }
         self.history = other.history;
 
-        // A site that has written on one side only stands for that side in reports.
+        // Race reports name another site whose changes differ between the two stores.
         let differs = |(at, _): &(_, _)| sides.ours.of(*at) != sides.theirs.of(*at);
         let me = self.id().node;
         let mut writers = (0..)
@@ -357,7 +361,7 @@ impl Store {
         )));
     }
 
-    /// Returns the libraries of functions, for [`quipu_rdb::Writer::add`].
+    /// Returns the function libraries as RDB, for [`quipu_rdb::Writer::add`].
     pub fn save_libraries(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for code in self.libraries().codes() {
@@ -366,8 +370,9 @@ impl Store {
         bytes
     }
 
-    /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last
-    /// one. `None` without a save. Skipped keys count too, so a chunk can be shorter or empty.
+    /// Returns the next chunk of the running save, for [`quipu_rdb::Writer::add`], and true if it is the last one,
+    /// which ends the save. Returns `None` if no save runs. A chunk has about `limit` bytes. Skipped keys count too,
+    /// so it can be shorter or empty.
     pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         let (bytes, is_last) = self.save.as_mut()?.chunk(&self.keys, &self.history, limit);
         if is_last {

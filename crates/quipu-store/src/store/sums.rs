@@ -23,14 +23,14 @@ pub(crate) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number
 /// A scalar, with its name if it is a field or a member.
 type NamedScalar<'a> = (Option<&'a [u8]>, Cow<'a, Scalar>);
 
-/// The sum of several ended incarnations.
+/// The sum of several ended incarnations of this site, for a [`Change::Fold`](crate::types::Change::Fold).
 pub(crate) struct FoldedSum {
     pub(crate) last: (ReplicaId, u64),
     pub(crate) total: Number,
     pub(crate) seen: Vec<SeenSum<ReplicaId>>,
 }
 
-/// Reads the sums in some content, and names their authors as frames do.
+/// Reads the sums of other incarnations in some content, with the ids that frames use for them.
 pub(crate) struct SumReader<'a> {
     history: &'a History,
     me: Incarnation,
@@ -109,7 +109,9 @@ impl<'a> SumReader<'a> {
         !self.known_by_all.is_empty()
     }
 
-    /// Returns the sum that can replace several parts of a counter.
+    /// Returns one sum that can replace the sums of this site's earlier incarnations in a counter. Only sums that
+    /// every member has qualify. Returns `None` if there are fewer than two, or if none of their incarnations had
+    /// seen all the others.
     pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<FoldedSum> {
         let is_foldable = |dot: Dot| {
             let known = self.known_by_all.get(usize::from(dot.incarnation()));
@@ -193,6 +195,7 @@ pub(crate) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
         .collect()
 }
 
+/// Returns the increments as a [`Change::Free`](crate::types::Change::Free) holds them.
 pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
     let sums = increments.iter();
     sums.map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone()))

@@ -138,6 +138,7 @@ impl Cluster {
         }
     }
 
+    /// Runs a random command at a site, records it in the history of counters, and returns a line for the trace.
     fn operate(&mut self, site: usize) -> String {
         if self.sites[site].store.format() == FORMAT && self.rng.bool() {
             return self.operate_with_expiries(site);
@@ -325,7 +326,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Checks that every site shows the counters that its history says.
+    /// Checks that the counters at every site have the values that the history specifies.
     fn check(&mut self, seed: u64, trace: &[String]) {
         for (at, site) in self.sites.iter_mut().enumerate() {
             for key in 0..2 {

@@ -1,4 +1,6 @@
 //! The keys that clients have read and keep a copy of, for `CLIENT TRACKING`.
+//!
+//! The next change of such a key makes it *stale*. The host takes the stale keys and sends the invalidations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use crate::types::Change;
 /// The keys whose next change is reported, with the clients that have read them.
 #[derive(Default)]
 pub struct ReadTracker {
-    /// True if there is something to report changes to.
+    /// True while changes are reported.
     is_on: bool,
     /// True if changes of all keys are reported.
     reports_all: bool,
@@ -19,10 +21,11 @@ pub struct ReadTracker {
     reports_requests: bool,
     /// The serial number of the request whose changes are being applied.
     result: Option<u64>,
-    /// The clients by key, ascending, and the number of the key's first reading.
+    /// For each tracked key, its sequence number and the ids of its readers in ascending order.
     by_key: BTreeMap<Arc<[u8]>, (u64, Vec<u64>)>,
-    /// The tracked keys by the number of their first reading.
+    /// The tracked keys by their sequence number, so the oldest is first.
     by_age: BTreeMap<u64, Arc<[u8]>>,
+    /// The sequence number of the newest tracked key.
     last: u64,
     /// The approximate memory of both maps.
     bytes: u64,
@@ -52,8 +55,8 @@ pub struct StaleKey {
     pub name: Arc<[u8]>,
     /// The clients that have read the key.
     pub readers: Vec<u64>,
-    /// The serial number of this site's request with whose result the change has arrived. The readers then stay
-    /// until they are [removed](ReadTracker::remove_reader).
+    /// The serial number of the forwarded request of this site that has caused the change, if any. The key then keeps
+    /// its readers until they are [removed](ReadTracker::remove_reader).
     pub result: Option<u64>,
 }
 
@@ -182,6 +185,7 @@ impl ReadTracker {
         }
     }
 
+    /// Queues a key as stale. This ends its tracking, unless a request of this site has caused the change.
     fn report(&mut self, key: &[u8]) {
         let result = self.result;
         if result.is_some()

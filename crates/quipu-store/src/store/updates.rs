@@ -1,6 +1,6 @@
 //! Updates: the writes of `SET XX` and `HSETEX FXX`, which need an existing value.
 //!
-//! A removal takes only what its author had seen, so it would leave a concurrent update. On one Redis, either
+//! A removal affects only what its author had seen, so a concurrent update would survive it. On one Redis, either
 //! order leaves no value. A site therefore remembers its updates until all members have them. If a concurrent
 //! removal arrives, the site removes the update by a change of its own. Nothing of this is stored, so after a
 //! restart the site reports a race instead.
@@ -30,7 +30,7 @@ type Subject = (Vec<u8>, Option<Vec<u8>>);
 #[derive(Clone, Copy)]
 struct Update {
     write: Dot,
-    /// The value that it has replaced, directly or through earlier updates of this site.
+    /// The write whose value the update has replaced, directly or through earlier updates of this site.
     origin: Dot,
 }
 
@@ -53,7 +53,7 @@ impl Updates {
         }
     }
 
-    /// Returns false if there is no room.
+    /// Remembers an update in place of the previous one of its subject. Returns false if there is no room.
     fn insert(&mut self, subject: Subject, update: Update) -> bool {
         let growth = if self.latest.contains_key(&subject) {
             0
@@ -102,7 +102,8 @@ impl Updates {
     }
 }
 
-/// Runs `write`, which replaces an existing string or field, and remembers it as an update.
+/// Runs `write`, which replaces an existing string or field, and remembers it as an update. If the format or the
+/// memory limit does not allow that, it records a claim instead, so that a concurrent removal is reported as a race.
 pub(crate) fn update<T>(
     store: &mut Store,
     at: Target<'_>,
@@ -165,7 +166,8 @@ pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: 
                 continue;
             }
 
-            // Otherwise the removal may be of an earlier value, or other writes have to stay.
+            // Remove the update only if the author had seen the value that it replaced, and no other unseen write
+            // would be removed with it. Otherwise it stays, which is a race.
             let is_alone = values
                 .iter()
                 .all(|dot| *dot == update.write || author.has_seen(*dot));
@@ -207,7 +209,7 @@ mod tests {
     use crate::testing::{pair, pass, say, say_all};
 
     #[test]
-    fn a_removal_takes_the_renewal_of_a_fixed_home_but_not_its_next_lock() {
+    fn a_deletion_removes_a_concurrent_renewal_of_a_lock_but_not_a_new_lock() {
         for (lines, left) in [
             ("SET k new XX EX 500", 0),
             ("DEL k; SET k new NX; SET k newer XX", 1),

@@ -1,4 +1,6 @@
-//! Keys whose changes are counted for `WATCH`, or listed for clients that wait for elements.
+//! Keys whose changes are counted for `WATCH`, or queued for blocked clients.
+//!
+//! A key on which clients block is *awaited*. It becomes *ready* when it changes, as in Redis.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +11,9 @@ use crate::database::RESERVED;
 pub struct Watches {
     /// The number of changes and the number of watchers of each watched key.
     counts: BTreeMap<Vec<u8>, (u64, usize)>,
-    /// The number of changes of the reserved key, which the server always has to know.
+    /// The number of changes of the reserved key, which is always watched.
     reserved: u64,
-    /// The keys on which clients are blocked, with the number of clients, and true if it is in `ready`.
+    /// The keys on which clients are blocked, each with the number of clients, and true if the key is in `ready`.
     awaited: BTreeMap<Vec<u8>, (usize, bool)>,
     /// The awaited keys that have changed.
     ready: Vec<Vec<u8>>,
@@ -46,7 +48,7 @@ impl Watches {
             .count()
     }
 
-    /// Lists a key from now on when it has changed. Each call needs one call of [`Self::end_wait`].
+    /// Watches a key for a blocked client, so that its changes make it ready. Each call needs one [`Self::end_wait`].
     pub fn await_key(&mut self, key: &[u8]) {
         self.watch(key);
         self.awaited.entry(key.to_vec()).or_default().0 += 1;
@@ -74,7 +76,7 @@ impl Watches {
         std::mem::replace(&mut self.is_swapped, false)
     }
 
-    /// Lists an awaited key as if it had changed.
+    /// Makes an awaited key ready, as if it had changed.
     pub fn mark_ready(&mut self, key: &[u8]) {
         if let Some((_, is_ready @ false)) = self.awaited.get_mut(key) {
             *is_ready = true;
@@ -82,7 +84,7 @@ impl Watches {
         }
     }
 
-    /// Takes the awaited keys that have changed since the last call, in this order.
+    /// Takes the awaited keys that have changed since the last call, in the order of their first change.
     pub fn take_ready(&mut self) -> Vec<Vec<u8>> {
         let ready = std::mem::take(&mut self.ready);
         for key in &ready {
@@ -146,7 +148,8 @@ impl Watches {
         self.is_swapped |= !self.awaited.is_empty();
     }
 
-    /// Counts a change of every watched key and of the reserved one, after the whole content was replaced.
+    /// Counts a change of every watched key and of the reserved one, and makes all awaited keys ready. Call it after
+    /// the whole content was replaced.
     pub(crate) fn on_all_replaced(&mut self) {
         self.counts
             .values_mut()

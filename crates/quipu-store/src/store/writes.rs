@@ -39,7 +39,7 @@ pub(crate) trait Portable {
     }
 }
 
-/// Time before the last expiry for which the times of changes are kept, in milliseconds.
+/// The time before the earliest pending expiry for which the times of changes are still kept, in milliseconds.
 pub(super) const TIME_RETENTION: u64 = 600_000;
 
 /// The time after which a site cleans up an expiry that another site has set, in milliseconds.
@@ -54,7 +54,9 @@ impl Store {
         self.raise_if_new(key);
     }
 
-    /// Prepares a key for a new value. If the key has expired, its old content stays hidden.
+    /// Prepares a key for a new value, so that an expiry which has passed hides only the older values. This can write
+    /// a [mark](crate::types::expiries). If the key has an expiry but no value, or has expired in format 4, it is
+    /// removed instead.
     pub(crate) fn refresh(&mut self, key: &[u8]) {
         if !self.keys.has_expiries() {
             return;
@@ -93,7 +95,8 @@ impl Store {
         }
     }
 
-    /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes them at once.
+    /// Returns the last passed expiry of a key, which may hide older values, or 0. It is always 0 in format 4, which
+    /// removes such values before a write.
     pub(crate) fn last_passed_expiry(&self, key: &[u8]) -> u64 {
         if self.keys.has_expiries() {
             self.keys
@@ -112,7 +115,7 @@ impl Store {
         }
     }
 
-    /// Removes the content of a key, as far as this site has seen it. Raises no event.
+    /// Removes the content of a key, as far as this site has seen it. Passed expiries stay. Raises no event.
     pub(crate) fn clear(&mut self, key: &[u8]) {
         let passed = self.last_passed_expiry(key);
         if passed == 0 {
@@ -142,7 +145,7 @@ impl Store {
         });
     }
 
-    /// Removes whatever is under a key, so that new content can follow.
+    /// Removes any content of a key, and [prepares](Self::refresh) it for a new value. Raises no event.
     pub(crate) fn reset_key(&mut self, key: &[u8]) {
         if self.keys.table().find(key).is_some() {
             self.clear(key);
@@ -170,7 +173,8 @@ impl Store {
         }
     }
 
-    /// Sets the time from which a key is hidden.
+    /// Sets the time from which a key is hidden. Unlike [`Self::expire_at`], it writes the time even if it has
+    /// passed.
     pub(crate) fn set_expiry(&mut self, key: &[u8], until: u64) {
         self.write_expiry(key, until, false);
     }
@@ -269,13 +273,16 @@ impl Store {
         has_expiry
     }
 
-    /// Removes what has expired in at most `max` keys and `max` fields, and returns the larger of the two
-    /// counts. Every present member's clock must have reached `until`, and each must have had all changes of
-    /// `known_by_all` by then. No present member can then still extend an expiry that is among these
-    /// changes. Keys with other expiries stay.
+    /// Removes the expired values of at most `max` keys and `max` fields, and returns the larger of the two counts.
     ///
-    /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can
-    /// prolong what they know, so older values and expiries stay as well.
+    /// Every linked member's clock must have reached `until`, and each must have had all changes of `known_by_all` by
+    /// then. No linked member can then still extend an expiry that is among these changes. Keys with other expiries
+    /// stay.
+    ///
+    /// Unlinked members have received nothing since the time `since`, which is 0 if there are none. They can extend
+    /// the TTLs that they know, so values and expiries from before `since` stay as well.
+    ///
+    /// This also forgets the times of old changes, and the conditional writes that all members have.
     pub fn remove_expired(
         &mut self,
         since: u64,
@@ -320,7 +327,7 @@ impl Store {
             self.updates.forget(known_by_all.of(self.id()));
         }
 
-        // No expiry needs the times of older changes any more.
+        // Forget the times of changes that no expiry can need any more.
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_expiry());
         self.history
@@ -329,7 +336,8 @@ impl Store {
         due.len().max(fields)
     }
 
-    /// Removes a key's hidden values written since a time, and the expiries that hide nothing else.
+    /// Removes the values of a key that were written from `since` on and have expired by `until`, and the expiries
+    /// that hide nothing else.
     fn free_expired(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.keys.object(key) else {
             return;
@@ -408,7 +416,8 @@ impl Store {
         self.notify(key);
     }
 
-    /// Adds to a counter without an object, and returns the sum. `None` otherwise or on overflow.
+    /// Adds to a compact counter, and returns its new value. Returns `None` if the key needs [`Self::increment`], or
+    /// on overflow.
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
@@ -420,7 +429,8 @@ impl Store {
         Some(sum)
     }
 
-    /// Prepares an increment: folds the increments of earlier incarnations, if there are several parts.
+    /// Prepares a counter for an increment. Calls [`Self::before_change`], and then folds the sums of this site's
+    /// earlier incarnations into one, if that is possible.
     pub(crate) fn fold_sums(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
@@ -459,6 +469,7 @@ impl Store {
         }
     }
 
+    /// Writes a field of a hash with a plain [`Change::Write`]. [`fields::set`] also handles the field's expiries.
     pub(crate) fn write_field(&mut self, key: &[u8], field: &[u8], value: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
@@ -472,6 +483,7 @@ impl Store {
         });
     }
 
+    /// Removes a field of a hash with a plain [`Change::Clear`]. [`fields::remove`] also keeps its passed expiries.
     pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
@@ -501,8 +513,8 @@ impl Store {
         Ok(())
     }
 
-    /// Prepares the removal of a key, and returns the sums that the change must name. Sums in
-    /// scores are removed at once.
+    /// Prepares the removal or replacement of a key, and returns the sums of other incarnations that the change must
+    /// list. The sums in the scores of a sorted set are removed first, by a change of their own.
     pub(crate) fn prepare_removal(&mut self, key: &[u8]) -> OwnedSums {
         self.free_all_scores(key);
         self.keys
@@ -539,9 +551,9 @@ impl Store {
             .map_or_else(Vec::new, |content| self.sums().in_field(content, at))
     }
 
-    /// Ends a replay, and releases the expiries that this site or a former member has held.
-    /// Examines at most `max` keys, and returns true if expiries of the last replay may remain. The
-    /// host repeats this between replays.
+    /// Ends the replay of a followed Redis, and turns the expiries that were held for it into real ones. This applies
+    /// to expiries that this site or a former member has written. Examines at most `max` keys, and returns true if
+    /// expiries of the last replay may remain. The host repeats this between replays.
     pub fn release_expiries(&mut self, max: usize) -> bool {
         let members = self
             .keys

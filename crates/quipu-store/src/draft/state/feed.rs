@@ -55,7 +55,7 @@ pub(crate) struct Feed {
     held: Table<Hold>,
     /// A filter of the held keys, unless there are none. Every change of the store tests it.
     filter: Option<Box<NameFilter>>,
-    /// True if the frame that is being made or applied has changed something that the draft holds.
+    /// True if the frame that is being made or applied has changed a held key or metadata.
     is_touched: bool,
     queue: Vec<CausalFrame>,
     queued_bytes: usize,
@@ -182,7 +182,7 @@ impl Feed {
         self.held.iter().map(|(name, _)| name)
     }
 
-    /// Returns the number of held keys, and the highest number so far.
+    /// Returns the number of held keys, and the number of cells that their table has grown to.
     pub(super) fn count_held(&self) -> (usize, usize) {
         (self.held.len(), self.held.end())
     }
@@ -196,6 +196,7 @@ impl Feed {
         !self.is_intact || self.is_touched || !self.queue.is_empty()
     }
 
+    /// Records that the current frame is needed by the draft, if the draft holds the key.
     #[cold]
     #[inline(never)]
     fn touch_if_held(&mut self, key: &[u8]) {

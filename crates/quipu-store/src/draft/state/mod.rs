@@ -1,11 +1,13 @@
 //! The content of a draft: copies of some keys of its source, and the open frames on top of them.
 //!
-//! After [`enter`], the draft knows exactly the source's changes and its own open frames, and each key that
-//! it holds has the content that follows from these. Any other key is as in the source, because the keys of
-//! open frames stay pinned. Both stores give each incarnation the same index, so a copy is a plain clone.
-//! It shares the blocks of a large collection with the source, until either store changes them.
+//! The draft *holds* a key from the time that it copies it. After [`enter`], the draft knows exactly the source's
+//! changes and its own open frames, and each held key has the content that follows from these. Any other key is
+//! as in the source, because the keys of open frames are never dropped.
 //!
-//! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and cleaning up for the Raft group.
+//! Both stores give each incarnation the same index, so a copy is a plain clone. It shares the blocks of a large
+//! collection with the source, until either store changes them.
+//!
+//! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and removing the Raft group's leftovers.
 
 mod feed;
 mod trim;
@@ -39,9 +41,9 @@ pub(crate) struct Draft {
     /// The host's monotonic clock at the last [`trim()`].
     trimmed_at: u64,
     sweep: LeftoverSweep,
-    /// The host's function for reading the allocated bytes, and the total that copies of keys have added
-    /// since [`release`].
+    /// The host's function that returns the bytes which the process has allocated.
     allocated: Option<fn() -> u64>,
+    /// The bytes that copies of keys have allocated since [`release`].
     copied: u64,
 }
 
@@ -117,8 +119,8 @@ pub fn new(
 
 /// Prepares a draft for a batch of tasks. The source must not change until [`leave`].
 ///
-/// This seals both stores, and brings the draft up to date. The draft's next frame has then seen all of the
-/// source's changes, so the host must log these first.
+/// This seals both stores, brings the draft up to date, and lends it the source's script cache. The draft's next
+/// frame has then seen all of the source's changes, so the host must log these first.
 pub fn enter(draft: &mut Store, source: &mut Store) {
     source.seal();
     draft.seal();
@@ -142,7 +144,8 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
     }
 }
 
-/// Ends a batch of tasks. The source gets its scripts back.
+/// Ends a batch of tasks. The source gets its script cache back, and takes the large values that the draft has
+/// removed.
 pub fn leave(draft: &mut Store, source: &mut Store) {
     if std::mem::take(&mut draft.draft.is_entered) {
         draft.scripts.swap_site_local(&mut source.scripts);
@@ -182,7 +185,8 @@ pub fn open_frames(draft: &Store) -> impl Iterator<Item = &Frame> {
     draft.draft.open.iter().map(|open| &open.frame)
 }
 
-/// Makes the draft hold the key with a stored name. Call it before the draft's methods look at that key.
+/// Copies the key with a stored name into the draft, unless the draft holds it, and marks it as used. Call it before
+/// the draft's methods look at that key.
 pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
     debug_assert_eq!(
         draft.history.known(source.me()),
@@ -332,7 +336,7 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
     load_swapped(draft, source);
 }
 
-/// Applies an open frame that the draft's content lacks.
+/// Applies an open frame to a rebuilt draft. Loads the frame's keys first, and records what its author had seen.
 fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     let Ok((header, _)) = header(&open.frame.bytes) else {
         return;

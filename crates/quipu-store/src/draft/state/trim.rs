@@ -1,4 +1,4 @@
-//! The periodic work of a draft: dropping the keys that it no longer needs, and cleaning up for the Raft group.
+//! The periodic work of a draft: dropping the keys that it no longer needs, and removing the Raft group's leftovers.
 
 use std::collections::BTreeSet;
 
@@ -113,6 +113,7 @@ fn pin(draft: &Store, source: &mut Store) {
     }
 }
 
+/// Drops the held keys that are no longer used, and copies those again that are older than [`MAX_AGE`].
 fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     let mut outdated = BTreeSet::new();
     source.feed.retain(&mut |name, hold: &mut Hold| {
@@ -163,7 +164,8 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     draft.draft.open = open;
 }
 
-/// Loads some keys with leftovers of the Raft group. The draft removes these when it seals its frame.
+/// Loads the next keys with leftovers of the Raft group. The draft removes these when it seals its frame. A new round
+/// begins only if the source has changed.
 fn sweep(draft: &mut Store, source: &mut Store) {
     let me = draft.me();
     let now = draft.now();

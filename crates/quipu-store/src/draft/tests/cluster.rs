@@ -140,7 +140,7 @@ impl Cluster {
         self.sync();
     }
 
-    /// Passes at most `max` frames that a site lacks on to it.
+    /// Delivers at most `max` frames of the site `from` that the site `to` lacks.
     pub(super) fn deliver(&mut self, from: usize, to: usize, max: usize) {
         self.log(from);
         let is_new = |frame: &&Frame| !self.sites[to].knows_change((frame.incarnation, frame.last));
@@ -218,6 +218,7 @@ impl Cluster {
         START + self.elapsed + self.skews[site]
     }
 
+    /// Moves a site's new frames into its WAL.
     fn log(&mut self, site: usize) {
         self.wals[site].extend(self.sites[site].take_frames());
     }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::Hash;
 use crate::protocol::ErrorReply;
 
-/// Maximum number of scripts that stay known without `SCRIPT LOAD`, as in Redis.
+/// Maximum number of cached scripts that only `EVAL` has added, as in Redis.
 const MAX_EVALUATED: usize = 500;
 
-/// Maximum number of bytes of the scripts without `SCRIPT LOAD`. The latest one stays even if it is larger.
+/// Maximum size of the scripts that only `EVAL` has added, in bytes. The latest one stays even if it is larger.
 const MAX_EVALUATED_BYTES: usize = 16 << 20;
 
 /// Maximum number of bytes of the scripts from `SCRIPT LOAD`. Clients rely on these, so none is evicted.
@@ -35,7 +35,7 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
-    /// Adds a script for `SCRIPT LOAD`.
+    /// Adds a script for `SCRIPT LOAD`, which is never evicted. Fails if there is no room.
     pub(crate) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), ErrorReply> {
         if self
             .texts
@@ -58,7 +58,7 @@ impl Cache {
         Ok(())
     }
 
-    /// Adds a script for `EVAL`, and evicts the oldest such ones.
+    /// Adds a script for `EVAL`, and evicts the oldest scripts of `EVAL` beyond the limits.
     pub(crate) fn add(&mut self, hash: Hash, text: &[u8]) {
         if self.texts.contains_key(&hash) {
             return;
@@ -98,6 +98,7 @@ impl Cache {
         (self.texts.len(), self.evaluated_bytes + self.loaded_bytes)
     }
 
+    /// Returns the lowercase hash and the text of a script. `hash` can be in either case.
     pub(crate) fn find(&self, hash: &[u8]) -> Option<(Hash, &[u8])> {
         let mut key: Hash = hash.try_into().ok()?;
         key.make_ascii_lowercase();

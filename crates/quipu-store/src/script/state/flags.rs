@@ -49,6 +49,7 @@ impl ScriptFlags {
             .is_some_and(|(bits, bit)| bits & bit > 0)
     }
 
+    /// Returns true if the script declares `no-writes`.
     pub(crate) fn is_reader(self) -> bool {
         self.has("no-writes")
     }

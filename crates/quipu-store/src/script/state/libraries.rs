@@ -1,4 +1,4 @@
-//! Function libraries. Each is a field of the reserved key, so it is shared, and `FLUSHALL` leaves it.
+//! Function libraries. Each is a field of the reserved key, so it is replicated, and survives `FLUSHALL`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::flags::ScriptFlags;
 use super::{Hash, hash};
 
-/// The fields of the reserved key that have libraries begin with this.
+/// The prefix of the reserved key's fields that hold libraries. The library's name follows.
 pub(crate) const LIBRARY_FIELD: &[u8] = b"\0function ";
 
 /// A function of a library, without its code.

@@ -22,7 +22,7 @@ pub(crate) fn hash(text: &[u8]) -> Hash {
     hash
 }
 
-/// The first argument of a command that runs a script.
+/// The meaning of the first argument of a command that runs a script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptSource {
     /// The code.
@@ -60,7 +60,7 @@ pub struct Scripts {
     max_memory: Option<usize>,
     /// The function libraries. They are read lazily, and again after each change of the reserved key.
     libraries: OnceLock<Libraries>,
-    /// Its address distinguishes the variables of this site's libraries from those of other stores.
+    /// A token whose address identifies this store in the thread's table of loaded libraries.
     identity: Arc<()>,
 }
 
@@ -80,7 +80,8 @@ impl Scripts {
         self.cache.size()
     }
 
-    /// Sets the host's limit for all memory. A script may add that much, or its own limit if that is more.
+    /// Sets the host's limit for all memory. The commands of one script may add that many bytes, but always between
+    /// one and four times the memory limit of a script.
     pub const fn set_max_memory(&mut self, max_memory: Option<usize>) {
         self.max_memory = max_memory;
     }
@@ -134,6 +135,7 @@ impl Scripts {
         std::mem::swap(&mut self.libraries, &mut other.libraries);
     }
 
+    /// Drops the cached libraries, so that they are read from the reserved key again.
     pub(crate) fn forget_libraries(&mut self) {
         self.libraries.take();
     }

@@ -2,7 +2,7 @@
 //!
 //! A slot has the 64-bit hash of a key and a claim, and the number of the change that made the claim. A new
 //! claim overwrites its slot. Nothing needs to be removed, because a claim is obsolete for every author that
-//! has seen its change. A lost claim can hide a race, and never reports one.
+//! has seen its change. A lost claim can hide a race, but never causes a false report.
 
 use std::hash::{BuildHasher, Hash};
 
@@ -21,7 +21,7 @@ pub(super) enum Direction {
 /// A statement about a key that a reply has made, and that a concurrent write can contradict.
 #[derive(Clone, Copy)]
 pub(super) enum Claim {
-    /// This write was the one that added or removed the member with a hash.
+    /// This write added or removed the member with this hash, and no earlier write had done so.
     Member(Direction, u64),
     /// The bit at an offset was 0.
     BitSet(u32),
@@ -29,15 +29,16 @@ pub(super) enum Claim {
     Created,
     /// The key existed.
     Deleted,
-    /// The key existed, or the field with a hash, and the write was made only because of that.
+    /// The write was conditional on the existence of the key, or of the field with this hash.
     Updated(Option<u64>),
     /// The reply was the previous string.
     Swapped,
     /// The reply was the length of the list.
     Pushed,
-    /// A client has changed the number of members. This becomes [`Claim::Counted`] if it counts them.
+    /// The client with this id has changed the number of members. This becomes [`Claim::Counted`] if it counts them.
     Resized(Direction, u64),
-    /// A client has counted the members. This becomes [`Claim::Counted`] if it adds one right afterwards.
+    /// The client with this id has counted the members. This becomes [`Claim::Counted`] if it adds one right
+    /// afterwards.
     Checked(u64),
     /// The reply was the number of members, next to a write of the same client.
     Counted(Direction),

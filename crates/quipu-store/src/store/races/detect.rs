@@ -1,6 +1,7 @@
 //! The comparison of a received frame with the writes of this site that its author had not seen.
 //!
-//! `SET` and `INCR` leave no claims, because they must stay fast. The keyspace has the dots of their values.
+//! `SET` and `INCR` record no claims, because they must stay fast. Their races are found from the dots of their
+//! values in the keyspace.
 
 use std::hash::Hash;
 
@@ -28,7 +29,7 @@ use crate::types::string::{Digit, Rule};
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Members, SortedSet, Target};
 
-/// The number of checks that each lane gains per millisecond, and the number that it can save up.
+/// The refill rate of each lane's token bucket, in checks per millisecond, and its capacity.
 const CHECKS_PER_MS: u64 = 8;
 const MAX_CHECKS: u64 = 8192;
 
@@ -215,6 +216,9 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
 type Found<'c> = (RaceKind, Option<&'c [u8]>);
 
 /// The writes of this site that the author of a frame had not seen.
+///
+/// Each `check_` method compares one kind of received change with them. It returns the race that it finds, and
+/// consumes the claim that shows it.
 struct Unseen<'a> {
     keys: &'a Keyspace,
     history: &'a History,
@@ -225,7 +229,8 @@ struct Unseen<'a> {
     site: NodeName,
     /// The number of this site's latest change that the author had seen.
     seen: u64,
-    /// The number of members that were checked.
+    /// The work that the current change has needed beyond its first check: one check for each member, or for each
+    /// [`BYTES_PER_CHECK`] bytes of searched frames.
     checks: u64,
 }
 
@@ -299,7 +304,7 @@ impl<'a> Unseen<'a> {
         }
     }
 
-    /// Checks a key that a transaction has watched. `own` are the latest frames of this site, the last first.
+    /// Checks a key that a transaction has watched. `own` are the recent frames of this site, newest first.
     fn check_watched<'f>(
         &mut self,
         name: &[u8],
@@ -351,8 +356,8 @@ impl<'a> Unseen<'a> {
             .or(is_lost.then_some((kind, None)))
     }
 
-    /// Checks an edit. Both apply, but the replies lack each other, or one overwrites bytes of the other.
-    /// An increment beside it can be lost.
+    /// Checks an edit of a string. Concurrent edits both apply. They race if both append or increment, or if their
+    /// bytes overlap. An edit also races with an `INCR` of this site, which can be lost.
     fn check_edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
         let content = self.content(name)?;
         if content
@@ -383,6 +388,7 @@ impl<'a> Unseen<'a> {
         })
     }
 
+    /// Checks a write of a hash field: both sites may have added it, or written different values.
     fn check_field<'c>(
         &mut self,
         name: &[u8],
@@ -471,6 +477,7 @@ impl<'a> Unseen<'a> {
             .map(|(kind, _)| (kind, field))
     }
 
+    /// Checks for an unseen increment or edit of the same counter by this site.
     fn concurrent_increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
         let content = self.content(at.key)?;
         let edits = content.object().and_then(|object| object.scalar.edits());
@@ -521,6 +528,7 @@ impl<'a> Unseen<'a> {
         self.take_claim(key, counted, RaceKind::Count)
     }
 
+    /// Checks an expiry of a key or a field. A mark never races.
     fn check_expiry<'c>(&self, change: &'c Change<'_>) -> Option<Found<'c>> {
         let (since, until) = change.expiry()?;
         let expiry = Expiry {
@@ -575,7 +583,7 @@ impl<'a> Unseen<'a> {
         Some(kind)
     }
 
-    /// Returns a race of a kind if an unseen write has made a claim.
+    /// Removes a claim of an unseen write, and returns a race of `kind` if there was one.
     fn take_claim(&mut self, key: KeyHash, claim: Claim, kind: RaceKind) -> Option<Found<'static>> {
         self.claims
             .take(key, claim, self.seen)

@@ -5,13 +5,13 @@
 /// The maximum length of a prefix, in bytes.
 const MAX_PREFIX_LEN: usize = 64;
 
-/// The lengths from which a word counts as an id without having a digit: if it is hexadecimal, and otherwise.
+/// The lengths from which a word without digits counts as an id: a hexadecimal word, and any other ASCII word.
 const HEX_ID: usize = 8;
 const LONG_ID: usize = 20;
 
 /// Returns the probable prefix of a key. It is valid UTF-8 without control characters, and can be empty.
 ///
-/// The prefix ends before the first id. A key without one is taken for `prefix:name` or
+/// The prefix ends before the first id. A key without an id is read as `prefix:name` or
 /// `prefix:name:attribute`.
 pub(super) fn guess_prefix(key: &[u8]) -> &str {
     let text = key[..key.len().min(MAX_PREFIX_LEN)]

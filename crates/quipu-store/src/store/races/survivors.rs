@@ -15,8 +15,8 @@ use crate::store::Store;
 use crate::types::stock::has_legacy_transfer;
 use crate::types::{Change, Fields, Scalar};
 
-/// Counts the writes that the removals in a frame leave. Call it before the frame is applied. `seen` is what the
-/// frame's author had seen, by incarnation.
+/// Counts a race for each removal in a frame that such a write survives. Call it before the frame is applied. `by` is
+/// the frame's author, and `seen` the changes that it had seen, by incarnation.
 pub(in crate::store) fn report_survivors(
     store: &mut Store,
     frame: &Parsed<'_>,
@@ -58,8 +58,8 @@ pub(in crate::store) fn report_survivors(
     }
 }
 
-/// Returns true if a change was made by this site and the author had not seen it. Changes of the running
-/// incarnation count only if they include a stock transfer without a generation.
+/// Returns true if a change was made by this site and the author had not seen it. Changes of the running incarnation
+/// count only if the author has missed a transfer in a stock from before format 6.
 fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
     let is_suspect =
         dot.incarnation() != store.me || store.races.legacy_transfer > author.seen_of(store.me);
@@ -68,7 +68,7 @@ fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
         && store.history.are_of_one_site(dot.incarnation(), store.me)
 }
 
-/// Returns a key in which a removal leaves such a write. A flush counts once, with its first key.
+/// Returns a key in which a write survives a removal. For a flush, that is the first such key in the recent frames.
 fn key_with_survivor(store: &Store, author: &Author<'_>, removal: &Change<'_>) -> Option<Vec<u8>> {
     if !removal.is_flush() {
         return has_survivor(store, author, removal.key(), removal.named_field())
@@ -86,6 +86,7 @@ fn key_with_survivor(store: &Store, author: &Author<'_>, removal: &Change<'_>) -
         .find(|key| has_survivor(store, author, key, None))
 }
 
+/// Returns true if a key, or the given field, has a write or a stock transfer that [may survive](may_survive).
 fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[u8]>) -> bool {
     if key == RESERVED {
         return false;

@@ -19,7 +19,7 @@ const MAX_EXAMPLE_LEN: usize = 128;
 /// The way in which the replies of two concurrent writes contradict each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RaceKind {
-    /// Each site added or removed a part, and then counted the parts without the other's.
+    /// Each site added or removed a member, and replied with a count that lacks the other's change.
     Count,
     /// Both sites added the same member, field, bit or key, and replied that it was new.
     Add,
@@ -143,7 +143,7 @@ pub struct Race {
     pub time: u64,
 }
 
-/// One race.
+/// One occurrence of a race, before it is added to the [`Race`] of its kind and prefix.
 pub(super) struct Sighting<'a> {
     pub(super) kind: RaceKind,
     pub(super) key: &'a [u8],

@@ -106,6 +106,7 @@ fn exchange(one: &mut Store, other: &mut Store) {
     apply(one, &frames);
 }
 
+/// Returns the kind, the prefix and the count of each race that a store lists.
 fn found(store: &Store) -> Vec<(RaceKind, &str, u64)> {
     store
         .races
@@ -141,7 +142,7 @@ fn the_deleting_site_finds_an_increment_of_the_old_value() {
 }
 
 #[test]
-fn an_update_that_a_removal_cannot_take_is_a_race() {
+fn an_update_that_survives_a_removal_is_a_race() {
     for (before, one, other) in [
         ("SET k 1", "DEL k", "SET k 2 XX; INCR k"),
         (
@@ -428,7 +429,7 @@ fn a_restarted_site_finds_no_races_in_its_log() {
 }
 
 #[test]
-fn races_outlast_a_snapshot_and_a_flush_counts_none_again() {
+fn races_survive_a_snapshot_and_are_not_counted_again_after_a_flush() {
     let [mut paris, mut tokyo] = pair();
     let mut oslo = store("oslo", 1);
     say(&mut paris, "INCR k");

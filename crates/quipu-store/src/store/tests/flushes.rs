@@ -31,7 +31,7 @@ fn a_flush_is_one_small_change_and_leaves_what_its_author_had_not_seen() {
 }
 
 #[test]
-fn a_store_that_has_forgotten_too_much_keeps_its_content() {
+fn a_store_that_lacks_the_frames_to_reapply_refuses_a_flush() {
     let [mut paris, mut tokyo] = pair();
     tokyo.recent.set_max_bytes(100);
     (0..100).for_each(|key| {

@@ -13,7 +13,7 @@ fn start(site: &str, incarnation: u64, frames: &[Frame], time: u64) -> Store {
     store
 }
 
-/// Gives the lock to its next holder, and returns the number of this holder.
+/// Gives the lock to its next holder, and returns that holder's fencing token.
 fn next(store: &mut Store) -> i64 {
     say(store, "DEL lock");
     assert_eq!(say(store, "SET lock me NX PX 30000"), ok());
@@ -25,7 +25,7 @@ fn next(store: &mut Store) -> i64 {
 }
 
 #[test]
-fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
+fn each_holder_of_a_lock_has_a_higher_token_than_those_before() {
     let mut paris = start("paris", 1, &[], 0);
     say(&mut paris, "SET lock me NX");
     assert!(
@@ -71,6 +71,7 @@ fn from_snapshot(store: &mut Store) -> Store {
     )
 }
 
+/// Returns a site that is the home of all keys, and its frames.
 fn bootstrapped() -> (Store, Vec<Frame>) {
     let mut paris = start("paris", 1, &[], NOW);
     paris.set_home(b"", "paris", false);
@@ -98,7 +99,7 @@ fn tokens_grow_after_two_sites_have_taken_over_by_force() {
 }
 
 #[test]
-fn a_home_by_force_is_above_an_unknown_one_whose_clock_is_ahead() {
+fn a_forced_home_has_higher_tokens_than_a_partitioned_one_whose_clock_is_ahead() {
     let (mut paris, frames) = bootstrapped();
     paris.set_time(NOW + 9000);
     next(&mut paris);
