@@ -234,7 +234,7 @@ impl ReceivedNumbers {
             if passage.to != Endpoint::Node(node) {
                 continue;
             }
-            let (kind, numbers) = timeline.run.bodies.integers(*id)?;
+            let (kind, numbers) = timeline.run.bodies.integer_fields(*id)?;
             let arrivals = passage
                 .received
                 .iter()

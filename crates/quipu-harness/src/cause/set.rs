@@ -171,7 +171,7 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
             (passage.from, passage.to),
             (Endpoint::Node(_), Endpoint::Node(_))
         ) && (accepted..replied).contains(&passage.sent)
-            && timeline.run.bodies.names(*id, element)?
+            && timeline.run.bodies.mentions(*id, element)?
         {
             carriers.push(*id);
         }
@@ -278,8 +278,9 @@ fn sends_plain_elements(timeline: &Timeline<'_>, read: usize) -> bool {
             .iter()
             .filter(|(_, it)| it.to == Endpoint::Node(reader.node))
     };
-    let named =
-        |element| to_reader().any(|(id, _)| timeline.run.bodies.names(*id, element) == Some(true));
+    let named = |element| {
+        to_reader().any(|(id, _)| timeline.run.bodies.mentions(*id, element) == Some(true))
+    };
     foreign.into_iter().all(named)
 }
 

@@ -61,7 +61,7 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
     let sample = between_nodes
         .rev()
         .take(SAMPLE)
-        .filter_map(|(id, _)| timeline.run.bodies.integers(*id));
+        .filter_map(|(id, _)| timeline.run.bodies.integer_fields(*id));
     let fields: BTreeSet<String> = sample
         .flat_map(|(_, numbers)| numbers)
         .map(|(name, _)| name)
@@ -131,7 +131,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                     .add(node, adds[&at].into(), event.id);
             }
             (TraceKind::Sent, Endpoint::Node(node), Endpoint::Node(_)) => {
-                let (_, numbers) = run.bodies.integers(event.id)?;
+                let (_, numbers) = run.bodies.integer_fields(event.id)?;
                 if let Some((_, total)) = numbers.into_iter().find(|(name, _)| name == field) {
                     let sender = nodes.entry(node).or_default();
                     mismatches += usize::from(sender.total != total);

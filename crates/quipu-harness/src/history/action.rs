@@ -1,4 +1,4 @@
-//! The operations that clients do.
+//! The actions of clients, for all workloads. A workload draws them and turns each into a request.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use quipu_maelstrom::{from_json, to_json};
 use quipu_node::{MicroOperation, Value};
 use serde::{Deserialize, Serialize};
 
-/// A client's operation.
+/// The request of a client's operation, independent of any protocol. Scripts and saved runs store it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
@@ -129,7 +129,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The function's name in the history.
+    /// The name of the action in a history: Jepsen's field `f`.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Add(_) | Self::AddElement(_) => "add",
@@ -167,7 +167,10 @@ impl Action {
         matches!(self, Self::PollAll(_) | Self::Assign { crashed: true, .. })
     }
 
-    /// The function's argument in the history: what follows the variant's name in a saved run.
+    /// The argument of the action in a history: Jepsen's field `value`.
+    ///
+    /// It is the content of the serialized variant, or null if there is none. A write that is not blind has only its
+    /// value.
     pub(crate) fn argument(&self) -> Value {
         if let Self::Write {
             value,

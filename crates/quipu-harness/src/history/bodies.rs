@@ -1,35 +1,38 @@
-//! The bodies of messages, kept until the run has been checked and written.
+//! The JSON bodies of a run's messages, kept until the run has been checked and written.
+//!
+//! Reports show all bodies. The search for the causes of a failure reads only those marked as *evidence*: messages
+//! between nodes, exactly as their senders wrote them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-/// Maximum total size of the bodies. Later ones are dropped. A message without a body is never used as evidence.
+/// Maximum total size of the bodies. A body that would exceed it is dropped.
 const MAX_BYTES: usize = 256 << 20;
 
 /// JSON bodies by message number. Clones share the text.
 #[derive(Clone, Debug, Default)]
 pub struct Bodies {
-    by_message: BTreeMap<u64, Kept>,
+    by_message: BTreeMap<u64, StoredBody>,
     bytes: usize,
 }
 
 #[derive(Clone, Debug)]
-struct Kept {
+struct StoredBody {
     body: Arc<str>,
     is_evidence: bool,
 }
 
 impl Bodies {
-    /// Keeps a body, unless the size limit is reached. `is_evidence` is true for a message between child processes: the
-    /// search for causes reads its text.
+    /// Stores a body, unless it exceeds the size limit. `is_evidence` is true for a message between nodes that its
+    /// sender wrote as JSON.
     pub fn keep(&mut self, message: u64, body: &Arc<str>, is_evidence: bool) {
         if self.bytes + body.len() <= MAX_BYTES {
             self.bytes += body.len();
             self.by_message.insert(
                 message,
-                Kept {
+                StoredBody {
                     body: Arc::clone(body),
                     is_evidence,
                 },
@@ -50,9 +53,9 @@ impl Bodies {
             .map(|kept| &*kept.body)
     }
 
-    /// True if the message contains `element`, as a number or as text, in any field except message ids. `None` if its
-    /// body was not kept.
-    pub(crate) fn names(&self, message: u64, element: u64) -> Option<bool> {
+    /// True if the message contains `element` as a number, a text or a key, in any field except message ids. `None` if
+    /// its body is not available as evidence.
+    pub(crate) fn mentions(&self, message: u64, element: u64) -> Option<bool> {
         let body = self.evidence(message)?;
         let digits = element.to_string();
         // Most bodies do not contain the digits, and need not be parsed.
@@ -65,14 +68,10 @@ impl Bodies {
             return Some(false);
         };
 
-        let payload = fields
+        let mut payload = fields
             .iter()
             .filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
-        Some(
-            payload
-                .into_iter()
-                .any(|(key, value)| *key == digits || contains(value, element, &digits)),
-        )
+        Some(payload.any(|(key, value)| *key == digits || contains(value, element, &digits)))
     }
 
     /// True if two messages have the same text, including their ids: the message was sent again.
@@ -81,8 +80,9 @@ impl Bodies {
             .is_some_and(|body| self.evidence(other) == Some(body))
     }
 
-    /// The type of a message and its integer fields, without message ids.
-    pub(crate) fn integers(&self, message: u64) -> Option<(String, Vec<(String, i128)>)> {
+    /// Returns the `type` of a message and its top-level integer fields by name, without message ids. `None` if its
+    /// body is not available as evidence.
+    pub(crate) fn integer_fields(&self, message: u64) -> Option<(String, Vec<(String, i128)>)> {
         let Json::Object(fields) = serde_json::from_str(self.evidence(message)?).ok()? else {
             return None;
         };
@@ -100,6 +100,7 @@ impl Bodies {
     }
 }
 
+/// True if `element` occurs anywhere in `value`. `digits` is its decimal form.
 fn contains(value: &Json, element: u64, digits: &str) -> bool {
     match value {
         Json::Number(number) => number.as_u64() == Some(element),
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_element_is_found_wherever_it_stands_but_in_the_message_number() {
+    fn an_element_is_found_in_any_field_except_message_ids() {
         let mut bodies = Bodies::default();
         let texts = [
             r#"{"type":"have","elements":[3,17]}"#,
@@ -128,7 +129,7 @@ mod tests {
             bodies.keep(message, &text.into(), true);
         }
         assert_eq!(
-            [1, 2, 3, 4].map(|message| bodies.names(message, 17)),
+            [1, 2, 3, 4].map(|message| bodies.mentions(message, 17)),
             [Some(true), Some(true), Some(false), None]
         );
     }

@@ -42,7 +42,8 @@ named!(Challenge {
     "6c" => Self::ReadCommitted,
 });
 
-/// A run of a challenge that Maelstrom does not have. It provokes what the official run finds only by luck.
+/// An additional run of a challenge, beyond the official ones. It provokes a bug that the official run finds only by
+/// luck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExtraRun {
@@ -185,7 +186,8 @@ impl Challenge {
     }
 }
 
-/// Turns a run of transactions into [`ExtraRun::DirtyReads`]. Without probes of replication, it needs no quiet time.
+/// Turns a run of transactions into [`ExtraRun::DirtyReads`]. The run is not thorough, so it skips the final reads that
+/// check replication, and the quiet time before them.
 fn with_dirty_reads(options: Options) -> Options {
     Options {
         time_limit: 10,

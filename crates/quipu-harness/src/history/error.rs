@@ -1,4 +1,4 @@
-//! Errors about the replies of nodes.
+//! The errors of a run's clients: a reply that cannot be understood, and a failed set-up request.
 
 use std::fmt;
 
@@ -40,7 +40,8 @@ pub enum ReplyError {
     UnsupportedShape(ReplyShape),
 }
 
-/// The error of a run that could not begin, because a node did not answer the set-up request correctly.
+/// The error of a run that could not begin, because a node did not answer the workload's set-up request correctly. The
+/// only such request is broadcast's `topology`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetupError {
     /// The protocol mistakes of all nodes so far, which often explain the error.

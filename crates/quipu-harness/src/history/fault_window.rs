@@ -21,12 +21,15 @@ pub struct FaultWindow {
     pub to: u64,
 }
 
-/// The windows of a run's faults. A fault that is never ended lasts until the end of the run.
+/// Converts a run's fault events, in order of time, to windows.
+///
+/// A window ends at the next event of the same kind, even if that event concerns other nodes. Without such an event, it
+/// ends at `ended`.
 pub fn windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
     let mut windows: Vec<FaultWindow> = Vec::new();
     for (at, fault) in faults {
         let (kind, starts) = kind_of(fault);
-        // An event of a kind ends the open window of that kind.
+        // An event ends the open window of its kind. A window is open while its `to` is `u64::MAX`.
         for open in windows
             .iter_mut()
             .filter(|window| window.kind == kind && window.to == u64::MAX)
@@ -64,18 +67,18 @@ pub(crate) fn effective_windows(faults: &[(Time, Fault)], ended: Time) -> Vec<Fa
         .collect()
 }
 
-/// The faults of one kind that had an effect during the load.
+/// The totals of one kind of fault in a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurred {
     /// The kind, as in [`FaultWindow::kind`].
     pub kind: &'static str,
     /// The number of faults.
     pub count: usize,
-    /// The part of the load for which they lasted.
+    /// Their total duration, counted up to the end of the load.
     pub duration: Duration,
 }
 
-/// The faults that occurred in a run, by kind. A partition that cuts no link does not count.
+/// Returns the totals of a run's faults by kind. A partition that cuts no link does not count.
 pub fn occurred(run: &Run) -> Vec<Occurred> {
     let mut occurred: Vec<Occurred> = Vec::new();
     for window in effective_windows(&run.faults, run.ended) {
@@ -100,7 +103,7 @@ pub fn occurred(run: &Run) -> Vec<Occurred> {
     occurred
 }
 
-/// Updates the descriptions of the active faults.
+/// Applies a fault event to the descriptions of the active faults. The list has at most one entry of each kind.
 pub(crate) fn update_active(active: &mut Vec<String>, fault: &Fault) {
     let (kind, starts) = kind_of(fault);
     active.retain(|text| !text.starts_with(kind));

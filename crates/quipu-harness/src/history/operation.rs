@@ -17,10 +17,10 @@ use crate::text::counted;
 /// Time that a client waits for an answer, as in Maelstrom.
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The outcome of an operation that was open when the run was stopped.
+/// The text of [`Outcome::Info`] for an operation that was open when the run was stopped.
 pub(crate) const INTERRUPTED: &str = "interrupted";
 
-/// The outcome of an operation.
+/// The outcome of an operation, with Jepsen's names. `Fail` and `Info` hold the error text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
     /// It happened.
@@ -34,7 +34,7 @@ pub enum Outcome {
 /// One operation of the history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Operation {
-    /// The worker that ran it, which determines the node.
+    /// The worker that ran it. As in Jepsen, a worker runs one operation at a time, and is assigned to one node.
     pub worker: u32,
     /// The logical process. After an indeterminate operation, the worker continues as a new process.
     pub process: u32,
@@ -42,7 +42,7 @@ pub struct Operation {
     pub node: u16,
     /// The action.
     pub action: Action,
-    /// True for a read after the quiet time.
+    /// True for an operation of the final phase, usually a read after the quiet time.
     pub is_final: bool,
     /// The time of invocation.
     pub invoked: Time,
@@ -68,7 +68,7 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// True if the client understood the answer.
+    /// True if an answer arrived and was well-formed.
     pub const fn is_understood(self) -> bool {
         matches!(self, Self::Given | Self::Rejection(_))
     }
@@ -88,7 +88,7 @@ impl Operation {
         matches!(self.outcome, Outcome::Ok(_))
     }
 
-    /// The integer that this reads from a counter or a register, if it succeeded.
+    /// The integer that the reply contains, if the operation succeeded and returned the value of a counter or a key.
     pub const fn counter(&self) -> Option<i128> {
         match &self.outcome {
             Outcome::Ok(Reply::Counter(value)) => Some(*value),
@@ -105,7 +105,7 @@ impl Operation {
         }
     }
 
-    /// The names that a change added and removed, if this is a successful change.
+    /// The names of the changes that the operation added and removed, if it succeeded and its reply lists them.
     pub const fn change(&self) -> Option<&Change> {
         match &self.outcome {
             Outcome::Ok(Reply::Changed(change)) => Some(change),
@@ -113,7 +113,8 @@ impl Operation {
         }
     }
 
-    /// True if the node refused it, so that it did not happen.
+    /// True if the node answered with a definite error. The outcome may still be indeterminate, because some workloads
+    /// do not trust such errors.
     pub const fn is_rejected(&self) -> bool {
         matches!(self.answer, Answer::Rejection(_))
     }
@@ -123,7 +124,7 @@ impl Operation {
         matches!(&self.outcome, Outcome::Info(why) if why == INTERRUPTED)
     }
 
-    /// True if it may have happened.
+    /// True if the operation is indeterminate: it may or may not have happened.
     pub const fn is_unknown(&self) -> bool {
         matches!(self.outcome, Outcome::Info(_))
     }
@@ -173,13 +174,13 @@ pub fn write_history(
         while let Some((at, fault)) = faults.next_if(|(at, _)| *at <= event.at) {
             put(fault_line(*at, fault))?;
         }
-        put(line(&history[event.operation], event))?;
+        put(operation_line(&history[event.operation], event))?;
     }
     faults.try_for_each(|(at, fault)| put(fault_line(*at, fault)))
 }
 
 /// The JSON line for an event of an operation.
-fn line(operation: &Operation, event: HistoryEvent) -> Body {
+fn operation_line(operation: &Operation, event: HistoryEvent) -> Body {
     let mut line = Body::new();
     let mut put = |key: &str, value: Value| drop(line.insert(key.into(), value));
 
@@ -196,7 +197,7 @@ fn line(operation: &Operation, event: HistoryEvent) -> Body {
     if event.is_completion {
         put("type", operation.outcome.name().into());
         match &operation.outcome {
-            Outcome::Ok(reply) => value(reply)
+            Outcome::Ok(reply) => reply_value(reply)
                 .into_iter()
                 .for_each(|value| put("value", value)),
             Outcome::Fail(error) | Outcome::Info(error) => put("error", error.as_str().into()),
@@ -228,11 +229,11 @@ fn fault_line(at: Time, fault: &Fault) -> Body {
     fields.map(|(key, value)| (key.into(), value)).collect()
 }
 
-/// The process of faults in a history.
+/// The value of the field `process` for faults in a written history.
 pub const NEMESIS: &str = "nemesis";
 
 /// The content of a reply: the value of its only field, or a map of its fields. `None` if it has none.
-fn value(reply: &Reply) -> Option<Value> {
+fn reply_value(reply: &Reply) -> Option<Value> {
     let mut fields = reply_fields(reply);
     if fields.len() > 1 {
         Some(Value::map(fields))
@@ -274,7 +275,7 @@ impl fmt::Display for Outcome {
             }
             Reply::Log(LogReply::OffsetsCommitted) => f.write_str("done"),
             Reply::Log(reply) => reply.fmt(f),
-            reply => match value(reply) {
+            reply => match reply_value(reply) {
                 Some(value) => value.fmt(f),
                 None => f.write_str("done"),
             },
@@ -325,17 +326,15 @@ pub fn events(history: &[Operation]) -> Vec<HistoryEvent> {
         .collect();
 
     events.sort_by_key(|event| {
-        let instant = history[event.operation].invoked == history[event.operation].completed;
+        let op = &history[event.operation];
+        let takes_no_time = op.invoked == op.completed;
         // An operation that takes no time still begins before it ends.
-        (
-            event.at,
-            if instant {
-                1 + u8::from(event.is_completion)
-            } else {
-                2 * u8::from(!event.is_completion)
-            },
-            event.operation,
-        )
+        let rank: u8 = match (takes_no_time, event.is_completion) {
+            (false, true) => 0,
+            (true, false) => 1,
+            (true, true) | (false, false) => 2,
+        };
+        (event.at, rank, event.operation)
     });
     events
 }

@@ -27,8 +27,8 @@ pub struct Options {
     pub rate: f64,
     /// Seconds of load; recovery and final reads come on top.
     pub time_limit: u64,
-    /// Share of the time limit by which the load may be shorter or longer. The seed determines it, so that a node cannot
-    /// rely on the end of the load.
+    /// Share of the time limit by which the load may be shorter or longer. The seed determines the actual duration, so
+    /// that a node cannot predict the end of the load.
     pub time_spread: f64,
     /// Mean latency between nodes, and between nodes and services, in milliseconds.
     pub latency: u64,
@@ -63,7 +63,7 @@ pub struct Options {
     pub loss: f64,
     /// Probability that such a message is delivered twice.
     pub duplicate: f64,
-    /// Seconds of quiet between healing and the final reads.
+    /// Seconds without operations between the healing of all faults and the final reads, so that replicas can converge.
     pub quiet_time: f64,
     /// Consistency model of the simulated `seq-kv`.
     pub seq_kv: SeqKv,
@@ -71,9 +71,9 @@ pub struct Options {
     pub strict: bool,
     /// Mean time to handle a message, in milliseconds. Used in virtual time only.
     pub hop: f64,
-    /// Many counters: the exponent of Zipf's law for the choice among them; 0 is uniform.
+    /// Workload `counters`: the exponent of Zipf's law for the choice among them; 0 is uniform.
     pub skew: f64,
-    /// Many counters: the share of reads.
+    /// Workload `counters`: the share of reads.
     pub read_share: f64,
     /// The number of nodes without clients, from n0 on.
     pub idle_nodes: u16,
@@ -84,7 +84,8 @@ pub struct Options {
     /// True if the run leaves less to chance than Maelstrom's: the first partition splits the cluster for a while, and
     /// final reads examine committed offsets and the replication of transactions.
     ///
-    /// `--strict` and challenges set it. It is separate from `strict`, because saved strict runs without it must replay.
+    /// `--strict` and challenges set it. It is separate from `strict`, so that saved strict runs that lack it replay
+    /// unchanged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub thorough: bool,
     /// True if a partition splits the cluster for the last quarter of the load, so that no later write repairs a loss.
@@ -225,9 +226,9 @@ impl Options {
         )?;
 
         let kinds = self.nemesis.iter().enumerate();
-        let mut twice = kinds.filter(|(index, kind)| self.nemesis[..*index].contains(kind));
+        let mut repeated = kinds.filter(|(index, kind)| self.nemesis[..*index].contains(kind));
         check(
-            twice.next().is_none(),
+            repeated.next().is_none(),
             "nemesis",
             "lists a kind of fault twice",
         )?;
@@ -312,7 +313,8 @@ impl Options {
         check(is_share(self.node_availability), "node-availability", share)
     }
 
-    /// The title of a run of a challenge: `Challenge 4: Grow-only counter, with restarts`.
+    /// The title of a run of a challenge, such as `Challenge 4: Grow-only counter, with restarts`. `None` for other
+    /// runs.
     pub fn run_title(&self) -> Option<String> {
         let challenge = self.challenge?;
         let variant = match self.extra_run {
@@ -346,10 +348,10 @@ impl Options {
         Duration::from_secs_f64(self.quiet_time)
     }
 
-    /// Number of workers, at least one per node with clients. Workers beyond `concurrency` only do a final read, so that
-    /// every such node is read.
+    /// Number of workers, at least one per node with clients. Workers beyond `concurrency` only do a final read, so
+    /// that every such node is read.
     pub fn workers(&self) -> u32 {
-        self.concurrency.max(self.served_nodes())
+        self.concurrency.max(self.nodes_with_clients())
     }
 
     /// The node that a worker's clients talk to.
@@ -358,11 +360,11 @@ impl Options {
         reason = "below node_count, which is 16 bits"
     )]
     pub fn node_of(&self, worker: u32) -> u16 {
-        self.idle_nodes + (worker % self.served_nodes()) as u16
+        self.idle_nodes + (worker % self.nodes_with_clients()) as u16
     }
 
     /// The number of nodes with clients.
-    fn served_nodes(&self) -> u32 {
+    fn nodes_with_clients(&self) -> u32 {
         (self.node_count - self.idle_nodes).into()
     }
 }
@@ -499,7 +501,8 @@ pub enum Concurrency {
 }
 
 impl Concurrency {
-    /// One worker per node, as in Maelstrom; two in strict tests, so that requests overlap at a node.
+    /// Returns the default: one worker per node, as in Maelstrom, or two in strict tests, so that requests overlap at a
+    /// node.
     pub const fn by_default(strict: bool) -> Self {
         Self::PerNode(if strict { 2 } else { 1 })
     }

@@ -63,7 +63,7 @@ pub struct Run {
     pub began: Time,
     /// The end of the load and the beginning of recovery.
     pub healed: Time,
-    /// The end of the last operation.
+    /// The end of the run.
     pub ended: Time,
     /// Message counts.
     pub network: NetworkStats,
@@ -77,8 +77,8 @@ pub struct Run {
     pub stderr_tails: Vec<StderrTail>,
     /// True if the run was stopped before its last read. Operations open at that time are indeterminate.
     pub interrupted: bool,
-    /// True if the consistency models of its transactions are unknown, so that the default was assumed. A history from a
-    /// file may not state them.
+    /// True if the consistency models of its transactions are unknown, so that the default was assumed. A history from
+    /// a file may not state them.
     pub assumes_models: bool,
     /// True if the history has no times, so that only the order of its events counts. Latencies are unknown then.
     pub lacks_times: bool,
@@ -95,8 +95,8 @@ impl Run {
             .is_none_or(|known| known.iter().any(|known| known == name))
     }
 
-    /// The number of messages between nodes and services per operation. `None` if the world did not see any message, as
-    /// when it tests servers, or if there was no operation.
+    /// The number of messages among nodes and services per operation. `None` if no message was counted, or if there was
+    /// no operation.
     pub fn messages_per_operation(&self) -> Option<f64> {
         if self.network.all.send_count == 0 {
             return None;
@@ -104,7 +104,8 @@ impl Run {
         per_operation(self.network.servers.msg_count, self.history.len())
     }
 
-    /// Returns a script that repeats this run.
+    /// Returns a script that repeats this run. It leaves out the events that end faults after the load, which the
+    /// runner adds itself.
     pub fn script(&self) -> Script {
         let operations =
             self.history
@@ -173,7 +174,7 @@ pub(crate) fn first_client(node_count: u16) -> u32 {
     2 * u32::from(node_count)
 }
 
-/// Messages per client operation.
+/// The number of messages per client operation. `None` without operations.
 pub(crate) fn per_operation(messages: u64, operations: usize) -> Option<f64> {
     (operations > 0).then(|| messages as f64 / operations as f64)
 }

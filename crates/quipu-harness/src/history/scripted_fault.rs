@@ -77,6 +77,7 @@ impl ScriptedFault {
 }
 
 impl ScriptedKind {
+    /// Returns the fault of this kind for `node`, in a cluster of `node_count` nodes.
     fn fault(self, node: u16, node_count: u16) -> Fault {
         let others = (0..node_count).filter(|other| *other != node);
         let one_way = |blocked| {

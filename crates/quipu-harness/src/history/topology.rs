@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_alone_has_no_neighbours_and_on_a_line_no_entry() {
+    fn a_single_node_has_no_neighbours_and_a_line_omits_it() {
         let alone = BTreeMap::from([(0, Vec::new())]);
         for topology in [Topology::Grid, Topology::Tree(2), Topology::Total] {
             assert_eq!(topology.neighbours(1), alone, "{topology}");
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_two_ends_and_a_total_topology_none() {
+    fn a_line_links_adjacent_nodes_and_a_total_topology_links_all() {
         assert_eq!(
             Topology::Line.neighbours(3),
             BTreeMap::from([(0, vec![1]), (1, vec![0, 2]), (2, vec![1])])
