@@ -21,6 +21,7 @@ pub(crate) fn label(from: Endpoint, to: Endpoint, body: &str) -> String {
     shortened(&generic_label(&fields))
 }
 
+/// Describes any message by its type and its fields, without message ids.
 fn generic_label(fields: &Body) -> String {
     let kind = fields
         .get("type")
@@ -45,6 +46,7 @@ fn generic_label(fields: &Body) -> String {
     }
 }
 
+/// Cuts a text after 160 characters.
 fn shortened(text: &str) -> String {
     match text.char_indices().nth(160) {
         Some((end, _)) => format!("{}...", &text[..end]),

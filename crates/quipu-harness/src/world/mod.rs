@@ -38,7 +38,7 @@ pub trait World {
     /// Closes a client. Later replies to it have no recipient.
     fn close_client(&mut self, client: u32);
 
-    /// Runs until a reply reaches a client, or until `until`.
+    /// Runs until a reply reaches a client, and returns it. Returns `None` when the time `until` is reached.
     fn run_until(&mut self, until: Time) -> Option<Arrival>;
 
     /// Injects a fault now.
@@ -56,8 +56,8 @@ pub trait World {
         false
     }
 
-    /// True if an operation never happens after a definite error, in every workload. Maelstrom does not trust such errors
-    /// from counters.
+    /// True if definite errors can be trusted in every workload. Otherwise the workload decides: Maelstrom treats them
+    /// as indeterminate for counters, for example.
     fn has_definite_errors(&self) -> bool {
         false
     }

@@ -22,7 +22,7 @@ pub struct VirtualWorld {
 }
 
 /// The beginning of the messages of nodes that speak JSON.
-const JSON: &str = "{\"";
+const JSON_PREFIX: &str = "{\"";
 
 impl VirtualWorld {
     /// Creates a simulated cluster of nodes made by `make`. `trace` records every message, for stories and diagrams.
@@ -46,7 +46,7 @@ impl VirtualWorld {
     }
 }
 
-/// The network configuration for the options.
+/// The network configuration for the options. `hop` is the mean time to handle a message.
 pub fn network_config(options: &Options, hop: Duration) -> NetworkConfig {
     let distribution = match options.latency_dist {
         LatencyDistribution::Constant => Distribution::Constant,
@@ -131,7 +131,7 @@ impl World for VirtualWorld {
         let mut trace = self.sim.take_trace();
         for event in trace
             .iter_mut()
-            .filter(|event| event.label.starts_with(JSON))
+            .filter(|event| event.label.starts_with(JSON_PREFIX))
         {
             event.label = label(event.from, event.to, &event.label);
         }
@@ -144,7 +144,7 @@ impl World for VirtualWorld {
             match &message {
                 Message::Peer(PeerMessage::Custom {
                     content: Value::Text(body),
-                }) if body.starts_with(JSON) => {
+                }) if body.starts_with(JSON_PREFIX) => {
                     bodies.keep(id, body, true);
                 }
                 _ => bodies.keep(id, &body_of(&message).into(), false),

@@ -1,7 +1,7 @@
-//! Keeps a run and its hosts on one core, on Linux.
+//! Pins a run and its hosts (the child processes of its nodes) to one core, on Linux.
 //!
-//! In lock step, only one of them runs at a time. The kernel would wake each on an idle core, which can take as long
-//! as the step itself. Affinity affects only speed, so errors are ignored.
+//! In lock step, only one of them runs at a time. The kernel would wake each on an idle core, which can take as long as
+//! the step itself. Affinity affects only speed, so errors are ignored.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,22 +9,24 @@ use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 
 /// The cores to which runs of this process are pinned.
-static TAKEN: Mutex<Vec<usize>> = Mutex::new(Vec::new());
+static PINNED_CORES: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
 /// Pins the calling thread, and the processes that it starts, to one core until this value is dropped.
 #[derive(Debug)]
 pub(super) struct Pinned {
     core: usize,
+    /// The thread's previous affinity, which is restored on drop.
     allowed: CpuSet,
 }
 
 impl Pinned {
-    /// Takes the current core, or another free one. Returns `None` if other runs have taken all cores.
+    /// Pins the thread to its current core, or to another one that no run uses. Returns `None` if there is no such
+    /// core, or if a system call fails.
     pub(super) fn to_free_core() -> Option<Self> {
         let allowed = sched_getaffinity(None).ok()?;
-        let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pinned_cores = PINNED_CORES.lock().unwrap_or_else(PoisonError::into_inner);
         let is_free = |core: &usize| {
-            *core < CpuSet::MAX_CPU && allowed.is_set(*core) && !taken.contains(core)
+            *core < CpuSet::MAX_CPU && allowed.is_set(*core) && !pinned_cores.contains(core)
         };
         let core = std::iter::once(sched_getcpu())
             .chain(0..CpuSet::MAX_CPU)
@@ -33,7 +35,7 @@ impl Pinned {
         let mut only = CpuSet::new();
         only.set(core);
         sched_setaffinity(None, &only).ok()?;
-        taken.push(core);
+        pinned_cores.push(core);
         Some(Self { core, allowed })
     }
 }
@@ -41,7 +43,7 @@ impl Pinned {
 impl Drop for Pinned {
     fn drop(&mut self) {
         let _ = sched_setaffinity(None, &self.allowed);
-        TAKEN
+        PINNED_CORES
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .retain(|core| *core != self.core);

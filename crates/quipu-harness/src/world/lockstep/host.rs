@@ -107,7 +107,8 @@ impl Host {
         bytes
     }
 
-    /// Kills the host and everything that it started, unless it has ended by itself. Returns its status, once.
+    /// Kills the host's process group and reaps the host. Returns its exit status from the first call, and `None` from
+    /// later ones.
     pub(super) fn end(&mut self) -> Option<ExitStatus> {
         if std::mem::replace(&mut self.is_reaped, true) {
             return None;

@@ -42,12 +42,13 @@ impl Inspector {
         }
     }
 
+    /// The peak resident memory of the process.
     fn peak_memory_kib(&self) -> Option<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process)).ok()?;
         field(&status, "VmHWM:")?.parse().ok()
     }
 
-    /// The probable reason why a step does not end.
+    /// Guesses why a step does not end, from whether any thread is running. `None` without `/proc`.
     pub(super) fn reason_for_hang(&self) -> Option<&'static str> {
         let threads = fs::read_dir(format!("/proc/{}/task", self.process)).ok()?;
         let mut statuses = threads

@@ -3,8 +3,8 @@
 //! Each node is a child process, the *host*, which runs only on command: it receives the time and at most one
 //! message, and answers with its output and its next deadline. `docs/internals/lock-step.md` defines this protocol.
 //!
-//! The world is the same [`ProcessWorld`] as in real time, with another scheduler. The network, the services, the faults
-//! and the checks for protocol mistakes are therefore the same too.
+//! The world is the same [`ProcessWorld`] as in real time, with another scheduler. The network, the services, the
+//! faults and the checks for protocol mistakes are therefore the same too.
 //!
 //! | file | content |
 //! |---|---|

@@ -1,4 +1,7 @@
 //! One incarnation of a node in virtual time, from its start until it exits or is killed.
+//!
+//! The node's program runs in a [`Host`] process, one *step* at a time: it receives the time and at most one message,
+//! and runs until it waits again.
 
 use std::collections::VecDeque;
 use std::os::unix::process::ExitStatusExt;
@@ -41,17 +44,22 @@ pub(super) struct Node {
     is_paused: bool,
     /// The lines that the program has not received yet.
     inbox: VecDeque<Vec<u8>>,
+    /// The time of the program's next timer, as reported by its last step.
     deadline: Option<Time>,
     quota: Quota,
+    /// Present for native programs only.
     inspector: Option<Inspector>,
     log: Log,
+    /// The exit status, once the program has ended by itself.
     status: Option<ExitStatus>,
 }
 
 /// The stdout of one step.
 #[derive(Default)]
 struct Output {
+    /// The complete lines, each with its line feed.
     lines: Vec<u8>,
+    /// An unfinished last line.
     partial: Option<Vec<u8>>,
 }
 
@@ -94,7 +102,10 @@ impl Node {
         })
     }
 
-    /// Runs the program until it waits, and appends its events to `events`.
+    /// Passes the next line of the inbox, if any, to the program and runs it until it waits or ends. Appends its output
+    /// and its end to `events`. Does nothing if the node has ended.
+    ///
+    /// Fails, and kills the host, if the program does something that cannot be simulated.
     pub(super) fn step(
         &mut self,
         now: Time,
@@ -166,7 +177,10 @@ impl Node {
         }
     }
 
-    /// Reads one answer. Returns `None` if the host ended before the last line.
+    /// Reads the host's answer to one command: stdout goes to `output`, and stderr to the log.
+    ///
+    /// Exceeding a limit or `timeout`, which is real time, yields [`Outcome::Escape`]. Returns `None` if the host ended
+    /// before the last line of the answer.
     fn read_answer(
         &mut self,
         host: &mut Host,
@@ -230,6 +244,7 @@ impl Node {
         }
     }
 
+    /// Closes the log and builds the report about an escape.
     fn escape(&mut self, at: Time, cause: &str, input: Option<&[u8]>) -> Escape {
         self.log.close();
         let lines: Vec<_> = self
@@ -251,7 +266,8 @@ impl Node {
         }
     }
 
-    /// Ends the node. A host that still owes an answer cannot be reused.
+    /// Ends the node and releases its host. A host whose answer to `start` is still unread cannot be reused, and is
+    /// killed.
     fn stop(&mut self) {
         if let Some(host) = self.host.take()
             && !self.is_starting

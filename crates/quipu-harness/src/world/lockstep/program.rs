@@ -1,4 +1,4 @@
-//! A program that is ready to run in virtual time.
+//! A program that is ready to run in virtual time, with a pool of the [`Host`] processes that run it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -53,7 +53,8 @@ impl Program {
         })
     }
 
-    /// Keeps a host that waits for a command, if it can start another node. Otherwise kills it.
+    /// Returns a host to the pool if the runtime can reuse hosts, and kills it otherwise. The host must be waiting for
+    /// a command.
     pub(super) fn release(&self, host: Host) {
         if self.runtime.is_reusable() {
             self.idle().push(host);

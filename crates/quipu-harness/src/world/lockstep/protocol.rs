@@ -1,4 +1,6 @@
 //! Encodes the commands of the lock-step protocol and parses the lines of its answers.
+//!
+//! `docs/internals/lock-step.md` defines the protocol.
 
 use std::path::Path;
 

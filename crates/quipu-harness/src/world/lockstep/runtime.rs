@@ -121,6 +121,7 @@ impl Runtime {
         }
     }
 
+    /// Creates a runtime that starts `launch` as it is, with a new host for each start of a node.
     fn new(launch: Launch, description: &str, fingerprint: u64) -> Self {
         let (executable, arguments) = launch.into_parts();
         Self {
@@ -134,6 +135,7 @@ impl Runtime {
         }
     }
 
+    /// Creates the runtime of a binary that is its own host.
     fn native(launch: Launch, description: &str) -> Result<Self, RuntimeError> {
         let runtime = Self::new(launch, description, 0);
         Ok(Self {
@@ -143,13 +145,14 @@ impl Runtime {
         })
     }
 
+    /// Creates the runtime of a WebAssembly module, which runs in Node. `name` is its description.
     fn wasi(
         cache: &Cache,
         module: &Path,
         arguments: Vec<String>,
         name: &str,
     ) -> Result<Self, RuntimeError> {
-        let node = tool(
+        let node = find_tool(
             "node",
             "Node.js 18 or later, which runs the WebAssembly module",
             &[],
@@ -189,7 +192,7 @@ impl Runtime {
         Ok(runtime)
     }
 
-    /// Sets a variable to `value`, followed by the user's own value.
+    /// Sets an environment variable of the host to `value`, followed by the variable's value in this process, if any.
     fn prepend(&mut self, name: &'static str, mut value: OsString, separator: &str) {
         if let Some(own) = env::var_os(name).filter(|own| !own.is_empty()) {
             value.push(separator);
@@ -233,8 +236,8 @@ impl Runtime {
     }
 }
 
-/// Finds a program that virtual time needs. `what` describes it in the error.
-fn tool(
+/// Finds a compiler or an interpreter on the PATH. `what` describes it in the error.
+fn find_tool(
     name: &'static str,
     what: &'static str,
     arguments: &[String],

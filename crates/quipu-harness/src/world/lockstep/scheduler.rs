@@ -16,8 +16,8 @@ use crate::world::process::{LaunchError, ProcessConfig, ProcessWorld, StartError
 /// Starts a cluster in virtual time and initializes its nodes. The configuration's seed determines everything that
 /// happens in it.
 ///
-/// If a node cannot be simulated, now or later, `escape` is set. All nodes then stand still, and the caller should end the
-/// run.
+/// If a node cannot be simulated, now or later, `escape` is set. All nodes then stand still, and the caller should end
+/// the run.
 pub fn start(
     config: ProcessConfig<Program>,
     escape: &EscapeSlot,

@@ -5,16 +5,17 @@
 
 use std::time::Duration;
 
-/// The messages that all nodes together may send, whatever the load.
+/// The initial budget, which is divided equally among the nodes.
 const SHARED_MESSAGES: u64 = 1_000_000;
 
 /// The further messages that each node may send per second.
 const MESSAGES_PER_SECOND: u64 = 1000;
 
-/// The further messages that each node may send per client request, in a small cluster.
+/// The further messages that each node may send per client request. A large cluster gets two for each of its nodes
+/// instead.
 const MIN_MESSAGES_PER_REQUEST: u64 = 50;
 
-/// A long message counts once more for each of this many bytes.
+/// A long message counts as one more message for each block of this size.
 const BYTES_PER_MESSAGE: usize = 1024;
 
 /// The budgets of all nodes.

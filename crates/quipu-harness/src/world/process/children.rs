@@ -56,7 +56,8 @@ pub(crate) struct ChildProcess {
     group: Group,
     stdin: Sender<Vec<u8>>,
     tail: Arc<Tail>,
-    ended: Option<ExitStatus>,
+    /// Set when the process has been reaped.
+    exit_status: Option<ExitStatus>,
 }
 
 impl ChildProcess {
@@ -103,7 +104,7 @@ impl ChildProcess {
             group,
             stdin,
             tail,
-            ended: None,
+            exit_status: None,
         }
     }
 }
@@ -115,15 +116,15 @@ impl Process for ChildProcess {
     }
 
     fn end(&mut self) -> Option<ExitStatus> {
-        if self.ended.is_none() {
+        if self.exit_status.is_none() {
             self.group.end();
-            self.ended = self.child.wait().ok();
+            self.exit_status = self.child.wait().ok();
         }
-        self.ended
+        self.exit_status
     }
 
     fn set_paused(&self, paused: bool) {
-        if self.ended.is_none() {
+        if self.exit_status.is_none() {
             self.group
                 .signal(if paused { Signal::STOP } else { Signal::CONT });
         }
@@ -131,7 +132,7 @@ impl Process for ChildProcess {
 
     fn has_ended(&self) -> bool {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
-        self.ended.is_some()
+        self.exit_status.is_some()
             || matches!(
                 waitid(WaitId::Pid(Pid::from_child(&self.child)), options),
                 Ok(Some(_))
@@ -173,6 +174,7 @@ impl EventSender {
     }
 }
 
+/// Writes the queued lines to a child's stdin, until the queue or the pipe is closed.
 fn write_stdin(mut pipe: ChildStdin, lines: &Receiver<Vec<u8>>) {
     while let Ok(mut bytes) = lines.recv() {
         // Write all queued lines at once.
@@ -185,10 +187,11 @@ fn write_stdin(mut pipe: ChildStdin, lines: &Receiver<Vec<u8>>) {
     }
 }
 
+/// Turns a child's stdout into events, up to its end. Each incomplete line is reported once as a partial line.
 fn read_stdout(mut pipe: impl Read, sender: &EventSender) {
     let mut buffer = vec![0; BLOCK_BYTES];
     let mut partial_line = Vec::new();
-    let mut is_reported = false;
+    let mut is_partial_line_reported = false;
     loop {
         let fresh = match pipe.read(&mut buffer) {
             Ok(0) => break,
@@ -203,13 +206,13 @@ fn read_stdout(mut pipe: impl Read, sender: &EventSender) {
             if !sender.send(ChildEventKind::Lines(lines)) {
                 return;
             }
-            is_reported = false;
+            is_partial_line_reported = false;
         } else if partial_line.len() < MAX_LINE_BYTES {
             partial_line.extend_from_slice(fresh);
         }
-        if !partial_line.is_empty() && !is_reported {
+        if !partial_line.is_empty() && !is_partial_line_reported {
             sender.send(ChildEventKind::PartialLine(partial_line.clone()));
-            is_reported = true;
+            is_partial_line_reported = true;
         }
     }
 
@@ -218,6 +221,7 @@ fn read_stdout(mut pipe: impl Read, sender: &EventSender) {
     }
 }
 
+/// Copies a child's stderr to its log, to `tail`, and to our stderr if `echo` is set.
 fn read_stderr(pipe: ChildStderr, mut log: File, echo: Option<&str>, tail: &Tail) {
     let clock = Clock::start();
     let mut reader = BufReader::new(pipe);
@@ -242,6 +246,7 @@ fn read_stderr(pipe: ChildStderr, mut log: File, echo: Option<&str>, tail: &Tail
     tail.close();
 }
 
+/// Sends [`ChildEventKind::Ended`] when the process ends.
 fn wait_for_end(process: Pid, sender: &EventSender) {
     // Wait without reaping, so that the process id stays valid until the loop reaps the process.
     while let Err(error) = waitid(

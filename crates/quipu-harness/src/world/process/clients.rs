@@ -14,10 +14,10 @@ pub(super) struct PendingRequest {
     pub(super) shape: ReplyShape,
     /// The request; `None` for `init`.
     pub(super) request: Option<Request>,
-    pub(super) asked: Time,
+    pub(super) sent_at: Time,
     /// A description of an unmatched reply that arrived meanwhile. It is reported only if the matching reply never
     /// comes.
-    pub(super) instead: Option<String>,
+    pub(super) unmatched_reply: Option<String>,
 }
 
 impl fmt::Display for PendingRequest {
@@ -32,72 +32,84 @@ impl fmt::Display for PendingRequest {
 /// A client that gave up waiting and left the network.
 #[derive(Clone, Debug)]
 pub(super) struct DepartedClient {
-    pub(super) open: PendingRequest,
-    pub(super) closed: Time,
+    pub(super) pending: PendingRequest,
+    pub(super) closed_at: Time,
 }
 
 /// All clients so far. Their numbers are never reused.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    here: BTreeMap<u32, Option<PendingRequest>>,
-    gone: BTreeMap<u32, DepartedClient>,
+    /// The clients on the network, each with its pending request, if any.
+    connected: BTreeMap<u32, Option<PendingRequest>>,
+    /// The clients that left while a request was pending.
+    departed: BTreeMap<u32, DepartedClient>,
     /// The requests, by client and message id, that had no answer when their client sent its next request.
-    unanswered: BTreeSet<(u32, i64)>,
+    abandoned: BTreeSet<(u32, i64)>,
     /// The highest number so far.
-    newest: Option<u32>,
+    highest_number: Option<u32>,
 }
 
 impl Clients {
-    /// Records a client's request. A new client joins the network.
-    pub(super) fn ask(&mut self, client: u32, open: PendingRequest) {
-        self.newest = self.newest.max(Some(client));
-        if let Some(Some(given_up)) = self.here.insert(client, Some(open)) {
-            self.unanswered.insert((client, given_up.msg_id));
+    /// Records a client's request. A new client joins the network. An earlier pending request counts as abandoned.
+    pub(super) fn record_request(&mut self, client: u32, pending: PendingRequest) {
+        self.highest_number = self.highest_number.max(Some(client));
+        if let Some(Some(given_up)) = self.connected.insert(client, Some(pending)) {
+            self.abandoned.insert((client, given_up.msg_id));
         }
     }
 
     /// Removes a client. If it is still waiting, its request is remembered, because an answer may arrive later.
     pub(super) fn close(&mut self, client: u32, now: Time) {
-        if let Some(Some(open)) = self.here.remove(&client) {
-            self.gone
-                .insert(client, DepartedClient { open, closed: now });
+        if let Some(Some(pending)) = self.connected.remove(&client) {
+            self.departed.insert(
+                client,
+                DepartedClient {
+                    pending,
+                    closed_at: now,
+                },
+            );
         }
     }
 
     /// True if the client is on the network.
-    pub(super) fn is_here(&self, client: u32) -> bool {
-        self.here.contains_key(&client)
+    pub(super) fn is_connected(&self, client: u32) -> bool {
+        self.connected.contains_key(&client)
     }
 
-    /// The request of a client that has left, if this is the answer to it.
-    pub(super) fn gave_up_on(
+    /// Returns a client that has left, if `in_reply_to` names the request that was pending then.
+    pub(super) fn find_departed(
         &self,
         client: u32,
         in_reply_to: Option<i64>,
     ) -> Option<&DepartedClient> {
-        self.gone
+        self.departed
             .get(&client)
-            .filter(|gone| Some(gone.open.msg_id) == in_reply_to)
+            .filter(|departed| Some(departed.pending.msg_id) == in_reply_to)
     }
 
     /// The request that a client is waiting for.
-    pub(super) fn waiting(&mut self, client: u32) -> Option<&mut PendingRequest> {
-        self.here.get_mut(&client)?.as_mut()
+    pub(super) fn pending_request(&mut self, client: u32) -> Option<&mut PendingRequest> {
+        self.connected.get_mut(&client)?.as_mut()
     }
 
-    /// True if this is an earlier request of the client that got no answer in time.
-    pub(super) fn lacks_answer(&self, client: u32, msg_id: i64) -> bool {
-        self.unanswered.contains(&(client, msg_id))
+    /// True if the client sent another request while this one was still pending.
+    pub(super) fn is_abandoned(&self, client: u32, msg_id: i64) -> bool {
+        self.abandoned.contains(&(client, msg_id))
     }
 
     /// True if a client with this number has left.
     pub(super) fn has_left(&self, client: u32) -> bool {
-        !self.is_here(client) && self.newest.is_some_and(|newest| client <= newest)
+        !self.is_connected(client) && self.highest_number.is_some_and(|highest| client <= highest)
     }
 
-    /// Takes the request that a client is waiting for, if this is the answer to it. A second answer finds nothing.
-    pub(super) fn take(&mut self, client: u32, in_reply_to: Option<i64>) -> Option<PendingRequest> {
-        let waiting = self.here.get_mut(&client)?;
-        waiting.take_if(|open| Some(open.msg_id) == in_reply_to)
+    /// Removes and returns a client's pending request, if `in_reply_to` names it. A second answer therefore finds
+    /// nothing.
+    pub(super) fn take_pending(
+        &mut self,
+        client: u32,
+        in_reply_to: Option<i64>,
+    ) -> Option<PendingRequest> {
+        let waiting = self.connected.get_mut(&client)?;
+        waiting.take_if(|pending| Some(pending.msg_id) == in_reply_to)
     }
 }

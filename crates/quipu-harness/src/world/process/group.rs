@@ -16,6 +16,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
+    /// Returns the group that `leader` leads, and starts its guard process.
     pub(crate) fn of(leader: &Child) -> Self {
         let leader = Pid::from_child(leader);
         Self {

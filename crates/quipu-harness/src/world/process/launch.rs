@@ -1,7 +1,7 @@
 //! The program to start for each node, checked before anything is started.
 //!
-//! The program is found as a shell finds it, except that a plain name is looked up in the current directory first, as in
-//! Maelstrom. Each node runs in its own directory, so arguments that name files here are converted to full paths
+//! The program is found as a shell finds it, except that a plain name is looked up in the current directory first, as
+//! in Maelstrom. Each node runs in its own directory, so arguments that name files here are converted to full paths
 //! ([`absolute_argument`]). A JavaScript or Python script needs neither an execute bit nor a shebang.
 
 use std::fmt;
@@ -36,7 +36,7 @@ impl Launch {
                 program: program.to_path_buf(),
                 kind: LaunchErrorKind::NotInstalled(name),
             };
-            let interpreter = on_path(Path::new(name)).ok_or_else(missing)?;
+            let interpreter = find_on_path(Path::new(name)).ok_or_else(missing)?;
             let arguments = std::iter::once(script)
                 .chain(arguments.into_iter().map(absolute_argument))
                 .collect();
@@ -48,7 +48,7 @@ impl Launch {
 
         let found = match executable(program) {
             Err(kind @ (LaunchErrorKind::Missing | LaunchErrorKind::Directory)) => {
-                on_path(program).ok_or(kind)
+                find_on_path(program).ok_or(kind)
             }
             other => other,
         };
@@ -126,14 +126,14 @@ fn plain_script(program: &Path) -> Option<(Language, String)> {
         return None;
     }
 
-    let mut partial_line = Vec::new();
+    let mut head = Vec::new();
     fs::File::open(program)
         .ok()?
         .take(512)
-        .read_to_end(&mut partial_line)
+        .read_to_end(&mut head)
         .ok()?;
-    let language = match shebang(&String::from_utf8_lossy(&partial_line)) {
-        _ if !is_text(&partial_line) => return None,
+    let language = match shebang(&String::from_utf8_lossy(&head)) {
+        _ if !is_text(&head) => return None,
         Some(_) if executable(program).is_ok() => return None,
         Some(line) => Language::of_interpreter(command_args(line).next()?)?,
         None => Language::of_extension(program)?,
@@ -145,7 +145,7 @@ fn plain_script(program: &Path) -> Option<(Language, String)> {
 }
 
 /// The first program of that name on the PATH. A name with a slash is a path and is not looked up.
-fn on_path(program: &Path) -> Option<PathBuf> {
+fn find_on_path(program: &Path) -> Option<PathBuf> {
     if !is_plain_name(program) {
         return None;
     }

@@ -50,7 +50,7 @@ impl MistakeLog {
     }
 }
 
-/// A guess at the cause of a line that is not JSON, in parentheses.
+/// Guesses why a line is not JSON. Returns a remark in parentheses with a leading space, or an empty string.
 pub(crate) fn hint(line: &str) -> &'static str {
     let line = line.trim();
     let has = |marks: [&str; 2]| marks.iter().any(|mark| line.contains(mark));

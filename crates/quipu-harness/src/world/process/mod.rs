@@ -4,8 +4,8 @@
 //! checked as strictly as in Maelstrom. Where Maelstrom stops listening to a node, this world names and counts the
 //! mistake and continues ([`crate::history::MistakeKind`]).
 //!
-//! Each node runs in its own directory, which serves as its disk: it is kept when the node is killed and restarted. Disk
-//! failures are not simulated: everything that a process wrote to a file is there after a crash.
+//! Each node runs in its own directory, which serves as its disk: it is kept when the node is killed and restarted.
+//! Disk failures are not simulated: everything that a process wrote to a file is there after a crash.
 
 mod budget;
 pub(crate) mod children;

@@ -64,12 +64,13 @@ impl NodeNames {
         if let Some(node) = position.and_then(|node| u16::try_from(node).ok()) {
             return Some(Endpoint::Node(node));
         }
-        let is_free =
+        // With custom names, `n0`, `n1` and so on no longer name nodes.
+        let is_valid =
             |endpoint: &Endpoint| self.0.is_empty() || !matches!(endpoint, Endpoint::Node(_));
-        name.parse().ok().filter(is_free)
+        name.parse().ok().filter(is_valid)
     }
 
-    /// A request with these names. Only the topology contains names.
+    /// Replaces `n0`, `n1` and so on in a request by the custom names. Only `topology` contains names of nodes.
     pub(super) fn translated<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
         let Request::Topology(topology) = request else {
             return Cow::Borrowed(request);

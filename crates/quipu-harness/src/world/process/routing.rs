@@ -104,7 +104,8 @@ impl ProcessWorld {
         }
     }
 
-    /// Records a line that is not delivered.
+    /// Records the mistake of a line that is not delivered. If the node is still initializing, its `init` fails. With
+    /// `like_maelstrom`, all further output of this incarnation is ignored.
     fn reject(
         &mut self,
         node: u16,
@@ -118,7 +119,7 @@ impl ProcessWorld {
         self.give_up_init(node);
     }
 
-    /// The receiver of a line's message, or the reason why it is not delivered.
+    /// Parses a line into the receiver and the payload of its message, or returns the reason why it is not delivered.
     fn parse_envelope(&self, node: u16, line: &str) -> Result<(Endpoint, Payload), Rejection> {
         let message = parse_raw_line(line).map_err(|error| match error {
             LineError::Empty | LineError::NotJson { .. } | LineError::NotAnObject { .. } => {
@@ -131,11 +132,11 @@ impl ProcessWorld {
             }
         })?;
 
-        let src = self.find(&message.src).ok_or_else(|| {
+        let src = self.find_endpoint(&message.src).ok_or_else(|| {
             let detail = format!("its `src`, {}, is unknown", quoted(&message.src));
             Rejection::Mistake(MistakeKind::MalformedMessage, detail)
         })?;
-        match self.find(&message.dest) {
+        match self.find_endpoint(&message.dest) {
             Some(to) => Ok((
                 to,
                 Payload {
@@ -148,24 +149,26 @@ impl ProcessWorld {
     }
 
     /// The node, service or client of that name, if it is on the network.
-    fn find(&self, name: &str) -> Option<Endpoint> {
+    fn find_endpoint(&self, name: &str) -> Option<Endpoint> {
         let endpoint = self.config.names.find(name)?;
-        let is_here = match endpoint {
+        let is_connected = match endpoint {
             Endpoint::Node(node) => node < self.config.node_count,
-            Endpoint::Client(client) => self.clients.is_here(client),
+            Endpoint::Client(client) => self.clients.is_connected(client),
             Endpoint::Service(_) => true,
         };
-        is_here.then_some(endpoint)
+        is_connected.then_some(endpoint)
     }
 
-    /// The reason why a destination does not exist.
+    /// Classifies a message to a destination that is not on the network: a late reply, a second `init_ok`, or an
+    /// unknown name.
     fn unknown_destination(&self, node: u16, dest: &str, body: &str) -> Rejection {
         let client = match dest.parse() {
             Ok(Endpoint::Client(client)) => Some(client),
             _ => None,
         };
         let in_reply_to = quipu_maelstrom::in_reply_to(body);
-        let Some(gone) = client.and_then(|client| self.clients.gave_up_on(client, in_reply_to))
+        let Some(departed) =
+            client.and_then(|client| self.clients.find_departed(client, in_reply_to))
         else {
             let has_left = client.is_some_and(|client| self.clients.has_left(client));
             let is_init_ok =
@@ -184,14 +187,14 @@ impl ProcessWorld {
             return Rejection::Mistake(MistakeKind::UnknownDestination, detail);
         };
 
-        let open = &gone.open;
-        if self.nodes[usize::from(node)].was_paused_since(open.asked) {
+        let pending = &departed.pending;
+        if self.nodes[usize::from(node)].was_paused_since(pending.sent_at) {
             return Rejection::Excused;
         }
-        let late = self.now().since(open.asked).as_secs_f64();
-        let waited = gone.closed.since(open.asked).as_secs_f64();
+        let late = self.now().since(pending.sent_at).as_secs_f64();
+        let waited = departed.closed_at.since(pending.sent_at).as_secs_f64();
         let detail = format!(
-            "answers {open} of {dest} {late:.3} s after it was asked; the client had given up after {waited:.3} s"
+            "answers {pending} of {dest} {late:.3} s after it was asked; the client had given up after {waited:.3} s"
         );
         Rejection::Mistake(MistakeKind::LateReply, detail)
     }
@@ -201,6 +204,7 @@ impl ProcessWorld {
         self.send_text(now, from, to, &body_text(body));
     }
 
+    /// Like [`Self::send`], with the body as JSON text.
     pub(super) fn send_text(&mut self, now: Time, from: Endpoint, to: Endpoint, body: &str) {
         self.post(
             now,
@@ -213,6 +217,7 @@ impl ProcessWorld {
         );
     }
 
+    /// Puts a message on the network. If the run is traced, also records the message and its body.
     fn post(&mut self, now: Time, from: Endpoint, to: Endpoint, payload: Payload) {
         let copy = self.config.trace.then(|| Arc::clone(&payload.body));
         let id = self.network.send(now, from, to, payload);
@@ -235,6 +240,7 @@ impl ProcessWorld {
         }
     }
 
+    /// Traces a message that has left the network, and delivers it unless it was lost.
     pub(super) fn on_passage(&mut self, now: Time, passage: Passage<Payload>) {
         match passage {
             Passage::Delivered(envelope) => {
@@ -256,6 +262,7 @@ impl ProcessWorld {
         }
     }
 
+    /// Writes a message to a node's stdin. Drops it if the node is down.
     fn deliver_to_node(&mut self, now: Time, node: u16, envelope: &Envelope<Payload>) {
         let initialising = self.initialising.contains_key(&node);
         let Some(slot) = self.nodes.get_mut(usize::from(node)) else {
@@ -266,10 +273,10 @@ impl ProcessWorld {
         };
 
         if envelope.from.is_client() && !initialising {
-            if current.asked == 0 {
-                current.first_asked = now;
+            if current.request_count == 0 {
+                current.first_request_at = now;
             }
-            current.asked += 1;
+            current.request_count += 1;
         }
 
         let Payload { src, body } = &envelope.payload;
@@ -285,6 +292,8 @@ impl ProcessWorld {
         process.write(line);
     }
 
+    /// Executes a request to a service and sends the answer. A request that the service does not understand gets no
+    /// answer, and is recorded as a mistake.
     fn deliver_to_service(&mut self, now: Time, service: Service, envelope: &Envelope<Payload>) {
         let text = &envelope.payload.body;
         let body = decode_body(text);

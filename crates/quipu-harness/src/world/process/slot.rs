@@ -18,7 +18,7 @@ pub(crate) struct NodeSlot {
     pub(crate) process: Option<Box<dyn Process>>,
     pub(crate) paused: bool,
     /// The end of its last pause.
-    pub(super) resumed: Option<Time>,
+    pub(super) resumed_at: Option<Time>,
     pub(crate) incarnations: Vec<Incarnation>,
 }
 
@@ -45,12 +45,12 @@ impl NodeSlot {
         self.paused = paused;
         process.set_paused(paused);
         if !paused {
-            self.resumed = Some(now);
+            self.resumed_at = Some(now);
         }
         true
     }
 
-    /// Kills the process, if there is one.
+    /// Kills the process, if there is one, and marks the last incarnation as killed.
     pub(crate) fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             process.end();
@@ -60,7 +60,7 @@ impl NodeSlot {
         }
     }
 
-    /// Removes a process that has ended by itself.
+    /// Reaps and removes a process that has ended by itself. Returns `None` if there is no process.
     pub(crate) fn take_exit(&mut self, node: u16, now: Time) -> Option<Exit> {
         let uptime = now.since(self.incarnations.last()?.began);
         let mut process = self.process.take()?;
@@ -74,7 +74,10 @@ impl NodeSlot {
 
     /// True if the node was paused at any time since `moment`.
     pub(super) fn was_paused_since(&self, moment: Time) -> bool {
-        self.paused || self.resumed.is_some_and(|resumed| resumed >= moment)
+        self.paused
+            || self
+                .resumed_at
+                .is_some_and(|resumed_at| resumed_at >= moment)
     }
 }
 
@@ -86,16 +89,18 @@ pub(crate) struct Incarnation {
     pub(super) lines: u64,
     /// The beginning of a line that has not arrived as a whole, and the time of its arrival.
     pub(super) partial_line: Option<(Vec<u8>, Time)>,
-    /// Number of client requests so far, not counting `init`, and the arrival of the first.
-    pub(super) asked: u64,
-    pub(super) first_asked: Time,
+    /// Number of client requests received so far, not counting `init`.
+    pub(super) request_count: u64,
+    /// The arrival of the first of these requests.
+    pub(super) first_request_at: Time,
     /// True if its output is ignored, as in Maelstrom.
     pub(super) is_ignored: bool,
+    /// True if the harness has killed it.
     pub(crate) killed: bool,
 }
 
 /// A node that prints nothing for this long after a request probably does not flush its output.
-const SILENCE: Duration = Duration::from_secs(1);
+const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 impl Incarnation {
     /// The probable reason why `init` had no answer in time.
@@ -113,23 +118,23 @@ impl Incarnation {
         }
     }
 
-    /// A description of a node that was asked, but has printed nothing since it answered `init`, or a message without its
-    /// end.
-    pub(super) fn silence(&self, now: Time) -> Option<String> {
-        if self.asked == 0 || now.since(self.first_asked) <= SILENCE {
+    /// Describes a node that has received requests but seems not to flush its output: it has printed nothing since
+    /// `init_ok`, or has left a line unfinished. Returns `None` if neither has lasted for [`MAX_SILENCE`].
+    pub(super) fn describe_silence(&self, now: Time) -> Option<String> {
+        if self.request_count == 0 || now.since(self.first_request_at) <= MAX_SILENCE {
             return None;
         }
 
         if let Some((text, at)) = &self.partial_line {
             let text = quoted(&String::from_utf8_lossy(text));
-            return (now.since(*at) > SILENCE).then(|| {
+            return (now.since(*at) > MAX_SILENCE).then(|| {
                 format!(
                     "has printed a message without a line feed at its end, so nobody has received it: {text}"
                 )
             });
         }
 
-        let requests = counted(self.asked, "request");
+        let requests = counted(self.request_count, "request");
         (self.lines == 1).then(|| {
             format!(
                 "has printed nothing on stdout since init_ok, although it received {requests}; does it flush its output?"

@@ -1,7 +1,7 @@
 //! The lines of a process on stderr that explain why it failed.
 //!
-//! Most programs put the reason last. Others put it first and a long stack trace after it, so the first lines of the last
-//! report are kept too.
+//! Most programs put the reason last. Others put it first and a long stack trace after it, so the first lines of the
+//! last report are kept too.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -24,8 +24,8 @@ const MAX_LINE_CHARS: usize = 300;
 /// A pause after which a new report begins.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The first line of a failure's report in Rust, Go, Java, JavaScript, Python, C++ and others.
-const REPORTS: [&str; 10] = [
+/// Texts that mark the first line of an error report in Rust, Go, Java, JavaScript, Python, C++ and others.
+const REPORT_MARKERS: [&str; 10] = [
     "panic",
     "Traceback (most recent call last)",
     "Exception",
@@ -48,7 +48,7 @@ pub(crate) struct Tail {
 #[derive(Debug, Default)]
 struct State {
     lines: VecDeque<Line>,
-    written: Option<Time>,
+    last_write: Option<Time>,
     closed: bool,
 }
 
@@ -71,6 +71,7 @@ impl Tail {
         excerpt(&state.lines)
     }
 
+    /// Appends a line that was written at `now`. Drops the oldest line if the tail is full.
     pub(crate) fn push(&self, line: &str, now: Time) {
         let mut state = self.lock();
         if state.lines.len() == MAX_KEPT_LINES {
@@ -78,15 +79,16 @@ impl Tail {
         }
 
         let is_after_pause = state
-            .written
-            .is_none_or(|written| now.since(written) >= PAUSE);
-        state.written = Some(now);
+            .last_write
+            .is_none_or(|last_write| now.since(last_write) >= PAUSE);
+        state.last_write = Some(now);
         state.lines.push_back(Line {
             text: line.chars().take(MAX_LINE_CHARS).collect(),
             is_after_pause,
         });
     }
 
+    /// Marks the end of the stream, and wakes a caller of [`Tail::lines`].
     pub(crate) fn close(&self) {
         self.lock().closed = true;
         self.closed.notify_all();
@@ -100,31 +102,33 @@ impl Tail {
 /// Selects the lines to show: the start of the last error report, and the last lines.
 fn excerpt(lines: &VecDeque<Line>) -> Vec<String> {
     let text = |line: &Line| line.text.clone();
-    let end = lines.len().saturating_sub(MAX_SHOWN_LINES);
-    if end == 0 {
+    let excess = lines.len().saturating_sub(MAX_SHOWN_LINES);
+    if excess == 0 {
         return lines.iter().map(text).collect();
     }
 
     // The lines of a stack trace are indented.
     let is_report = |line: &Line| {
         !line.text.starts_with(char::is_whitespace)
-            && REPORTS.iter().any(|mark| line.text.contains(mark))
+            && REPORT_MARKERS.iter().any(|mark| line.text.contains(mark))
     };
-    let begin = lines.iter().rposition(is_report);
-    let begin = begin.or_else(|| lines.iter().rposition(|line| line.is_after_pause));
+    let report_start = lines.iter().rposition(is_report);
+    let report_start = report_start.or_else(|| lines.iter().rposition(|line| line.is_after_pause));
 
-    let last = lines.len() - (MAX_SHOWN_LINES - HEAD_LINES - 1);
-    match begin.filter(|begin| begin + HEAD_LINES < last) {
-        Some(begin) => {
-            let left_out = last - begin - HEAD_LINES;
-            let first = lines.range(begin..begin + HEAD_LINES).map(text);
+    let tail_start = lines.len() - (MAX_SHOWN_LINES - HEAD_LINES - 1);
+    match report_start.filter(|start| start + HEAD_LINES < tail_start) {
+        Some(report_start) => {
+            let left_out = tail_start - report_start - HEAD_LINES;
+            let first = lines
+                .range(report_start..report_start + HEAD_LINES)
+                .map(text);
             let gap = format!("... {left_out} more lines ...");
             first
                 .chain([gap])
-                .chain(lines.range(last..).map(text))
+                .chain(lines.range(tail_start..).map(text))
                 .collect()
         }
-        None => lines.range(end..).map(text).collect(),
+        None => lines.range(excess..).map(text).collect(),
     }
 }
 

@@ -38,9 +38,12 @@ pub struct ProcessWorld {
     pub(super) initialising: BTreeMap<u16, Time>,
     /// True if a node made a mistake after which its `init_ok` cannot be accepted.
     pub(super) init_failed: bool,
+    /// Replies that have reached their clients, until [`World::run_until`] returns them.
     pub(super) arrivals: VecDeque<Arrival>,
     pub(super) mistakes: MistakeLog,
     pub(super) budget: Budget,
+    /// The processes that ended by themselves. They are recorded as mistakes at the end, with their last lines on
+    /// stderr.
     exits: Vec<Exit>,
     stderr_tails: Vec<StderrTail>,
     pub(super) trace: Vec<TraceEvent>,
@@ -102,6 +105,7 @@ impl ProcessWorld {
             .collect()
     }
 
+    /// Runs until all nodes have answered `init`. If one fails to, kills all nodes and returns their mistakes.
     fn await_inits(&mut self) -> Result<(), StartError> {
         let failed = |world: &Self| world.init_failed || !world.exits.is_empty();
         while !self.initialising.is_empty() && !failed(self) {
@@ -129,6 +133,7 @@ impl ProcessWorld {
         })
     }
 
+    /// Starts a node's process and sends it `init`. The first start also empties its directory and its log.
     fn start_node(&mut self, node: u16) -> Result<(), StartError> {
         let name = Endpoint::Node(node).to_string();
         let incarnation = self.nodes[usize::from(node)].incarnations.len();
@@ -166,15 +171,15 @@ impl ProcessWorld {
             nodes: (0..self.config.node_count).map(name).collect(),
         };
 
-        let open = PendingRequest {
+        let pending = PendingRequest {
             node,
             msg_id,
             shape: ReplyShape::Init,
             request: None,
-            asked: now,
-            instead: None,
+            sent_at: now,
+            unmatched_reply: None,
         };
-        self.clients.ask(client, open);
+        self.clients.record_request(client, pending);
         self.initialising
             .insert(node, now + self.config.init_within);
         self.send(
@@ -209,6 +214,7 @@ impl ProcessWorld {
         }
     }
 
+    /// Records a mistake for each node whose time to answer `init` is over.
     fn expire_inits(&mut self, now: Time) {
         while let Some((&node, _)) = self
             .initialising
@@ -224,7 +230,8 @@ impl ProcessWorld {
         }
     }
 
-    /// Stops waiting for a node's `init_ok`.
+    /// Stops waiting for a node's `init_ok`, and marks the initialization as failed. Does nothing if the node is not
+    /// initializing.
     pub(super) fn give_up_init(&mut self, node: u16) {
         if self.initialising.remove(&node).is_some() {
             self.init_failed = true;
@@ -259,7 +266,7 @@ impl ProcessWorld {
         }
     }
 
-    /// Handles the end of a process. If it was not killed, this is recorded as an exit.
+    /// Handles the end of a process. Unless it was killed or replaced, records its exit and marks the node as down.
     fn on_exit(&mut self, node: u16, incarnation: usize) {
         let now = self.scheduler.now();
         let slot = &mut self.nodes[usize::from(node)];
@@ -276,6 +283,7 @@ impl ProcessWorld {
         self.trace_node_event(now, node, TraceKind::Crashed, "exited by itself");
     }
 
+    /// Kills a running node as a fault, and marks it as down on the network.
     fn kill_node(&mut self, node: u16) {
         let now = self.scheduler.now();
         if !self.stop_node(node) {
@@ -301,6 +309,7 @@ impl ProcessWorld {
         true
     }
 
+    /// Starts a node that is down. Does nothing if it runs.
     fn restart_node(&mut self, node: u16) {
         if self.nodes[usize::from(node)].process.is_some() {
             return;
@@ -334,7 +343,7 @@ impl ProcessWorld {
         }
     }
 
-    /// Kills all nodes, and records the mistakes that are known only at the end.
+    /// Kills all nodes, records the mistakes that are known only at the end, and removes empty node directories.
     fn stop_all(&mut self) {
         // The number of events is limited, because a node that floods its stdout always has another one.
         for _ in 0..MAX_QUEUED_EVENTS {
@@ -351,7 +360,7 @@ impl ProcessWorld {
             let silence = slot
                 .incarnations
                 .last()
-                .and_then(|incarnation| incarnation.silence(now));
+                .and_then(|incarnation| incarnation.describe_silence(now));
             if !self.stop_node(node) {
                 continue;
             }
@@ -406,18 +415,18 @@ impl World for ProcessWorld {
         shape: ReplyShape,
     ) {
         let now = self.scheduler.now();
-        let open = PendingRequest {
+        let pending = PendingRequest {
             node,
             msg_id,
             shape,
             request: Some(request.clone()),
-            asked: now,
-            instead: None,
+            sent_at: now,
+            unmatched_reply: None,
         };
 
         self.record_unmatched_reply(client);
         self.budget.add_request();
-        self.clients.ask(client, open);
+        self.clients.record_request(client, pending);
         let body = encode_request(&self.config.names.translated(request), msg_id);
         self.send(now, Endpoint::Client(client), Endpoint::Node(node), body);
     }
@@ -429,7 +438,7 @@ impl World for ProcessWorld {
 
     fn run_until(&mut self, until: Time) -> Option<Arrival> {
         loop {
-            // An earlier turn may have received several replies. Return these first, because no other event may come.
+            // One poll may deliver several replies. Return those first, because the next poll could block.
             if let Some(arrival) = self.arrivals.pop_front() {
                 return Some(arrival);
             }
@@ -443,13 +452,14 @@ impl World for ProcessWorld {
     fn inject(&mut self, fault: &Fault) {
         let now = self.scheduler.now();
         if self.config.trace {
-            let nobody = Endpoint::Node(0);
+            // A fault has no sender or receiver, but a trace event needs both.
+            let placeholder = Endpoint::Node(0);
             let label = fault.to_string();
             self.trace.push(TraceEvent {
                 at: now,
                 id: 0,
-                from: nobody,
-                to: nobody,
+                from: placeholder,
+                to: placeholder,
                 kind: TraceKind::Fault,
                 label,
             });

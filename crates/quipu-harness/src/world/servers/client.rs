@@ -7,13 +7,13 @@ use quipu_node::{ErrorKind, Reply};
 use redis::{Connection, RedisResult, Value};
 
 use super::address::Address;
-use super::answers::{failure, reply};
+use super::answers::{error_reply, to_reply};
 use super::commands::Translation;
 use super::registers::OperationError;
 use crate::history::{CLIENT_TIMEOUT, ReplyError};
 use crate::world::Arrival;
 
-/// The commands of a request, and the number of its reply.
+/// A request, translated into commands, with its message id.
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) msg_id: i64,
@@ -38,18 +38,19 @@ impl Client {
         let name = format!("c{client} at n{node}");
         thread::Builder::new()
             .name(name)
-            .spawn(move || serve(client, node, &address, &received, &answers))?;
+            .spawn(move || run_client(client, node, &address, &received, &answers))?;
         Ok(Self { calls })
     }
 
     /// Sends a request. Each request gets an answer, at the latest after the timeout.
-    pub(super) fn ask(&self, call: Call) {
+    pub(super) fn send(&self, call: Call) {
         // The thread lives as long as this sender.
         let _ = self.calls.send(call);
     }
 }
 
-fn serve(
+/// The client's thread: executes each call and sends its result, until either channel is closed.
+fn run_client(
     client: u32,
     node: u16,
     address: &Address,
@@ -62,7 +63,7 @@ fn serve(
         translation,
     }) = received.recv()
     {
-        let reply = ask(address, &mut connection, &translation);
+        let reply = execute(address, &mut connection, &translation);
         if answers
             .send(Arrival {
                 client,
@@ -77,7 +78,9 @@ fn serve(
     }
 }
 
-fn ask(
+/// Executes a request, and connects first if `connection` is `None`. Drops the connection after an error that may leave
+/// an answer in flight or a transaction open.
+fn execute(
     address: &Address,
     connection: &mut Option<Connection>,
     translation: &Translation,
@@ -102,13 +105,13 @@ fn ask(
                 .iter()
                 .try_fold(Value::Nil, |_, command| command.query(open))
             {
-                Ok(answer) => reply(*shape, answer),
+                Ok(answer) => to_reply(*shape, answer),
                 Err(error) => {
                     if error.code().is_none() || commands.len() > 1 {
-                        // The answer may still arrive, or a transaction is open. A new connection keeps it apart from later ones.
+                        // The answer may still arrive, or a transaction is open. Neither may affect later requests.
                         *connection = None;
                     }
-                    Ok(failure(&error))
+                    Ok(error_reply(&error))
                 }
             }
         }

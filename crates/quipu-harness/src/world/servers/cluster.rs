@@ -19,8 +19,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a server for each name. They listen on the ports from `first_port` on, where these are free. Does not wait until they
-    /// are ready.
+    /// Starts a server for each name, without waiting until it is ready. The servers listen on consecutive ports from
+    /// `first_port`; a port that is in use is replaced by a random one.
     pub fn start(
         start: Start,
         names: Vec<String>,
@@ -57,7 +57,7 @@ impl Cluster {
             .is_some_and(|process| !process.has_ended())
     }
 
-    /// Starts a server that has ended, with its port and its data.
+    /// Restarts a server with its port and its data. Does nothing if it is running.
     pub fn start_again(&mut self, site: u16) -> Result<(), ServerError> {
         if self.is_running(site) {
             return Ok(());
@@ -77,7 +77,7 @@ impl Cluster {
         self.slots.iter_mut().for_each(NodeSlot::kill);
     }
 
-    /// Cuts the link between two servers, or heals it.
+    /// Cuts the link between two servers, which closes their connections, or restores it.
     pub fn set_cut(&self, one: u16, other: u16, is_cut: bool) {
         self.sites.links.set_closed(one, other, is_cut);
     }

@@ -12,24 +12,26 @@ use crate::history::Workload;
 /// The commands of one request.
 #[derive(Debug)]
 pub(super) enum Translation {
-    /// Commands to send one after the other. The last answer counts, and has this shape.
+    /// Commands to send one after the other. The reply is made from the last answer, and has this shape.
     Commands(Vec<Cmd>, ReplyShape),
     /// An operation whose commands or reply depend on several answers.
     OnKeys(KeyOperation),
 }
 
 impl Translation {
-    /// Translates a request, which its client has given this `number`. Returns `None` if Redis cannot express it.
+    /// Translates a request. Returns `None` if Redis cannot express it.
+    ///
+    /// `key` is the run's key, or the prefix of its keys. `token_command` returns a lock's fencing token.
     pub(super) fn new(
         request: &Request,
-        number: i64,
+        msg_id: i64,
         shape: ReplyShape,
         key: &str,
-        fence: &Cmd,
+        token_command: &Cmd,
     ) -> Option<Self> {
         match request {
             Request::Kv(request) => {
-                KeyOperation::on_register(request, key, number).map(Self::OnKeys)
+                KeyOperation::on_register(request, key, msg_id).map(Self::OnKeys)
             }
             Request::Transact(operations) => {
                 let has_lists = matches!(shape, ReplyShape::TransactLists);
@@ -37,19 +39,18 @@ impl Translation {
                     operations, key, has_lists,
                 )))
             }
-            _ => {
-                command(request, shape, key, fence).map(|commands| Self::Commands(commands, shape))
-            }
+            _ => translate(request, shape, key, token_command)
+                .map(|commands| Self::Commands(commands, shape)),
         }
     }
 }
 
 /// True if Redis commands can express the workload.
 pub fn serves(workload: Workload) -> bool {
-    !commands(workload).is_empty()
+    !sample_commands(workload).is_empty()
 }
 
-/// A placeholder for the key of a run in [`commands`].
+/// A placeholder for the key of a run in [`sample_commands`].
 const KEY: &str = "KEY";
 
 /// The time in seconds that a worker waits for a job.
@@ -59,8 +60,8 @@ const WAIT: &str = "1";
 const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 
-/// The commands that the requests of a workload become. Empty if Redis cannot express the workload.
-const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
+/// An example of each command that a workload uses, for probing a server. Empty if Redis cannot express the workload.
+const fn sample_commands(workload: Workload) -> &'static [&'static [&'static str]] {
     match workload {
         Workload::Echo => &[&["ECHO", KEY]],
         Workload::UniqueIds => &[&["INCR", KEY]],
@@ -104,9 +105,14 @@ const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
     }
 }
 
-/// Returns the commands for a request, whose last answer counts. `shape` selects the command of a read. `fence` is the
-/// command that returns a lock's fencing token.
-fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Option<Vec<Cmd>> {
+/// Returns the commands for a request that is neither on a register nor a transaction. `shape` selects the command of a
+/// read.
+fn translate(
+    request: &Request,
+    shape: ReplyShape,
+    key: &str,
+    token_command: &Cmd,
+) -> Option<Vec<Cmd>> {
     let on_key = |name: &str| cmd(name).arg(key).take();
     let one = match request {
         Request::Echo(payload) => cmd("ECHO").arg(payload.to_string()).take(),
@@ -131,29 +137,43 @@ fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Opti
             ReplyShape::ReadLines => on_key("HGETALL"),
             _ => return None,
         },
-        Request::Custom { kind, fields } => return recipe(kind, fields, key, fence),
+        Request::Custom { kind, fields } => {
+            return translate_custom(kind, fields, key, token_command);
+        }
         _ => return None,
     };
     Some(vec![one])
 }
 
-/// The commands with which common packages take and finish jobs, and take and release locks.
-fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>> {
+/// Returns the commands for a request of the workloads `queue` and `lock`, as common client libraries send them.
+fn translate_custom(
+    kind: &str,
+    fields: &Value,
+    key: &str,
+    token_command: &Cmd,
+) -> Option<Vec<Cmd>> {
     let field = |name: &str| {
         fields
             .get(name)
             .map(ToString::to_string)
             .unwrap_or_default()
     };
-    let own = format!("{key}:{}", field("worker"));
+    let worker_list = format!("{key}:{}", field("worker"));
     let command = |args: &[&str]| cmd(args[0]).arg(&args[1..]).take();
 
     Some(match kind {
         "enqueue" => vec![command(&["LPUSH", key, &field("job")])],
         "dequeue" => vec![command(&["BRPOP", key, WAIT])],
-        "reserve" => vec![command(&["BLMOVE", key, &own, "RIGHT", "LEFT", WAIT])],
-        "recover" => vec![command(&["LRANGE", &own, "0", "-1"])],
-        "acknowledge" => vec![command(&["LREM", &own, "1", &field("job")])],
+        "reserve" => vec![command(&[
+            "BLMOVE",
+            key,
+            &worker_list,
+            "RIGHT",
+            "LEFT",
+            WAIT,
+        ])],
+        "recover" => vec![command(&["LRANGE", &worker_list, "0", "-1"])],
+        "acknowledge" => vec![command(&["LREM", &worker_list, "1", &field("job")])],
         "lock" => {
             let take = command(&[
                 "SET",
@@ -163,7 +183,7 @@ fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>
                 "PX",
                 &field("milliseconds"),
             ]);
-            vec![cmd("MULTI"), take, fence.clone(), cmd("EXEC")]
+            vec![cmd("MULTI"), take, token_command.clone(), cmd("EXEC")]
         }
         "unlock" => vec![command(&["EVAL", RELEASE, "1", key, &field("token")])],
         _ => return None,
@@ -171,15 +191,15 @@ fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>
 }
 
 /// The commands that can return a lock's fencing token, in order of preference: `QUIPU.FENCE`, and `INCR` of a counter.
-pub(super) fn fences(key: &str) -> [Cmd; 2] {
+pub(super) fn token_commands(key: &str) -> [Cmd; 2] {
     [
         cmd("QUIPU.FENCE").arg(key).take(),
         cmd("INCR").arg(format!("{key}:holders")).take(),
     ]
 }
 
-/// All commands of a workload, for a trial on an unused key. The last one removes the key.
-pub(super) fn trial(workload: Workload, key: &str) -> Vec<Cmd> {
+/// Returns the sample commands of a workload for `key`, which must be unused, and a last one that deletes the key.
+pub(super) fn probe_commands(workload: Workload, key: &str) -> Vec<Cmd> {
     let command = |args: &&[&str]| {
         let args: Vec<_> = args
             .iter()
@@ -187,7 +207,7 @@ pub(super) fn trial(workload: Workload, key: &str) -> Vec<Cmd> {
             .collect();
         cmd(args[0]).arg(&args[1..]).take()
     };
-    commands(workload)
+    sample_commands(workload)
         .iter()
         .map(command)
         .chain([cmd("DEL").arg(key).take()])

@@ -3,9 +3,11 @@
 //! Each pair of sites has a proxy. Servers that exchange addresses, as Redis Sentinels do, need one address for all
 //! their clients instead. Such a shared proxy recognizes the sending site by the source address of the connection.
 //!
-//! A blocked direction behaves like a TCP connection without packets: the proxy holds bytes, new connections and closes,
-//! and delivers them after the link is healed. A closed link ends its connections and refuses new ones, so that sites notice
-//! at once. Two threads copy each direction of a connection: one reads, and one writes after the latency.
+//! A blocked direction behaves like a TCP connection without packets: the proxy holds bytes, new connections and
+//! closes, and delivers them after the link is healed. A closed link ends each connection as soon as it carries bytes,
+//! and closes new ones, so that sites notice without a timeout.
+//!
+//! Two threads copy each direction of a connection: one reads, and one writes after the latency.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -27,9 +29,11 @@ const CHUNKS_IN_TRANSIT: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Links {
     cuts: Arc<Cuts>,
+    /// The ports of all proxies.
     ports: Vec<u16>,
 }
 
+/// The state of all links, shared with the proxy threads. `changed` wakes the threads that wait at a blocked direction.
 #[derive(Debug)]
 struct Cuts {
     state: Mutex<State>,
@@ -83,10 +87,11 @@ impl Links {
         self.listen(None, server, port)
     }
 
+    /// Starts a proxy to `port` and returns the proxy's own port. Without a `client`, the proxy is shared by all sites.
     fn listen(&mut self, client: Option<u16>, server: u16, port: u16) -> io::Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let own = listener.local_addr()?.port();
-        self.ports.push(own);
+        let proxy_port = listener.local_addr()?.port();
+        self.ports.push(proxy_port);
 
         let cuts = Arc::clone(&self.cuts);
         thread::spawn(move || {
@@ -108,7 +113,7 @@ impl Links {
                 thread::spawn(move || proxy(&connection, port, out, &cuts));
             }
         });
-        Ok(own)
+        Ok(proxy_port)
     }
 
     /// Delays all bytes from now on, in each direction.
@@ -152,7 +157,7 @@ impl Drop for Links {
 }
 
 impl Cuts {
-    /// Waits while this direction is blocked. Returns false if the link is closed.
+    /// Waits while this direction is blocked. Returns false if the link is closed, or if all links are shut down.
     fn wait_until_open(&self, direction: Direction) -> bool {
         let is_cut = |state: &mut State| {
             !state.is_shut_down

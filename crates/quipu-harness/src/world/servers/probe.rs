@@ -6,7 +6,7 @@ use redis::{Cmd, RedisError, ServerErrorKind, Value};
 
 use super::address::Address;
 use super::client::connect;
-use super::commands::{fences, trial};
+use super::commands::{probe_commands, token_commands};
 use crate::history::Workload;
 
 /// The reason why a server cannot be tested, and what to do, in one line.
@@ -82,7 +82,7 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
         })
     })?;
 
-    for command in trial(workload, key) {
+    for command in probe_commands(workload, key) {
         match command.query::<Value>(&mut connection) {
             Err(error) if is_unknown_command(&error) => {
                 let name = command.args_iter().next().map(|name| match name {
@@ -103,17 +103,18 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
     Ok(())
 }
 
-/// Returns the best command for the fencing token of the lock `key` that the server supports.
-pub(super) fn fence(address: &Address, key: &str) -> Cmd {
-    let [own, counter] = fences(key);
+/// Returns the command for the fencing token of the lock `key`: `QUIPU.FENCE` if the server knows it, and otherwise
+/// `INCR`. Finds out by sending `QUIPU.FENCE` once.
+pub(super) fn choose_token_command(address: &Address, key: &str) -> Cmd {
+    let [native, counter] = token_commands(key);
     let Ok(mut connection) = connect(address) else {
         return counter;
     };
-    let answer = own.query::<Value>(&mut connection);
+    let answer = native.query::<Value>(&mut connection);
     if answer.is_err_and(|error| is_unknown_command(&error)) {
         counter
     } else {
-        own
+        native
     }
 }
 

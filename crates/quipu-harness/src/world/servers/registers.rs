@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use quipu_node::{Answer as Found, ErrorKind, KvRequest, MicroKind, MicroOperation, Reply, Value};
-use redis::{Cmd, Connection, ConnectionLike, RedisError, Value as Answer, cmd};
+use quipu_node::{
+    Answer as KvAnswer, ErrorKind, KvRequest, MicroKind, MicroOperation, Reply, Value,
+};
+use redis::{Cmd, Connection, ConnectionLike, RedisError, Value as RedisValue, cmd};
 
-use super::answers::{elements, failure, from, value};
+use super::answers::{convert, elements, error_reply, to_value};
 use crate::history::ReplyError;
 
 /// Sets a key if it has the expected value. Returns the value that it had.
@@ -51,7 +53,7 @@ pub(super) enum OperationError {
 
 impl From<RedisError> for OperationError {
     fn from(error: RedisError) -> Self {
-        Self::Failed(failure(&error))
+        Self::Failed(error_reply(&error))
     }
 }
 
@@ -62,9 +64,11 @@ impl From<ReplyError> for OperationError {
 }
 
 impl KeyOperation {
-    /// Translates an operation on a register. Compare-and-sets alternate between a script and `WATCH`, by the `number` of the
-    /// request, so that they compete for the same key.
-    pub(super) fn on_register(request: &KvRequest, prefix: &str, number: i64) -> Option<Self> {
+    /// Translates an operation on a register. Returns `None` for a request that the workloads do not make.
+    ///
+    /// A compare-and-set uses a script if `msg_id` is even, and `WATCH` otherwise, so that both methods compete for the
+    /// same key.
+    pub(super) fn on_register(request: &KvRequest, prefix: &str, msg_id: i64) -> Option<Self> {
         let named = |key: &Value| format!("{prefix}:{key}");
         Some(match request {
             KvRequest::Read { key } => Self::Read { key: named(key) },
@@ -83,7 +87,7 @@ impl KeyOperation {
                     from: from.clone(),
                     to: to.clone(),
                 };
-                if number % 2 == 0 {
+                if msg_id % 2 == 0 {
                     Self::ScriptedSwap(swap)
                 } else {
                     Self::WatchedSwap(swap)
@@ -120,7 +124,7 @@ impl KeyOperation {
     /// Runs the operation on a connection.
     pub(super) fn run(&self, connection: &mut Connection) -> Result<Reply, OperationError> {
         match self {
-            Self::Read { key } => Ok(Reply::Kv(Found::Value(value(
+            Self::Read { key } => Ok(Reply::Kv(KvAnswer::Value(to_value(
                 cmd("GET").arg(key).query(connection)?,
             )?))),
             Self::Write { key, value } => {
@@ -128,7 +132,7 @@ impl KeyOperation {
                     .arg(key)
                     .arg(value.to_string())
                     .exec(connection)?;
-                Ok(Reply::Kv(Found::Written))
+                Ok(Reply::Kv(KvAnswer::Written))
             }
             Self::ScriptedSwap(swap) => swap.run_script(connection),
             Self::WatchedSwap(swap) => swap.run_watched(connection),
@@ -146,7 +150,7 @@ impl KeyOperation {
 impl Swap {
     fn run_script(&self, connection: &mut Connection) -> Result<Reply, OperationError> {
         let values = [self.from.to_string(), self.to.to_string()];
-        let old = value(
+        let old = to_value(
             cmd("EVAL")
                 .arg(SWAP)
                 .arg(1)
@@ -154,22 +158,22 @@ impl Swap {
                 .arg(&values)
                 .query(connection)?,
         )?;
-        Ok(self.mismatch(&old).unwrap_or(Reply::Kv(Found::Swapped)))
+        Ok(self.mismatch(&old).unwrap_or(Reply::Kv(KvAnswer::Swapped)))
     }
 
     fn run_watched(&self, connection: &mut Connection) -> Result<Reply, OperationError> {
-        prepare(connection, cmd("WATCH").arg(&self.key))?;
-        let old = value(prepare(connection, cmd("GET").arg(&self.key))?)?;
+        send_before_exec(connection, cmd("WATCH").arg(&self.key))?;
+        let old = to_value(send_before_exec(connection, cmd("GET").arg(&self.key))?)?;
         if let Some(mismatch) = self.mismatch(&old) {
-            prepare(connection, &cmd("UNWATCH"))?;
+            send_before_exec(connection, &cmd("UNWATCH"))?;
             return Ok(mismatch);
         }
 
         let write = cmd("SET").arg(&self.key).arg(self.to.to_string()).take();
-        Ok(transact(connection, &[write])?.map_or_else(conflict, |_| Reply::Kv(Found::Swapped)))
+        Ok(transact(connection, &[write])?.map_or_else(conflict, |_| Reply::Kv(KvAnswer::Swapped)))
     }
 
-    /// Returns the error for a register whose value `old` is not the expected one.
+    /// Returns the error reply if the register's value `old` is not the expected one.
     fn mismatch(&self, old: &Value) -> Option<Reply> {
         match old {
             _ if *old == self.from => None,
@@ -185,12 +189,16 @@ impl Swap {
     }
 }
 
+/// The reply for a transaction that `EXEC` aborted.
 fn conflict() -> Reply {
     Reply::error(ErrorKind::TransactionConflict, "a watched key has changed")
 }
 
 /// Sends a command that precedes `EXEC`. Every failure is definite, even a timeout, because `EXEC` is then never sent.
-fn prepare(connection: &mut Connection, command: &Cmd) -> Result<Answer, OperationError> {
+fn send_before_exec(
+    connection: &mut Connection,
+    command: &Cmd,
+) -> Result<RedisValue, OperationError> {
     let definite =
         |error: RedisError| Reply::error(ErrorKind::TemporarilyUnavailable, error.to_string());
     command
@@ -202,25 +210,25 @@ fn prepare(connection: &mut Connection, command: &Cmd) -> Result<Answer, Operati
 fn transact(
     connection: &mut Connection,
     commands: &[Cmd],
-) -> Result<Option<Vec<Answer>>, OperationError> {
+) -> Result<Option<Vec<RedisValue>>, OperationError> {
     for command in [&cmd("MULTI")].into_iter().chain(commands) {
-        prepare(connection, command)?;
+        send_before_exec(connection, command)?;
     }
 
     let answer = match connection.req_command(&cmd("EXEC"))? {
         // Redis has no rollback, so the error of one command does not mean that the others did not run.
-        answers @ Answer::Array(_) => answers.extract_error().map_err(|error| {
+        answers @ RedisValue::Array(_) => answers.extract_error().map_err(|error| {
             OperationError::Failed(Reply::error(ErrorKind::Crash, error.to_string()))
         })?,
         answer => answer.extract_error()?,
     };
-    Ok(from(answer)?)
+    Ok(convert(answer)?)
 }
 
 /// Returns the operations of a transaction with the results of its reads.
 fn with_results(
     operations: &[MicroOperation],
-    answers: Vec<Answer>,
+    answers: Vec<RedisValue>,
 ) -> Result<Arc<[MicroOperation]>, ReplyError> {
     if answers.len() != operations.len() {
         return Err(ReplyError::AnswerCount {
@@ -229,10 +237,10 @@ fn with_results(
         });
     }
 
-    let complete = |(operation, answer): (&MicroOperation, Answer)| {
+    let complete = |(operation, answer): (&MicroOperation, RedisValue)| {
         let value = match (operation.kind, answer) {
-            (MicroKind::Read, list @ Answer::Array(_)) => Value::List(elements(from(list)?)),
-            (MicroKind::Read, register) => value(register)?,
+            (MicroKind::Read, list @ RedisValue::Array(_)) => Value::List(elements(convert(list)?)),
+            (MicroKind::Read, register) => to_value(register)?,
             _ => operation.value.clone(),
         };
         Ok(MicroOperation {

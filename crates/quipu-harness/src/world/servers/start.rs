@@ -44,6 +44,7 @@ pub struct Start {
 pub(super) struct Sites {
     start: Start,
     launch: Launch,
+    /// The environment variables of each site.
     variables: Vec<Vec<(&'static str, String)>>,
     pub(super) ports: Vec<u16>,
     pub(super) links: Links,
@@ -54,8 +55,8 @@ pub(super) struct Sites {
 const PRELUDE: &str = "exec 1>&2\n[ \"$QUIPU_PEER\" ] || unset QUIPU_PEER\n";
 
 impl Sites {
-    /// Finds ports, creates directories and links. Starts no server. The sites get the ports from `first_port` on, where these are
-    /// free.
+    /// Chooses the ports, empties the data directories and starts the proxies, but starts no server. The sites get
+    /// consecutive ports from `first_port`; a port that is in use is replaced by a random one.
     pub(super) fn new(
         start: Start,
         names: Vec<String>,
@@ -93,7 +94,7 @@ impl Sites {
                 ("QUIPU_DATA", directory.display().to_string()),
                 ("QUIPU_PEER", peers.join(",")),
                 ("QUIPU_ANNOUNCE", "127.0.0.1:0".into()),
-                ("PATH", path()),
+                ("PATH", search_path()),
             ]);
         }
 
@@ -138,12 +139,12 @@ fn add_sentinel_variables(
     links: &mut Links,
     rng: &mut Rng,
 ) -> io::Result<()> {
-    let mut taken = ports.to_vec();
+    let mut reserved = ports.to_vec();
     let mut servers = Vec::new();
     let mut sentinels = Vec::new();
     for ((site, port), variables) in (0..).zip(ports).zip(&mut *variables) {
-        let second = free_port(None, rng, &taken)?;
-        taken.push(second);
+        let second = free_port(None, rng, &reserved)?;
+        reserved.push(second);
         servers.push(links.add_shared(site, *port)?.to_string());
         sentinels.push(links.add_shared(site, second)?.to_string());
         variables.push(("SENTINEL_PORT", second.to_string()));
@@ -160,7 +161,7 @@ fn add_sentinel_variables(
 }
 
 /// The search path, with the directory of this program first, so that `quipu` in a command is this program.
-fn path() -> String {
+fn search_path() -> String {
     let own = std::env::current_exe()
         .ok()
         .and_then(|program| Some(program.parent()?.display().to_string()));
@@ -168,15 +169,15 @@ fn path() -> String {
     own.map_or_else(|| path.clone(), |own| format!("{own}:{path}"))
 }
 
-/// Returns the wanted port or another free one. It is below the range for outgoing connections, so that it is still free when a killed server
-/// starts again.
-fn free_port(mut wanted: Option<u16>, rng: &mut Rng, taken: &[u16]) -> io::Result<u16> {
+/// Returns `wanted` if it is free and not `reserved`, and otherwise a random port that is. A random port is below the
+/// range of ephemeral ports, so that it is still free when a killed server restarts.
+fn free_port(mut wanted: Option<u16>, rng: &mut Rng, reserved: &[u16]) -> io::Result<u16> {
     let mut tries = 0;
     loop {
         let any = 10_000 + u16::try_from(rng.below(20_000)).unwrap_or_default();
         let port = wanted.take().unwrap_or(any);
         match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            Ok(_) if !taken.contains(&port) => return Ok(port),
+            Ok(_) if !reserved.contains(&port) => return Ok(port),
             Err(error) if tries == 1000 => return Err(error),
             _ => tries += 1,
         }

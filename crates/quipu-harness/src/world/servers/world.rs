@@ -16,7 +16,7 @@ use redis::Cmd;
 use super::address::Address;
 use super::client::{Call, Client};
 use super::commands::Translation;
-use super::probe::{ProbeError, fence, probe};
+use super::probe::{ProbeError, choose_token_command, probe};
 use super::start::{Sites, Start};
 use crate::history::{Mistake, MistakeKind, Options, StderrTail, Workload};
 use crate::world::process::LaunchError;
@@ -38,7 +38,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 pub enum ServerConfig {
     /// Servers that already run.
     Running(Vec<Address>),
-    /// The number of servers to start.
+    /// Servers that the world starts: the command, and their number.
     Start(Start, u16),
 }
 
@@ -112,19 +112,20 @@ impl From<LaunchError> for ServerError {
 #[derive(Debug)]
 pub struct ServerWorld {
     clock: Clock,
-    /// The beginning of the keys that this run uses.
+    /// The key that this run uses, or the prefix of its keys.
     key: String,
     /// The command that returns a lock's fencing token.
-    fence: Cmd,
+    token_command: Cmd,
     addresses: Vec<Address>,
     /// The processes of the servers that this world started.
     slots: Vec<NodeSlot>,
+    /// `None` if the servers were already running.
     sites: Option<Sites>,
-    ends: Receiver<ChildEvent>,
+    child_events: Receiver<ChildEvent>,
     clients: BTreeMap<u32, Client>,
     answers: Receiver<Arrival>,
     answer_sender: Sender<Arrival>,
-    messages: u64,
+    message_count: u64,
     trace: Vec<TraceEvent>,
     mistakes: MistakeLog,
     stderr_tails: Vec<StderrTail>,
@@ -137,13 +138,13 @@ impl ServerWorld {
         let mut rng = Rng::new(RandomState::new().hash_one("servers"));
         let key = format!("quipu-test:{workload}:{:08x}", rng.below(1 << 32));
         let (answer_sender, answers) = channel();
-        let (end_sender, ends) = sync_channel(16);
+        let (event_sender, child_events) = sync_channel(16);
 
         let (addresses, sites) = match config {
             ServerConfig::Running(addresses) => (addresses, None),
             ServerConfig::Start(start, count) => {
                 let names = (0..count).map(|node| format!("n{node}")).collect();
-                let sites = Sites::new(start, names, None, &mut rng, end_sender)?;
+                let sites = Sites::new(start, names, None, &mut rng, event_sender)?;
                 sites.links.set_latency(
                     network_config(options, Duration::ZERO).latency,
                     options.seed,
@@ -161,16 +162,16 @@ impl ServerWorld {
 
         let mut world = Self {
             clock: Clock::start(),
-            fence: Cmd::new(),
+            token_command: Cmd::new(),
             key,
             slots: addresses.iter().map(|_| NodeSlot::default()).collect(),
             addresses,
             sites,
-            ends,
+            child_events,
             clients: BTreeMap::new(),
             answers,
             answer_sender,
-            messages: 0,
+            message_count: 0,
             trace: Vec::new(),
             mistakes: MistakeLog::default(),
             stderr_tails: Vec::new(),
@@ -180,11 +181,13 @@ impl ServerWorld {
             world.make_ready(u16::try_from(node).unwrap_or(u16::MAX), workload)?;
         }
         if workload == Workload::Lock {
-            world.fence = fence(&world.addresses[0], &world.key);
+            world.token_command = choose_token_command(&world.addresses[0], &world.key);
         }
         Ok(world)
     }
 
+    /// Probes a server. If this world starts the servers, starts it first, and retries until it answers, ends or times
+    /// out.
     fn make_ready(&mut self, node: u16, workload: Workload) -> Result<(), ServerError> {
         let index = usize::from(node);
         let try_probe = |world: &Self| {
@@ -204,15 +207,14 @@ impl ServerWorld {
             let Err(error) = try_probe(self) else {
                 return Ok(());
             };
-            let ended =
-                matches!(self.ends.recv_timeout(PROBE_INTERVAL), Ok(event) if is_end(&event));
+            let ended = matches!(self.child_events.recv_timeout(PROBE_INTERVAL), Ok(event) if is_exit(&event));
             if ended || !error.is_transient() || self.clock.now().since(begin) > START_TIMEOUT {
                 let reason = if ended {
                     NotReadyReason::Ended(node)
                 } else {
                     NotReadyReason::Probe(error)
                 };
-                let stderr_tail = end(node, &mut self.slots[index]);
+                let stderr_tail = kill_and_take_tail(node, &mut self.slots[index]);
                 return Err(ServerError::NotReady {
                     reason,
                     stderr_tail,
@@ -222,10 +224,10 @@ impl ServerWorld {
     }
 
     /// Records servers that have exited by themselves.
-    fn take_ends(&mut self) {
-        while let Ok(event) = self.ends.try_recv() {
+    fn record_exits(&mut self) {
+        while let Ok(event) = self.child_events.try_recv() {
             let slot = &mut self.slots[usize::from(event.node)];
-            if !is_end(&event) || slot.incarnations.len() != event.incarnation + 1 {
+            if !is_exit(&event) || slot.incarnations.len() != event.incarnation + 1 {
                 continue;
             }
             let now = self.clock.now();
@@ -238,7 +240,7 @@ impl ServerWorld {
     }
 
     fn kill(&mut self, node: u16) {
-        self.take_ends();
+        self.record_exits();
         let slot = &mut self.slots[usize::from(node)];
         if slot.process.is_some() {
             slot.kill();
@@ -289,11 +291,12 @@ impl ServerWorld {
         });
     }
 
-    /// Records a message of a client. Its latency is unknown.
+    /// Counts and traces a message from or to a client. Its latency is unknown, so it is sent and received at the same
+    /// time.
     fn trace_message(&mut self, from: Endpoint, to: Endpoint, label: &str) {
         let at = self.clock.now();
-        let id = self.messages;
-        self.messages += 1;
+        let id = self.message_count;
+        self.message_count += 1;
         for kind in [TraceKind::Sent, TraceKind::Received] {
             self.trace.push(TraceEvent {
                 at,
@@ -341,7 +344,8 @@ impl World for ServerWorld {
                 reply,
             });
         };
-        let Some(translation) = Translation::new(request, msg_id, shape, &self.key, &self.fence)
+        let Some(translation) =
+            Translation::new(request, msg_id, shape, &self.key, &self.token_command)
         else {
             return reject(
                 ErrorKind::NotSupported,
@@ -356,7 +360,7 @@ impl World for ServerWorld {
                 Err(error) => return reject(ErrorKind::TemporarilyUnavailable, error.to_string()),
             }
         }
-        self.clients[&client].ask(Call {
+        self.clients[&client].send(Call {
             msg_id,
             translation,
         });
@@ -367,7 +371,7 @@ impl World for ServerWorld {
     }
 
     fn run_until(&mut self, until: Time) -> Option<Arrival> {
-        self.take_ends();
+        self.record_exits();
         // This world keeps a sender, so an error means that the time is up.
         let arrival = self
             .answers
@@ -411,7 +415,7 @@ impl World for ServerWorld {
 
     /// Counts the messages of clients. Those between servers are unknown.
     fn network_stats(&self) -> NetworkStats {
-        let count = self.messages;
+        let count = self.message_count;
         let clients = MessageCounts {
             send_count: count,
             recv_count: count,
@@ -429,9 +433,9 @@ impl World for ServerWorld {
     }
 
     fn finish(&mut self) -> Vec<Mistake> {
-        self.take_ends();
+        self.record_exits();
         for (node, slot) in (0..).zip(&mut self.slots) {
-            self.stderr_tails.extend(end(node, slot));
+            self.stderr_tails.extend(kill_and_take_tail(node, slot));
         }
         self.mistakes.list()
     }
@@ -441,12 +445,12 @@ impl World for ServerWorld {
     }
 }
 
-const fn is_end(event: &ChildEvent) -> bool {
+const fn is_exit(event: &ChildEvent) -> bool {
     matches!(event.kind, ChildEventKind::Ended)
 }
 
 /// Kills a server and returns its last output.
-fn end(node: u16, slot: &mut NodeSlot) -> Option<StderrTail> {
+fn kill_and_take_tail(node: u16, slot: &mut NodeSlot) -> Option<StderrTail> {
     let tail = slot.process.as_ref()?.tail();
     slot.kill();
     let lines: Vec<String> = tail.lines().iter().map(|line| quoted(line)).collect();

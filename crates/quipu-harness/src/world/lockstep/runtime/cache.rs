@@ -21,7 +21,7 @@ pub fn user_cache() -> Option<PathBuf> {
     )
 }
 
-/// The cache directory.
+/// The cache directory. `None` if the user has none; every use then fails.
 #[derive(Debug)]
 pub(super) struct Cache(pub(super) Option<PathBuf>);
 
@@ -42,7 +42,8 @@ impl Cache {
         Ok(directory)
     }
 
-    /// Writes files, given by name and text, to a directory of their own. Returns the directory.
+    /// Writes files, given by name and text, to a directory named after the hash of their content, unless they are
+    /// there already. Returns the directory.
     pub(super) fn unpack(&self, files: &[(&str, &str)]) -> Result<PathBuf, RuntimeError> {
         let key = files.iter().fold(0_u64, |key, (_, text)| {
             key.rotate_left(7) ^ hash(text.as_bytes())

@@ -99,7 +99,7 @@ fn unsupported(program: &Path, cause: &str, hint: &'static str) -> RuntimeError 
     }
 }
 
-/// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`.
+/// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`. Returns `None` for other commands.
 fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Kind>, RuntimeError> {
     let name = program.to_string_lossy();
     if let ("go", [run, package, rest @ ..]) = (file_name(&name), arguments)
@@ -191,6 +191,7 @@ fn check_options(
     args: &mut dyn Iterator<Item = &str>,
 ) -> Result<(), RuntimeError> {
     let mut options = args.take_while(|arg| arg.starts_with('-'));
+    // Flags may be combined, as in `-uI`. The text after `W`, `X`, `c` or `m` is that option's value, not more flags.
     let isolates = |option: &&str| {
         let flags = option
             .split(['W', 'X', 'c', 'm'])

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use super::cache::{self, Cache};
 use super::detect::find;
-use super::{RuntimeError, go_overlay, read, run, tool};
+use super::{RuntimeError, find_tool, go_overlay, read, run};
 
 /// The marker of the build information in every Go binary.
 const BUILD_INFO: &[u8] = b"\xff Go buildinf:";
@@ -164,6 +164,7 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
+/// True if a Go file belongs to the package `main` and defines `func main`.
 fn is_main(file: &Path) -> bool {
     let text = fs::read_to_string(file).unwrap_or_default();
     let has = |start: &str| {
@@ -220,7 +221,7 @@ pub(super) fn build(
             .args(["build", "-trimpath", "-buildvcs=false", &tags, "-overlay"])
             .arg(&overlay);
         match run(command.arg("-o").arg(&output).args(target)) {
-            Ok(_) => return Ok((keep(&output)?, toolchain.version)),
+            Ok(_) => return Ok((store_module(&output)?, toolchain.version)),
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
@@ -231,8 +232,11 @@ pub(super) fn build(
     })
 }
 
-/// Copies a module to a name that later builds leave alone, because a run starts hosts until it ends.
-fn keep(output: &Path) -> Result<PathBuf, RuntimeError> {
+/// Copies a built module to a file named after its hash, and returns that path. A run starts hosts until it ends, so a
+/// later build must not overwrite its module.
+///
+/// Also deletes the modules of this program that have not been built for [`UNUSED_BUILD_LIFETIME`].
+fn store_module(output: &Path) -> Result<PathBuf, RuntimeError> {
     let bytes = read(output)?;
     let module = output.with_file_name(format!("{:016x}.wasm", cache::hash(&bytes)));
     cache::write(&module, &bytes)?;
@@ -256,12 +260,14 @@ struct Toolchain {
     version: String,
     /// The build tags in the user's `GOFLAGS`, which `-tags` would override.
     tags: String,
+    /// True if Go has downloaded this toolchain into its module cache.
     is_downloaded: bool,
 }
 
 impl Toolchain {
+    /// Asks `go env` for the toolchain that applies in `directory`. Fails if it is too old.
     fn find(cache: &Cache, directory: &Path) -> Result<Self, RuntimeError> {
-        let go = tool(
+        let go = find_tool(
             "go",
             "Go 1.21 or later, which builds the program for WASI",
             &[],
@@ -324,6 +330,7 @@ impl Toolchain {
         Ok(toolchain)
     }
 
+    /// Returns a `go` command, without arguments, that targets WASI and runs in `directory`.
     fn command(&self, directory: &Path) -> Command {
         let mut command = Command::new(&self.go);
         command

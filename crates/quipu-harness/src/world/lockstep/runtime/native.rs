@@ -9,7 +9,7 @@ use std::process::Command;
 
 use super::cache::{self, Cache};
 use super::detect::find;
-use super::{RuntimeError, run, tool};
+use super::{RuntimeError, find_tool, run};
 
 const FILES: &[(&str, &str)] = embed!("native":
     "shim.h", "start.c", "link.c", "scheduler.c", "threads.c", "locks.c", "c11.c", "clock.c", "random.c",
@@ -49,6 +49,7 @@ pub(super) fn check(binary: &[u8]) -> Result<(), Obstacle> {
 
 fn check_on(os: &str, arch: &str, binary: &[u8]) -> Result<(), Obstacle> {
     let reject = |cause, hint| Err(Obstacle { cause, hint });
+    // The values of the ELF header's field `e_machine`, which is at offset 18.
     let machine = match (os, arch) {
         ("linux", "x86_64") => 62,
         ("linux", "aarch64") => 183,
@@ -59,7 +60,7 @@ fn check_on(os: &str, arch: &str, binary: &[u8]) -> Result<(), Obstacle> {
             );
         }
     };
-    if !binary.starts_with(ELF_HEADER) || number(binary, 18, 2) != Some(machine) {
+    if !binary.starts_with(ELF_HEADER) || read_le(binary, 18, 2) != Some(machine) {
         return reject(
             "it is not a native binary for this machine",
             "Build it here",
@@ -91,20 +92,22 @@ fn check_on(os: &str, arch: &str, binary: &[u8]) -> Result<(), Obstacle> {
 
 /// Returns the path of the dynamic linker that a 64-bit ELF file names.
 fn dynamic_linker(binary: &[u8]) -> Option<&[u8]> {
-    let table = number(binary, 32, 8)?;
-    let entry_size = number(binary, 54, 2)?;
-    let count = number(binary, 56, 2)?;
+    // The ELF header's fields `e_phoff`, `e_phentsize` and `e_phnum` locate the program headers.
+    let table = read_le(binary, 32, 8)?;
+    let entry_size = read_le(binary, 54, 2)?;
+    let count = read_le(binary, 56, 2)?;
 
     let mut headers = (0..count).filter_map(|index| binary.get(table..)?.get(index * entry_size..));
-    let header = headers.find(|header| number(header, 0, 4) == Some(PT_INTERP))?;
+    let header = headers.find(|header| read_le(header, 0, 4) == Some(PT_INTERP))?;
 
-    let offset = number(header, 8, 8)?;
-    let size = number(header, 32, 8)?;
+    // The program header's fields `p_offset` and `p_filesz`.
+    let offset = read_le(header, 8, 8)?;
+    let size = read_le(header, 32, 8)?;
     binary.get(offset..)?.get(..size)
 }
 
 /// Reads a little-endian number of at most eight bytes.
-fn number(bytes: &[u8], offset: usize, size: usize) -> Option<usize> {
+fn read_le(bytes: &[u8], offset: usize, size: usize) -> Option<usize> {
     let mut digits = [0; 8];
     digits[..size].copy_from_slice(bytes.get(offset..offset + size)?);
     u64::from_le_bytes(digits).try_into().ok()
@@ -130,7 +133,7 @@ pub(super) fn build(cache: &Cache, report: &mut dyn FnMut(&str)) -> Result<Shim,
     }
 
     let what = "a C compiler, which builds the shim for native programs, or leave out --virtual";
-    let mut command = Command::new(tool("cc", what, &[])?.into_parts().0);
+    let mut command = Command::new(find_tool("cc", what, &[])?.into_parts().0);
     report("Compiling the shim for native programs (only once)");
 
     let output = cache::temporary(&library);
