@@ -8,7 +8,7 @@ use quipu_node::{ErrorKind, Time, Value};
 use super::error::{HistoryError, PairingError};
 use super::event::{Event, EventKind};
 use crate::history::{Action, Answer, INTERRUPTED, Operation, Options, Outcome, Workload};
-use crate::workload::{LastRead, rules};
+use crate::workload::{ClientView, rules};
 
 /// The operations of a history, in the order of their invocations. The workload in `options` determines the format
 /// of requests and replies. `value_of` converts the value of an event to our own format.
@@ -126,7 +126,7 @@ fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
 
     let is_in_workload = |action: &Action| {
         rules(workload)
-            .request(action, &LastRead::default())
+            .request(action, &ClientView::default())
             .is_some()
     };
     variants.iter().filter_map(variant).find(is_in_workload)
@@ -151,7 +151,7 @@ fn ended_as(
         EventKind::Invoke => return None,
         EventKind::Ok => {
             let (_, shape) =
-                rules(options.workload).request(&operation.action, &LastRead::default())?;
+                rules(options.workload).request(&operation.action, &ClientView::default())?;
             (Answer::Given, Outcome::Ok(shape.of_content(value)?))
         }
     })

@@ -61,7 +61,7 @@ pub struct SeedResult {
     pub checked: Checked,
     /// The number of operations.
     pub operations: u64,
-    /// Messages between nodes and services.
+    /// Messages between nodes, and between nodes and services.
     pub server_messages: u64,
     /// Final reads with an answer, and the number of them that were wrong.
     pub final_reads: (u64, u64),
@@ -96,12 +96,13 @@ impl SeedResult {
     }
 }
 
-/// Runs the seeds `first..first + seeds` on `jobs` threads. `run_seed` runs one seed. `watch` is called after each seed;
-/// if it breaks, the exploration returns the results so far.
+/// Runs the seeds `first..first + seeds` on `jobs` threads. `run_seed` runs one seed. `watch` is called after each
+/// seed; if it breaks, the exploration returns the results so far.
 ///
 /// With one job, no thread is started: WebAssembly has none.
 ///
-/// The result does not depend on the number of threads. The first error of `run_seed` ends the exploration.
+/// The result of a complete exploration does not depend on the number of threads. The first error of `run_seed` ends
+/// the exploration.
 pub fn explore<E: Send>(
     first: u64,
     seeds: u64,

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_of_nodes_that_are_gone_names_nobody() {
+    fn renumbering_drops_nodes_without_a_new_number() {
         assert_eq!(
             renumbered(&Fault::Kill(vec![1, 2]), &BTreeMap::from_iter([(2, 0)])),
             Fault::Kill(vec![0])

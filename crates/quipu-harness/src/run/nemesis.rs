@@ -13,24 +13,24 @@ use crate::history::{NemesisKind, Options, TimedFault};
 /// after a uniform random time of up to 2 intervals, as in Jepsen's nemesis packages. If all nodes are down or paused,
 /// they come back sooner.
 ///
-/// Such a schedule may cut no link at all, or only for a moment. In a thorough run, the first partition therefore splits
-/// the cluster in two, for at least a quarter of the load or one interval, whichever is shorter.
+/// Such a schedule may cut no link at all, or only for a moment. In a thorough run, the first partition therefore
+/// splits the cluster in two, for at least a quarter of the load or one interval, whichever is shorter.
 pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
     let mut faults = options.faults.clone();
     for kind in &options.nemesis {
         let mut at = Duration::ZERO;
-        let mut started = false;
+        let mut is_active = false;
         while at < options.load_span() {
-            let fault = if started {
+            let fault = if is_active {
                 kind.stop(options)
             } else {
                 Some(kind.start(options, rng))
             };
             let Some(mut fault) = fault else { break };
-            started = !started;
+            is_active = !is_active;
 
             let interval = Duration::from_secs_f64(options.nemesis_interval);
-            let mean = if stops_everything(&fault, options) {
+            let mean = if stops_all_nodes(&fault, options) {
                 interval / OUTAGE_DIVISOR
             } else {
                 interval
@@ -40,7 +40,7 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
                 && options.thorough
                 && at.is_zero()
             {
-                if !splits(partition) {
+                if !splits_cluster(partition) {
                     *partition =
                         Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
                 }
@@ -59,7 +59,7 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
     faults
 }
 
-/// Replaces the partitions in the last quarter of the load by one that splits the cluster and lasts.
+/// Replaces the partitions in the last quarter of the load by one that splits the cluster until the load ends.
 fn end_partitioned(faults: &mut Vec<TimedFault>, options: &Options, rng: &mut Rng) {
     let at = options.load_span() * 3 / 4;
     let affects_links =
@@ -83,22 +83,22 @@ fn end_partitioned(faults: &mut Vec<TimedFault>, options: &Options, rng: &mut Rn
     });
 }
 
-/// True if a partition leaves no path between its two sides. Messages can travel around the cuts of a ring.
-fn splits(partition: &Partition) -> bool {
+/// True if a partition cuts a link and is not a ring, in which messages can travel around the cuts.
+fn splits_cluster(partition: &Partition) -> bool {
     partition.kind != PartitionKind::MajoritiesRing && partition.cuts().next().is_some()
 }
 
 /// Factor by which an outage of all nodes is shorter than other faults, because nothing is tested while no node runs.
 const OUTAGE_DIVISOR: u32 = 10;
 
-fn stops_everything(fault: &Fault, options: &Options) -> bool {
+fn stops_all_nodes(fault: &Fault, options: &Options) -> bool {
     match fault {
         Fault::Kill(nodes) | Fault::Pause(nodes) => nodes.len() == usize::from(options.node_count),
         _ => false,
     }
 }
 
-/// The events that end every fault that may still be active after the load.
+/// Returns the events that end the nemesis's kinds of faults, whether or not they are active.
 pub(super) fn recovery(options: &Options) -> Vec<Fault> {
     options
         .nemesis
@@ -107,8 +107,9 @@ pub(super) fn recovery(options: &Options) -> Vec<Fault> {
         .collect()
 }
 
-/// The events that end the given kinds of faults.
-pub(super) fn ends<'a>(
+/// Returns one event for each kind among `faults` that ends it on all nodes. With the nemesis `no-store`, a store
+/// partition is never ended.
+pub(super) fn end_events<'a>(
     faults: impl IntoIterator<Item = &'a Fault>,
     options: &Options,
 ) -> Vec<Fault> {
@@ -133,6 +134,7 @@ pub(super) fn ends<'a>(
 }
 
 impl NemesisKind {
+    /// Draws an event that starts a fault of this kind.
     fn start(self, options: &Options, rng: &mut Rng) -> Fault {
         match self {
             Self::Partition => Fault::Partition(Partition::sample(options.node_count, rng)),
@@ -144,7 +146,7 @@ impl NemesisKind {
         }
     }
 
-    /// The event that ends the fault. None for a fault that lasts.
+    /// The event that ends a fault of this kind. `None` if it lasts until the end of the run.
     fn stop(self, options: &Options) -> Option<Fault> {
         let all = || (0..options.node_count).collect();
         Some(match self {
@@ -180,7 +182,7 @@ mod tests {
     /// True if the first partition splits the cluster for a quarter of the load.
     fn begins_with_split(options: &Options, seed: u64) -> bool {
         let faults = schedule(options, &mut Rng::new(seed));
-        matches!(&faults[0].fault, Fault::Partition(partition) if splits(partition))
+        matches!(&faults[0].fault, Fault::Partition(partition) if splits_cluster(partition))
             && faults
                 .get(1)
                 .is_none_or(|heal| heal.at >= options.load_span() / 4)
@@ -195,7 +197,7 @@ mod tests {
             assert!(begins_with_split(&options, seed), "seed {seed}");
             let last = schedule(&options, &mut Rng::new(seed)).pop().unwrap();
             assert!(
-                matches!(&last.fault, Fault::Partition(partition) if splits(partition)),
+                matches!(&last.fault, Fault::Partition(partition) if splits_cluster(partition)),
                 "seed {seed}"
             );
             assert_eq!(last.at, Duration::from_secs(15));

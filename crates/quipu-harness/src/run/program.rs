@@ -1,4 +1,4 @@
-//! Runs a test of an unchanged program in virtual time.
+//! Runs a test of a user's program in virtual time, in the world [`lockstep`].
 
 mod divergence;
 mod scratch;

@@ -1,4 +1,8 @@
 //! Runs a test: load with client timeouts and faults, recovery, quiet time, final reads. All worlds share this code.
+//!
+//! The terms are Jepsen's. A *worker* runs one operation at a time against one node. A *process* is a worker's identity
+//! in the history, and is replaced after an indeterminate operation. A *client* is its address on the network. A
+//! *probe* is an additional final operation of a thorough run ([`Options::thorough`]).
 
 mod rounds;
 
@@ -14,7 +18,7 @@ use crate::history::{
     Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Operation, Options, Outcome, Phase, Plan,
     Progress, Run, ScriptedOperation, SetupError, SetupErrorKind, TimedFault, first_client,
 };
-use crate::workload::{Generator, LastRead, rules};
+use crate::workload::{ClientView, Generator, rules};
 use crate::world::{Arrival, World};
 
 /// The longest interval between two progress reports.
@@ -61,22 +65,22 @@ pub fn run(
         return Err(SetupError { mistakes, kind });
     }
 
-    runner.load();
+    runner.run_load();
     runner.recover(matches!(plan, Plan::Random));
-    if !matches!(plan, Plan::Script(_)) && runner.rounds(&mut rng) {
-        return Ok(runner.end());
+    if !matches!(plan, Plan::Script(_)) && runner.run_rounds(&mut rng) {
+        return Ok(runner.finish());
     }
 
     let probes = runner.plan_probes(&final_reads);
     let has_final_reads = rules(options.workload).has_final_reads() && !final_reads.is_empty();
     if has_final_reads || !probes.is_empty() {
         runner.wait(Phase::Quiet, options.quiet_span());
-        runner.probe(probes);
+        runner.run_probes(probes);
     }
     if has_final_reads {
-        runner.final_reads(&final_reads);
+        runner.run_final_reads(&final_reads);
     }
-    Ok(runner.end())
+    Ok(runner.finish())
 }
 
 /// All workers in random order. The node that is read last must vary, because Maelstrom's check of sets looks at the
@@ -91,7 +95,9 @@ fn shuffled(workers: u32, rng: &mut Rng) -> Vec<u32> {
 enum Feed {
     Random {
         generator: Generator,
+        /// Draws the intervals between operations.
         timing: Rng,
+        /// Draws the worker of each operation.
         choice: Rng,
     },
     Script(VecDeque<ScriptedOperation>),
@@ -102,34 +108,40 @@ struct Worker {
     process: u32,
     client: u32,
     node: u16,
+    /// The id of the client's latest request.
     msg_id: i64,
-    last_read: LastRead,
+    view: ClientView,
     /// Index of the open operation in the history, and the deadline of its client.
     open: Option<(usize, Time)>,
 }
 
+/// The state of a run in progress.
 struct Runner<'a> {
     options: &'a Options,
     world: &'a mut dyn World,
     watch: &'a mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     interrupted: bool,
     feed: Feed,
+    /// The faults that are still to come, in order of time.
     faults: VecDeque<TimedFault>,
     workers: Vec<Worker>,
-    free: Vec<u32>,
+    /// The workers that can take a random operation.
+    idle_workers: Vec<u32>,
     worker_of_client: BTreeMap<u32, u32>,
+    /// The timeout and the worker of each open operation.
     deadlines: BTreeSet<(Time, u32)>,
     next_client: u32,
+    /// The time of the next random operation.
     next_due: Time,
     history: Vec<Operation>,
-    done_faults: Vec<(Time, quipu_sim::Fault)>,
+    injected_faults: Vec<(Time, quipu_sim::Fault)>,
     active_faults: Vec<String>,
     /// Nodes that were killed and not restarted.
     down: BTreeSet<u16>,
     /// Nodes that were paused and not resumed.
     paused: BTreeSet<u16>,
     /// Number of set-up requests sent to each node.
-    set_ups: Vec<i64>,
+    set_up_counts: Vec<i64>,
     began: Time,
     healed: Time,
     phase: Phase,
@@ -153,17 +165,17 @@ impl<'a> Runner<'a> {
             feed,
             faults: faults.into(),
             workers: Vec::new(),
-            free: (0..options.concurrency).collect(),
+            idle_workers: (0..options.concurrency).collect(),
             worker_of_client: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             next_client: first_client(options.node_count),
             next_due: Time::ZERO,
             history: Vec::new(),
-            done_faults: Vec::new(),
+            injected_faults: Vec::new(),
             active_faults: Vec::new(),
             down: BTreeSet::new(),
             paused: BTreeSet::new(),
-            set_ups: vec![0; usize::from(options.node_count)],
+            set_up_counts: vec![0; usize::from(options.node_count)],
             began: Time::ZERO,
             healed: Time::ZERO,
             phase: Phase::Load,
@@ -178,14 +190,15 @@ impl<'a> Runner<'a> {
                 client,
                 node: options.node_of(worker),
                 msg_id: 0,
-                last_read: LastRead::of(worker),
+                view: ClientView::new(worker),
                 open: None,
             });
         }
         runner
     }
 
-    /// Sends every node the workload's set-up request and waits for all answers.
+    /// Sends every node the workload's set-up request, if it has one, and waits for all answers. The load's clock
+    /// starts afterwards.
     fn set_up(&mut self) -> Result<(), SetupErrorKind> {
         let mut waiting: BTreeSet<u16> = (0..self.options.node_count).collect();
         if self.send_set_up(&waiting) {
@@ -233,7 +246,7 @@ impl<'a> Runner<'a> {
         };
         for node in nodes {
             let client = u32::from(self.options.node_count) + u32::from(*node);
-            let msg_id = &mut self.set_ups[usize::from(*node)];
+            let msg_id = &mut self.set_up_counts[usize::from(*node)];
             *msg_id += 1;
             self.world
                 .request(client, *node, *msg_id, &request, ReplyShape::Topology);
@@ -242,15 +255,15 @@ impl<'a> Runner<'a> {
     }
 
     /// Invokes operations and injects faults until the time is up or the script ends.
-    fn load(&mut self) {
+    fn run_load(&mut self) {
         let limit = self.began + self.options.load_span();
         loop {
             let now = self.world.now();
             self.inject_due(now);
             self.time_out_due(now);
 
-            let exhausted = matches!(&self.feed, Feed::Script(rest) if rest.is_empty());
-            let over = match self.feed {
+            let is_exhausted = matches!(&self.feed, Feed::Script(rest) if rest.is_empty());
+            let is_over = match self.feed {
                 Feed::Random { .. } => {
                     now >= limit
                         || self
@@ -258,24 +271,27 @@ impl<'a> Runner<'a> {
                             .max_operations
                             .is_some_and(|max| self.ok + self.not_ok >= max)
                 }
-                Feed::Script(_) => exhausted && self.faults.is_empty(),
+                Feed::Script(_) => is_exhausted && self.faults.is_empty(),
             };
-            if over || self.interrupted {
+            if is_over || self.interrupted {
                 break;
             }
 
-            let emission = self.emit_due(now);
+            let next_invocation = self.invoke_due(now);
             let end = if matches!(self.feed, Feed::Random { .. }) {
                 Some(limit)
             } else {
                 None
             };
-            self.advance([emission, self.next_fault(), end]);
+            self.advance([next_invocation, self.next_fault(), end]);
         }
     }
 
-    /// Waits for open operations, then ends every fault.
-    fn recover(&mut self, random: bool) {
+    /// Ends every fault, and waits for the open operations. In a workload with final reads, the operations complete
+    /// first.
+    ///
+    /// With `is_random`, ends the faults of the nemesis. Otherwise, ends those that were injected.
+    fn recover(&mut self, is_random: bool) {
         self.phase = Phase::Recovery;
         if rules(self.options.workload).has_final_reads() {
             self.drain();
@@ -285,36 +301,37 @@ impl<'a> Runner<'a> {
             return;
         }
 
-        let faults = self.done_faults.iter().map(|(_, fault)| fault);
-        let ends = if random {
+        let faults = self.injected_faults.iter().map(|(_, fault)| fault);
+        let ends = if is_random {
             nemesis::recovery(self.options)
         } else {
-            nemesis::ends(faults, self.options)
+            nemesis::end_events(faults, self.options)
         };
         for fault in ends {
             self.inject(fault);
         }
         self.drain();
-        self.leave_stopped_nodes();
+        self.move_workers_off_stopped_nodes();
     }
 
-    /// Moves the workers of nodes that a script has left dead or paused to a running node, for their final reads.
-    fn leave_stopped_nodes(&mut self) {
-        let runs =
+    /// Moves the workers of nodes that are still dead or paused to a running node, for their final reads.
+    fn move_workers_off_stopped_nodes(&mut self) {
+        let is_running =
             |runner: &Self, node| !runner.down.contains(&node) && !runner.paused.contains(&node);
-        let Some(running) = (0..self.options.node_count).find(|node| runs(self, *node)) else {
+        let Some(running) = (0..self.options.node_count).find(|node| is_running(self, *node))
+        else {
             return;
         };
 
         for worker in 0..self.options.workers() {
-            if !runs(self, self.workers[worker as usize].node) {
+            if !is_running(self, self.workers[worker as usize].node) {
                 self.workers[worker as usize].node = running;
                 self.begin_process(worker, false);
             }
         }
     }
 
-    /// Lets the world run without new operations.
+    /// Enters `phase` and lets the world run for `span`, without new operations.
     fn wait(&mut self, phase: Phase, span: Duration) {
         self.phase = phase;
         let until = self.world.now() + span;
@@ -324,7 +341,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// The additional final reads of a thorough run. For each node, the first of its `workers` does them.
+    /// Returns the probes of each node, with the first of `workers` that is assigned to it. Empty unless the run is
+    /// thorough.
     fn plan_probes(&self, workers: &[u32]) -> Vec<(u32, VecDeque<Action>)> {
         if !self.options.thorough {
             return Vec::new();
@@ -346,7 +364,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Lets each worker do its probes in order. A worker stops at its first timeout.
-    fn probe(&mut self, mut probes: Vec<(u32, VecDeque<Action>)>) {
+    fn run_probes(&mut self, mut probes: Vec<(u32, VecDeque<Action>)>) {
         self.phase = Phase::FinalReads;
         while !probes.is_empty() && !self.interrupted {
             let first = self.history.len();
@@ -367,7 +385,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn final_reads(&mut self, workers: &[u32]) {
+    /// Lets all `workers` do the workload's final read concurrently, and any further reads that it asks for.
+    fn run_final_reads(&mut self, workers: &[u32]) {
         if self.interrupted {
             return;
         }
@@ -385,8 +404,7 @@ impl<'a> Runner<'a> {
                 self.invoke(worker, read, true);
             }
             self.drain();
-            let next =
-                |worker: &u32| rules.next_final_read(&self.workers[*worker as usize].last_read);
+            let next = |worker: &u32| rules.next_final_read(&self.workers[*worker as usize].view);
             reads = workers
                 .iter()
                 .filter_map(|worker| Some((*worker, next(worker)?)))
@@ -394,7 +412,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn end(mut self) -> Run {
+    /// Marks the open operations as interrupted, stops the world and returns the record of the run.
+    fn finish(mut self) -> Run {
         let ended = self.world.now();
         for (index, _) in self.workers.iter().filter_map(|worker| worker.open) {
             self.history[index].completed = ended;
@@ -404,7 +423,7 @@ impl<'a> Runner<'a> {
         let mistakes = self.world.finish();
         Run {
             history: self.history,
-            faults: self.done_faults,
+            faults: self.injected_faults,
             began: self.began,
             healed: self.healed,
             ended,
@@ -431,7 +450,8 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs the world until a reply arrives, or until the earliest of `moments`, the next client timeout and the next
-    /// progress report.
+    /// progress report. Then handles the reply and reports progress. Does nothing if there is neither a moment nor an
+    /// open operation.
     fn advance(&mut self, moments: [Option<Time>; 3]) {
         let timeout = self.deadlines.first().map(|(at, _)| *at);
         let until = moments.into_iter().flatten().chain(timeout).min();
@@ -444,6 +464,7 @@ impl<'a> Runner<'a> {
         self.report_progress();
     }
 
+    /// Calls `watch`, and marks the run as interrupted if it breaks.
     fn report_progress(&mut self) {
         let progress = Progress {
             elapsed: self.world.now().since(self.began),
@@ -456,14 +477,15 @@ impl<'a> Runner<'a> {
         self.interrupted |= (self.watch)(progress).is_break();
     }
 
-    /// Emits the operations that are due. Returns the time of the next one if it depends on time alone.
-    fn emit_due(&mut self, now: Time) -> Option<Time> {
-        while let Some((worker, action)) = self.next_emission(now) {
+    /// Invokes the operations that are due. Returns the time of the next one, or `None` if there is none or it waits
+    /// for a busy worker.
+    fn invoke_due(&mut self, now: Time) -> Option<Time> {
+        while let Some((worker, action)) = self.next_due_operation(now) {
             self.invoke(worker, action, false);
         }
         match &self.feed {
             Feed::Random { .. } => {
-                (self.options.rate > 0.0 && !self.free.is_empty()).then_some(self.next_due)
+                (self.options.rate > 0.0 && !self.idle_workers.is_empty()).then_some(self.next_due)
             }
             Feed::Script(rest) => rest
                 .front()
@@ -472,24 +494,25 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn next_emission(&mut self, now: Time) -> Option<(u32, Action)> {
+    /// Takes the next operation and its worker from the feed, if it is due and the worker is idle.
+    fn next_due_operation(&mut self, now: Time) -> Option<(u32, Action)> {
         match &mut self.feed {
             Feed::Random {
                 generator,
                 timing,
                 choice,
             } => {
-                if self.options.rate <= 0.0 || now < self.next_due || self.free.is_empty() {
+                if self.options.rate <= 0.0 || now < self.next_due || self.idle_workers.is_empty() {
                     return None;
                 }
 
-                let worker = self.free[choice.index(self.free.len())];
+                let worker = self.idle_workers[choice.index(self.idle_workers.len())];
                 let mean = Duration::from_secs_f64(1.0 / self.options.rate);
                 // The interval starts now, as in Jepsen: operations that a delay held back are not made up for.
                 self.next_due = self.world.now() + timing.uniform(mean);
                 Some((
                     worker,
-                    generator.next_action(&self.workers[worker as usize].last_read),
+                    generator.next_action(&self.workers[worker as usize].view),
                 ))
             }
             Feed::Script(rest) => {
@@ -505,6 +528,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Sends a worker's request, and appends the open operation to the history.
     fn invoke(&mut self, worker: u32, action: Action, is_final: bool) {
         if action.needs_new_client() {
             self.begin_process(worker, false);
@@ -513,14 +537,14 @@ impl<'a> Runner<'a> {
         let now = self.world.now();
         let state = &mut self.workers[worker as usize];
         let node = state.node;
-        let request = rules(self.options.workload).request(&action, &state.last_read);
+        let request = rules(self.options.workload).request(&action, &state.view);
         let (request, shape) = request.expect("a plan contains only operations of its workload");
 
         state.msg_id += 1;
         let deadline = now + CLIENT_TIMEOUT;
         state.open = Some((self.history.len(), deadline));
         self.deadlines.insert((deadline, worker));
-        self.free.retain(|free| *free != worker);
+        self.idle_workers.retain(|idle| *idle != worker);
 
         self.world
             .request(state.client, node, state.msg_id, &request, shape);
@@ -537,6 +561,7 @@ impl<'a> Runner<'a> {
         });
     }
 
+    /// Completes the operation that a reply answers.
     fn receive(&mut self, arrival: &Arrival) {
         // Ignore the reply if its client was closed or has given up on the request.
         let Some(&worker) = self.worker_of_client.get(&arrival.client) else {
@@ -580,7 +605,7 @@ impl<'a> Runner<'a> {
             self.deadlines.remove(&(deadline, worker));
             if let Some((index, _)) = self.workers[worker as usize].open {
                 let action = &self.history[index].action;
-                let outcome = rules(self.options.workload).error(
+                let outcome = rules(self.options.workload).error_outcome(
                     action,
                     false,
                     "no answer within 5 s".into(),
@@ -590,6 +615,8 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Records the outcome of the operation `index`, and makes its worker idle. After an indeterminate outcome, the
+    /// worker continues as a new process.
     fn complete(&mut self, worker: u32, index: usize, outcome: Outcome) {
         let indeterminate = matches!(outcome, Outcome::Info(_));
         if matches!(outcome, Outcome::Ok(_)) {
@@ -600,9 +627,7 @@ impl<'a> Runner<'a> {
 
         let now = self.world.now();
         let state = &mut self.workers[worker as usize];
-        state
-            .last_read
-            .record(&self.history[index].action, &outcome);
+        state.view.record(&self.history[index].action, &outcome);
         let operation = &mut self.history[index];
         operation.completed = now;
         operation.outcome = outcome;
@@ -610,9 +635,9 @@ impl<'a> Runner<'a> {
         if let Some((_, deadline)) = state.open.take() {
             self.deadlines.remove(&(deadline, worker));
         }
-        self.free.push(worker);
+        self.idle_workers.push(worker);
         if indeterminate {
-            self.begin_process(worker, rules(self.options.workload).client_survives());
+            self.begin_process(worker, rules(self.options.workload).reuses_client());
         }
     }
 
@@ -631,6 +656,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Assigns a new client number to a worker, and returns it.
     fn open_client(&mut self, worker: u32) -> u32 {
         let client = self.next_client;
         self.next_client += 1;
@@ -651,6 +677,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Injects a fault now and records it. Restarted nodes receive the set-up request again.
     fn inject(&mut self, fault: quipu_sim::Fault) {
         self.world.inject(&fault);
         match &fault {
@@ -673,6 +700,6 @@ impl<'a> Runner<'a> {
         }
 
         crate::history::fault_window::update_active(&mut self.active_faults, &fault);
-        self.done_faults.push((self.world.now(), fault));
+        self.injected_faults.push((self.world.now(), fault));
     }
 }

@@ -51,8 +51,9 @@ const TRIES: [u64; 3] = [5, 15, 60];
 /// Number of runs after which a run that is still long is replaced by a sparser one.
 const RUNS_BEFORE_REDRAW: u64 = 2500;
 
-/// Runs drawn at each rate, and the number of operations at which a run is short enough.
+/// Number of random runs that are tried at each rate.
 const DRAWS: u64 = 60;
+/// Number of operations up to which a run is not replaced by a sparser one.
 const SHORT_ENOUGH: usize = 10;
 
 /// The numbers of operations in the first runs drawn for a program, and the number of draws for each.
@@ -62,8 +63,8 @@ const SHORT_DRAWS: u64 = 12;
 /// Runs and checks a candidate with a world seed. Returns `None` if the run has no verdict.
 pub type Attempt<'a> = &'a dyn Fn(&Options, &Plan, u64) -> Option<(Run, Checked)>;
 
-/// Shrinks `failing` until no smaller run fails, `budget` runs are used up, or `watch` breaks, which is called for each
-/// run.
+/// Shrinks `failing` until no smaller run fails, `budget` runs are used up, or `watch` breaks. `watch` is called before
+/// each run, with the smallest failing run so far.
 pub fn shrink(
     failing: ScriptedRun,
     make: &MakeNode,
@@ -77,7 +78,7 @@ pub fn shrink(
     let mut search = Search::new(failing, &attempt, first_budget, watch);
     search.minimize();
 
-    if search.exhausted() {
+    if search.is_exhausted() {
         search.budget = budget;
         search.draw_sparser();
         search.minimize();
@@ -107,6 +108,7 @@ pub fn shrink_program(
     (search.best, effort)
 }
 
+/// The state of shrinking. `best` is the smallest failing run so far.
 struct Search<'a> {
     best: ScriptedRun,
     attempt: Attempt<'a>,
@@ -156,7 +158,7 @@ impl<'a> Search<'a> {
             };
 
             if (1..=SHORT_DRAWS)
-                .any(|draw| self.draw(if draw % 2 == 0 { &sparse } else { &burst }, draw))
+                .any(|draw| self.try_random_run(if draw % 2 == 0 { &sparse } else { &burst }, draw))
             {
                 return;
             }
@@ -170,22 +172,24 @@ impl<'a> Search<'a> {
         {}
     }
 
+    /// Tries up to [`DRAWS`] random runs at this rate. Returns true if one has replaced the best run.
     fn draw_at(&mut self, rate: f64) -> bool {
         let options = Options {
             rate,
             ..self.best.options.clone()
         };
-        (1..=DRAWS).any(|draw| self.draw(&options, draw))
+        (1..=DRAWS).any(|draw| self.try_random_run(&options, draw))
     }
 
-    /// Draws a random run with another seed, and keeps it if it fails in the same way.
-    fn draw(&mut self, options: &Options, draw: u64) -> bool {
+    /// Runs a random run whose seed is offset by `draw`. If it fails in the same way, makes it the best run and returns
+    /// true.
+    fn try_random_run(&mut self, options: &Options, draw: u64) -> bool {
         let drawn = Options {
             seed: options.seed.wrapping_add(draw),
             ..options.clone()
         };
         let world_seed = world_seed(drawn.seed);
-        let Some((run, kind)) = self.fails(&drawn, &Plan::Random, world_seed) else {
+        let Some((run, kind)) = self.run_candidate(&drawn, &Plan::Random, world_seed) else {
             return false;
         };
 
@@ -199,15 +203,15 @@ impl<'a> Search<'a> {
         true
     }
 
-    /// Runs a candidate, unless the budget is used up. Returns the run and its kind of failure if it fails in the same
-    /// way.
-    fn fails(
+    /// Runs a candidate, unless shrinking is exhausted. Returns the run and its kind of failure if that is the best
+    /// run's kind, or a more specific one.
+    fn run_candidate(
         &mut self,
         options: &Options,
         plan: &Plan,
         world_seed: u64,
     ) -> Option<(Run, &'static str)> {
-        if self.exhausted() {
+        if self.is_exhausted() {
             return None;
         }
 
@@ -228,18 +232,19 @@ impl<'a> Search<'a> {
             self.drop_faults();
             self.drop_final_reads();
             self.drop_operations();
-            self.poll_at_the_end();
+            self.replace_last_poll();
             self.shorten_operations();
             self.drop_nodes();
             self.simplify();
-            if self.best == before || self.exhausted() {
+            if self.best == before || self.is_exhausted() {
                 break;
             }
         }
     }
 
-    /// Keeps the candidate if it fails in the same way.
-    fn accept(&mut self, options: Options, script: Script) -> bool {
+    /// Runs a candidate under up to `tries` world seeds. If it fails in the same way, makes it the best run and returns
+    /// true.
+    fn try_candidate(&mut self, options: Options, script: Script) -> bool {
         if (&options, &script) == (&self.best.options, &self.best.script) {
             return false;
         }
@@ -247,7 +252,7 @@ impl<'a> Search<'a> {
         let plan = Plan::Script(script.clone());
         for attempt in 0..self.tries {
             let world_seed = self.best.world_seed.wrapping_add(attempt);
-            if let Some((_, kind)) = self.fails(&options, &plan, world_seed) {
+            if let Some((_, kind)) = self.run_candidate(&options, &plan, world_seed) {
                 self.best = ScriptedRun {
                     options,
                     script,
@@ -260,41 +265,44 @@ impl<'a> Search<'a> {
         false
     }
 
+    /// Counts a run and calls `watch`, which may stop the shrinking.
     fn count_run(&mut self) {
         self.runs += 1;
         let effort = self.effort();
         self.stopped |= (self.watch)(&self.best, effort).is_break();
     }
 
-    const fn exhausted(&self) -> bool {
+    const fn is_exhausted(&self) -> bool {
         self.stopped || self.runs >= self.budget
     }
 
     const fn effort(&self) -> Effort {
         Effort {
             runs: self.runs,
-            exhausted: self.exhausted(),
+            exhausted: self.is_exhausted(),
         }
     }
 
-    fn with_script(&mut self, change: impl FnOnce(&mut Script)) -> bool {
+    /// Tries the best run with a changed script. Returns true if the change was kept.
+    fn try_script_change(&mut self, change: impl FnOnce(&mut Script)) -> bool {
         let mut script = self.best.script.clone();
         change(&mut script);
-        self.accept(self.best.options.clone(), script)
+        self.try_candidate(self.best.options.clone(), script)
     }
 
-    fn with_options(&mut self, change: impl FnOnce(&mut Options)) -> bool {
+    /// Tries the best run with changed options. Returns true if the change was kept.
+    fn try_options_change(&mut self, change: impl FnOnce(&mut Options)) -> bool {
         let mut options = self.best.options.clone();
         change(&mut options);
-        self.accept(options, self.best.script.clone())
+        self.try_candidate(options, self.best.script.clone())
     }
 
     /// Turns off message loss, duplication and latency.
     fn drop_network_faults(&mut self) {
-        self.with_options(|options| (options.loss, options.duplicate) = (0.0, 0.0));
-        self.with_options(|options| options.loss = 0.0);
-        self.with_options(|options| options.duplicate = 0.0);
-        self.with_options(|options| {
+        self.try_options_change(|options| (options.loss, options.duplicate) = (0.0, 0.0));
+        self.try_options_change(|options| options.loss = 0.0);
+        self.try_options_change(|options| options.duplicate = 0.0);
+        self.try_options_change(|options| {
             options.latency = 0;
             options.latency_dist = crate::history::LatencyDistribution::Constant;
         });
@@ -307,8 +315,8 @@ impl<'a> Search<'a> {
         );
     }
 
-    /// Drops final reads. Sets and broadcasts keep one: there the last read decides, and an ordinary one may come too early
-    /// to show everything.
+    /// Drops final reads. Sets and broadcasts keep one, because their last read decides the verdict, and a read during
+    /// the load may come too early to show everything.
     fn drop_final_reads(&mut self) {
         if matches!(
             self.best.options.workload,
@@ -336,11 +344,11 @@ impl<'a> Search<'a> {
     /// Delta debugging: drops ever smaller pieces of a list, from its end, while the rest still fails.
     fn drop_from(&mut self, len: fn(&Script) -> usize, drop_range: fn(&mut Script, usize, usize)) {
         let mut piece = len(&self.best.script);
-        while piece > 0 && !self.exhausted() {
+        while piece > 0 && !self.is_exhausted() {
             let mut end = len(&self.best.script);
             while end > 0 {
                 let start = end.saturating_sub(piece);
-                self.with_script(|script| drop_range(script, start, end));
+                self.try_script_change(|script| drop_range(script, start, end));
                 end = start;
             }
             piece /= 2;
@@ -409,18 +417,18 @@ impl<'a> Search<'a> {
             concurrency,
             ..options.clone()
         };
-        self.accept(options, smaller);
+        self.try_candidate(options, smaller);
     }
 
     /// Replaces a last poll of logs by a final read. It needs no assigned logs, so earlier operations may become
     /// unnecessary.
-    fn poll_at_the_end(&mut self) {
+    fn replace_last_poll(&mut self) {
         let last = self.best.script.operations.last();
         if let Some(worker) = last
             .filter(|last| last.action == Action::Poll)
             .map(|last| last.worker)
         {
-            self.with_script(|script| {
+            self.try_script_change(|script| {
                 script.operations.pop();
                 script.final_reads = vec![worker];
             });
@@ -436,7 +444,7 @@ impl<'a> Search<'a> {
                 _ => continue,
             };
             for part in (0..parts).rev() {
-                self.with_script(|script| match &mut script.operations[index].action {
+                self.try_script_change(|script| match &mut script.operations[index].action {
                     Action::Transact(parts) if parts.len() > 1 => drop(parts.remove(part)),
                     Action::Assign { keys, .. } if keys.len() > 1 => drop(keys.remove(part)),
                     _ => {}
@@ -448,7 +456,7 @@ impl<'a> Search<'a> {
     /// Simplifies values: equal intervals between operations, deltas of 1, a shorter time limit.
     fn simplify(&mut self) {
         if self.best.script.faults.is_empty() {
-            self.with_script(|script| {
+            self.try_script_change(|script| {
                 for (index, operation) in script.operations.iter_mut().enumerate() {
                     operation.at = Duration::from_millis(20 * index as u64);
                 }
@@ -458,7 +466,7 @@ impl<'a> Search<'a> {
         for index in 0..self.best.script.operations.len() {
             if matches!(self.best.script.operations[index].action, Action::Add(delta) if delta != 1)
             {
-                self.with_script(|script| script.operations[index].action = Action::Add(1));
+                self.try_script_change(|script| script.operations[index].action = Action::Add(1));
             }
         }
 
@@ -476,7 +484,7 @@ impl<'a> Search<'a> {
             .map_or(Duration::ZERO, |last| last.at);
         let seconds = end.max(last_fault).as_secs() + 1;
         if seconds < self.best.options.time_limit {
-            self.with_options(|options| options.time_limit = seconds);
+            self.try_options_change(|options| options.time_limit = seconds);
         }
     }
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Request, Time};
 
-use super::counter::{self, Adds, intervals, shown as json_of};
-use super::{Generator, LastRead, Rules};
+use super::counter::{self, Adds, intervals, to_json};
+use super::{ClientView, Generator, Rules};
 use crate::check::finals::{self, Anomaly};
 use crate::check::reads::{MIN_ANSWERS, SERVED_SHARE};
 use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, Validity};
@@ -34,23 +34,27 @@ impl Rules for BoundedCounter {
         }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         counter::request(action)
     }
 
     fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
         let adds = Adds::of(history);
         let sums = adds.acceptable();
-        let of_all = [oversold(history), negative(history), unsold(history)]
-            .into_iter()
-            .flatten()
-            .collect();
+        let history_anomalies = [
+            find_oversale(history),
+            find_negative_read(history),
+            find_unjustified_refusals(history),
+        ]
+        .into_iter()
+        .flatten()
+        .collect();
         let mut finding = finals::finding(
             history,
             Operation::counter,
-            |value| json_of(*value),
+            |value| to_json(*value),
             |value| anomalies(&sums, *value),
-            of_all,
+            history_anomalies,
         );
         finding
             .details
@@ -90,32 +94,33 @@ fn anomalies(sums: &AcceptableSums, value: i128) -> Vec<Anomaly> {
     }]
 }
 
-/// Finds a stock that refuses buyers although there is enough. A single refusal proves nothing: the pieces may be at
-/// another node that cannot be reached or has not sent them yet.
-fn unsold(history: &[Operation]) -> Option<Anomaly> {
-    let came_in = Moves::of(history, |op, delta| {
+/// Finds a group of buyers (all, those at one node, or those of one quantity) of whom too few were served although
+/// there was enough stock. A single refusal proves nothing: the rights may be at another node that cannot be reached or
+/// has not transferred them yet.
+fn find_unjustified_refusals(history: &[Operation]) -> Option<Anomaly> {
+    let restocked = RunningTotal::of(history, |op, delta| {
         (delta > 0 && op.is_ok()).then_some((op.completed, delta))
     });
-    let went_out = Moves::of(history, |op, delta| {
+    let sold = RunningTotal::of(history, |op, delta| {
         (delta < 0 && !op.is_rejected()).then_some((op.invoked, -delta))
     });
 
-    // The buyers who came when there was enough, and those who were served: in total, per node and per quantity.
+    // The number of buyers who came when there was enough, and of those who were served, by group.
     let mut groups: BTreeMap<String, (u32, u32)> = BTreeMap::new();
     for (op, wanted) in history
         .iter()
         .filter_map(|op| Some((op, -i128::from(op.delta()?))))
     {
         let own = if op.is_rejected() { 0 } else { wanted };
-        let left = came_in.until(op.invoked) - (went_out.until(op.completed) - own);
-        if wanted > 0 && left >= wanted && op.answer.is_understood() {
+        let available = restocked.until(op.invoked) - (sold.until(op.completed) - own);
+        if wanted > 0 && available >= wanted && op.answer.is_understood() {
             for group in [
                 String::new(),
                 format!(" at n{}", op.node),
                 format!(" of {wanted}"),
             ] {
-                let (came, served) = groups.entry(group).or_default();
-                *came += 1;
+                let (buyers, served) = groups.entry(group).or_default();
+                *buyers += 1;
                 *served += u32::from(op.is_ok());
             }
         }
@@ -123,16 +128,16 @@ fn unsold(history: &[Operation]) -> Option<Anomaly> {
 
     // Under partitions, kills and loss, the built-in node serves at least 80 %, so one in ten is not a coincidence.
     let mut groups = groups.into_iter();
-    let (group, (came, served)) =
-        groups.find(|(_, (came, served))| *came >= MIN_ANSWERS && served * SERVED_SHARE < *came)?;
+    let (group, (buyers, served)) = groups
+        .find(|(_, (buyers, served))| *buyers >= MIN_ANSWERS && served * SERVED_SHARE < *buyers)?;
     let text =
-        format!("only {served} of {came} buyers{group} were served while there was enough stock");
+        format!("only {served} of {buyers} buyers{group} were served while there was enough stock");
     Some(Anomaly { kind: UNSOLD, text })
 }
 
-/// Finds the first sale whose acknowledgement proves that more was sold than can have come in. Restocking counts from
-/// its invocation, unless it failed.
-fn oversold(history: &[Operation]) -> Option<Anomaly> {
+/// Finds the first sale whose acknowledgement proves that more was sold than can have been restocked. Restocking counts
+/// from its invocation, unless it failed.
+fn find_oversale(history: &[Operation]) -> Option<Anomaly> {
     let mut moves: Vec<_> = history
         .iter()
         .filter_map(|op| Some((op, op.delta()?)))
@@ -163,7 +168,7 @@ fn oversold(history: &[Operation]) -> Option<Anomaly> {
     })
 }
 
-fn negative(history: &[Operation]) -> Option<Anomaly> {
+fn find_negative_read(history: &[Operation]) -> Option<Anomaly> {
     let below = history
         .iter()
         .find_map(|op| Some((op, op.counter().filter(|value| *value < 0)?)));
@@ -174,9 +179,11 @@ fn negative(history: &[Operation]) -> Option<Anomaly> {
 }
 
 /// Quantities in order of time, as running sums.
-struct Moves(Vec<(Time, i128)>);
+struct RunningTotal(Vec<(Time, i128)>);
 
-impl Moves {
+impl RunningTotal {
+    /// Sums up the adds that `quantity` selects. It receives an add with its delta, and returns the time and the
+    /// quantity to count.
     fn of(
         history: &[Operation],
         quantity: impl Fn(&Operation, i64) -> Option<(Time, i64)>,
@@ -194,6 +201,7 @@ impl Moves {
         Self(running.collect())
     }
 
+    /// The total up to and including `at`.
     fn until(&self, at: Time) -> i128 {
         let count = self.0.partition_point(|(moved, _)| *moved <= at);
         count.checked_sub(1).map_or(0, |last| self.0[last].1)

@@ -3,7 +3,7 @@
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{NodeId, Request};
 
-use super::{Generator, LastRead, Rules, set};
+use super::{ClientView, Generator, Rules, set};
 use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Options};
 
@@ -14,7 +14,7 @@ impl Rules for Broadcast {
         generator.element_or_read(Action::Broadcast)
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::Broadcast(message) => {
                 (Request::Broadcast((*message).into()), ReplyShape::Broadcast)
@@ -32,7 +32,7 @@ impl Rules for Broadcast {
         set::reads::check(history)
     }
 
-    /// The neighbours of each node.
+    /// Sends `topology`, with the neighbours of each node.
     fn setup(&self, options: &Options) -> Option<Request> {
         let name = |node: &u16| NodeId::new(format!("n{node}"));
         let neighbours = options.topology.neighbours(options.node_count);

@@ -3,6 +3,8 @@
 //!
 //! A removal covers only what it had seen. So a concurrent addition survives, no addition is lost, and a removed line
 //! does not come back.
+//!
+//! The check builds on `check::ledger`. Each addition and each setting is a *contribution* to its product.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use quipu_maelstrom::{ChangeKind, ReplyShape};
 use quipu_node::{Reply, Request};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{Contribution, Ledger, Presence, Present, View};
 use crate::check::names::{Intent, Removes};
@@ -53,7 +55,7 @@ impl Rules for Cart {
         }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         let (request, kind) = match action {
             Action::AddItem { product, quantity } => (
                 Request::AddItem {
@@ -82,11 +84,17 @@ impl Rules for Cart {
 
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let mut ledger = ledger(incarnations, history);
-        let of_all = std::mem::take(&mut ledger.anomalies);
+        let history_anomalies = std::mem::take(&mut ledger.anomalies);
         let check_read =
             |lines: &Lines| anomalies(history, &ledger, ledger.keys(), lines, View::End);
-        finals::finding(history, shown, |lines| json!(lines), check_read, of_all)
-            .unknown_if(ledger.inconclusive_reason(shows))
+        finals::finding(
+            history,
+            read_lines,
+            |lines| json!(lines),
+            check_read,
+            history_anomalies,
+        )
+        .unknown_if(ledger.inconclusive_reason(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
@@ -95,7 +103,7 @@ impl Rules for Cart {
         let mut check = ReadCheck::new("own-changes");
         let mut nodes: BTreeMap<u16, Present<'_, '_, &str>> = BTreeMap::new();
         for (index, read) in history.iter().enumerate() {
-            if let Some(lines) = shown(read) {
+            if let Some(lines) = read_lines(read) {
                 let present = nodes
                     .entry(read.node)
                     .or_insert_with(|| Present::new(&ledger));
@@ -115,7 +123,7 @@ impl Rules for Cart {
 
 /// The contributions to each product: additions and settings.
 fn ledger<'a>(incarnations: &Incarnations, history: &'a [Operation]) -> Ledger<'a, &'a str> {
-    let asked = |_, op: &'a Operation| {
+    let intent = |_, op: &'a Operation| {
         // A change with quantity 0 need not have a name.
         let names = |quantity: u64| usize::from(quantity > 0)..=1;
         Some(match &op.action {
@@ -143,9 +151,10 @@ fn ledger<'a>(incarnations: &Incarnations, history: &'a [Operation]) -> Ledger<'
             _ => return None,
         })
     };
-    Ledger::new(incarnations, history, asked, shows)
+    Ledger::new(incarnations, history, intent, shows)
 }
 
+/// True if a read has a line for the product.
 fn shows(read: &Operation, product: &&str) -> bool {
     let Outcome::Ok(Reply::Lines(lines)) = &read.outcome else {
         return false;
@@ -153,7 +162,8 @@ fn shows(read: &Operation, product: &&str) -> bool {
     lines.get(*product).is_some_and(|quantity| *quantity > 0)
 }
 
-fn shown(op: &Operation) -> Option<Lines> {
+/// The lines that a successful read returned.
+fn read_lines(op: &Operation) -> Option<Lines> {
     match &op.outcome {
         // A quantity of 0 is the same as no line.
         Outcome::Ok(Reply::Lines(lines)) => {
@@ -171,12 +181,14 @@ fn shown(op: &Operation) -> Option<Lines> {
 /// The acceptable quantities of a product: a sum of additions plus one of the settings.
 #[derive(Default)]
 struct AcceptableQuantities {
-    certain: i128,
-    open: Vec<i64>,
+    /// The sum of the additions that must count.
+    required_sum: i128,
+    /// The additions that may count.
+    optional_adds: Vec<i64>,
     /// The largest setting that must count.
-    min_set: i64,
+    required_setting: i64,
     /// The settings that may count.
-    open_set: Vec<i64>,
+    optional_settings: Vec<i64>,
 }
 
 impl AcceptableQuantities {
@@ -195,10 +207,12 @@ impl AcceptableQuantities {
             };
             let amount = i64::try_from(amount).unwrap_or(i64::MAX);
             match (ledger.presence(made, view), is_setting) {
-                (Presence::Required, false) => acceptable.certain += i128::from(amount),
-                (Presence::Required, true) => acceptable.min_set = acceptable.min_set.max(amount),
-                (Presence::Optional, false) => acceptable.open.push(amount),
-                (Presence::Optional, true) => acceptable.open_set.push(amount),
+                (Presence::Required, false) => acceptable.required_sum += i128::from(amount),
+                (Presence::Required, true) => {
+                    acceptable.required_setting = acceptable.required_setting.max(amount)
+                }
+                (Presence::Optional, false) => acceptable.optional_adds.push(amount),
+                (Presence::Optional, true) => acceptable.optional_settings.push(amount),
                 (Presence::Forbidden, _) => {}
             }
         }
@@ -206,24 +220,28 @@ impl AcceptableQuantities {
     }
 
     fn contains(&self, quantity: i128) -> bool {
-        let sums = AcceptableSums::new(self.certain, &self.open);
-        let larger = self.open_set.iter().filter(|set| **set > self.min_set);
-        let mut settings = larger.chain([&self.min_set]);
+        let sums = AcceptableSums::new(self.required_sum, &self.optional_adds);
+        let larger = self
+            .optional_settings
+            .iter()
+            .filter(|set| **set > self.required_setting);
+        let mut settings = larger.chain([&self.required_setting]);
         settings.any(|set| sums.contains(quantity - i128::from(*set)))
     }
 
+    /// The smallest and the largest acceptable quantity.
     fn range(&self) -> (i128, i128) {
-        let max: i128 = self.open.iter().copied().map(i128::from).sum();
-        let max_set = self
-            .open_set
+        let max: i128 = self.optional_adds.iter().copied().map(i128::from).sum();
+        let max_setting = self
+            .optional_settings
             .iter()
             .copied()
             .max()
             .unwrap_or(0)
-            .max(self.min_set);
+            .max(self.required_setting);
         (
-            self.certain + i128::from(self.min_set),
-            self.certain + max + i128::from(max_set),
+            self.required_sum + i128::from(self.required_setting),
+            self.required_sum + max + i128::from(max_setting),
         )
     }
 }

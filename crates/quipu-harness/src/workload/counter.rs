@@ -1,5 +1,5 @@
-//! `g-counter` and `pn-counter`: all final reads must show acceptable sums, and few enough adds may be indeterminate for a
-//! verdict.
+//! `g-counter` and `pn-counter`: every final read must show an acceptable sum. If too many adds are indeterminate, the
+//! verdict is unknown.
 
 pub(super) mod reads;
 
@@ -7,7 +7,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::Request;
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::are;
@@ -37,7 +37,7 @@ pub fn is_stale_read(kind: &str) -> bool {
 /// A counter.
 pub(super) struct Counter {
     /// True if clients also subtract.
-    pub(super) shrinks: bool,
+    pub(super) can_subtract: bool,
 }
 
 impl Rules for Counter {
@@ -50,14 +50,14 @@ impl Rules for Counter {
                 Action::Read
             };
             // Without subtractions, a third of the operations are adds.
-            if self.does(&action) {
+            if self.allows(&action) {
                 break action;
             }
         }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
-        if self.does(action) {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
+        if self.allows(action) {
             request(action)
         } else {
             None
@@ -114,10 +114,10 @@ impl Rules for Counter {
 
         let details = json!({
             "acceptable": intervals(&acceptable),
-            "final-reads": values.iter().map(|value| shown(*value)).collect::<Vec<_>>(),
+            "final-reads": values.iter().map(|value| to_json(*value)).collect::<Vec<_>>(),
             "errors": wrong
                 .iter()
-                .map(|(op, value)| json!({ "node": format!("n{}", op.node), "process": op.process, "value": shown(*value) }))
+                .map(|(op, value)| json!({ "node": format!("n{}", op.node), "process": op.process, "value": to_json(*value) }))
                 .collect::<Vec<_>>(),
         });
         let kinds = if wrong.is_empty() {
@@ -140,7 +140,7 @@ impl Rules for Counter {
 
     fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut checks = reads::check(history);
-        if !self.shrinks {
+        if !self.can_subtract {
             checks.push(reads::monotonic(history));
         }
         checks
@@ -152,9 +152,9 @@ impl Rules for Counter {
 }
 
 impl Counter {
-    /// True if clients do the operation, provided that it is one on a counter.
-    const fn does(&self, action: &Action) -> bool {
-        self.shrinks || !matches!(action, Action::Add(..0))
+    /// False for a subtraction from a grow-only counter, and true for any other action.
+    const fn allows(&self, action: &Action) -> bool {
+        self.can_subtract || !matches!(action, Action::Add(..0))
     }
 }
 
@@ -167,7 +167,7 @@ pub(super) fn request(action: &Action) -> Option<(Request, ReplyShape)> {
     })
 }
 
-/// The sums that a read may show once all adds of the history have spread.
+/// The sums that a read may show once all adds of the history have been replicated.
 pub(crate) fn acceptable_sums(history: &[Operation]) -> AcceptableSums {
     Adds::of(history).acceptable()
 }
@@ -177,8 +177,8 @@ pub(crate) fn acceptable_sums(history: &[Operation]) -> AcceptableSums {
 pub(super) struct Adds {
     /// Acknowledged adds, which count.
     acknowledged: Vec<i64>,
-    /// Adds without an answer, or with an indefinite error. They may count.
-    open: Vec<i64>,
+    /// Adds without a usable answer: none, a malformed one, or an indefinite error. They may count.
+    unanswered: Vec<i64>,
     /// Adds refused with a definite error. Maelstrom does not trust such errors from counters: these adds may count
     /// too.
     refused: Vec<i64>,
@@ -191,7 +191,7 @@ impl Adds {
             match op.outcome {
                 Outcome::Ok(_) => adds.acknowledged.push(delta),
                 Outcome::Info(_) if op.is_rejected() => adds.refused.push(delta),
-                Outcome::Info(_) => adds.open.push(delta),
+                Outcome::Info(_) => adds.unanswered.push(delta),
                 Outcome::Fail(_) => {}
             }
         }
@@ -202,17 +202,18 @@ impl Adds {
     pub(super) fn acceptable(&self) -> AcceptableSums {
         AcceptableSums::new(
             sum(&self.acknowledged),
-            &[&self.open[..], &self.refused].concat(),
+            &[&self.unanswered[..], &self.refused].concat(),
         )
     }
 
     /// The sums that a final read may show if refused adds never count.
     pub(super) fn acceptable_without_refused(&self) -> AcceptableSums {
-        AcceptableSums::new(sum(&self.acknowledged), &self.open)
+        AcceptableSums::new(sum(&self.acknowledged), &self.unanswered)
     }
 
-    /// Explains why acceptable final reads are inconclusive, if they are: so many adds are indeterminate that the loss of a
-    /// large part of the acknowledged ones would not show.
+    /// Returns the reason why acceptable final reads prove little: so many adds are indeterminate that they could hide
+    /// the loss of many acknowledged ones. Refused adds count as indeterminate only if a final read cannot be explained
+    /// without them.
     pub(super) fn inconclusive_reason(&self, finals: &[i128]) -> Option<String> {
         let without_refused = self.acceptable_without_refused();
         let errors_are_definite = finals.iter().all(|value| without_refused.contains(*value));
@@ -222,37 +223,37 @@ impl Adds {
             &self.refused
         };
 
-        let count = self.open.len() + refused.len();
-        let known = size(&self.acknowledged);
-        let indeterminate = size(&self.open) + size(refused);
-        if count < MIN_INDETERMINATE || indeterminate * INDETERMINATE_FACTOR < known {
+        let count = self.unanswered.len() + refused.len();
+        let acknowledged = magnitude(&self.acknowledged);
+        let indeterminate = magnitude(&self.unanswered) + magnitude(refused);
+        if count < MIN_INDETERMINATE || indeterminate * INDETERMINATE_FACTOR < acknowledged {
             return None;
         }
 
         Some(format!(
             "inconclusive: {count} of {} adds have an unknown outcome; their sum, {indeterminate}, could hide lost adds \
-         of the same size (sum of the acknowledged adds: {known})",
-            self.acknowledged.len() + self.open.len() + self.refused.len(),
+         of the same size (sum of the acknowledged adds: {acknowledged})",
+            self.acknowledged.len() + self.unanswered.len() + self.refused.len(),
         ))
     }
 
     /// The kind of failure, determined by whether missing or repeated adds explain the wrong final reads.
     pub(super) fn kind(&self, finals: &[i128]) -> &'static str {
         let acceptable = self.acceptable();
-        let all = [&self.acknowledged[..], &self.open, &self.refused].concat();
-        let without = AcceptableSums::new(0, &all);
-        // Each add may count once more; the open and refused ones may not have happened at all.
-        let again = [&all[..], &self.open, &self.refused].concat();
-        let repeated = AcceptableSums::new(sum(&self.acknowledged), &again);
+        let all = [&self.acknowledged[..], &self.unanswered, &self.refused].concat();
+        let if_lost = AcceptableSums::new(0, &all);
+        // Each add may count once more; the unanswered and refused ones may not have happened at all.
+        let repeatable = [&all[..], &self.unanswered, &self.refused].concat();
+        let if_repeated = AcceptableSums::new(sum(&self.acknowledged), &repeatable);
 
-        let explain = |sums: &AcceptableSums| {
+        let explains = |sums: &AcceptableSums| {
             finals
                 .iter()
                 .all(|value| acceptable.contains(*value) || sums.contains(*value))
         };
         // A single read does not show whether the other nodes lack the same adds.
         let agree = finals.len() > 1 && finals.windows(2).all(|pair| pair[0] == pair[1]);
-        match (explain(&without), explain(&repeated), agree) {
+        match (explains(&if_lost), explains(&if_repeated), agree) {
             (true, false, true) => LOST,
             (true, false, false) => STALE,
             (false, true, _) => TWICE,
@@ -263,8 +264,8 @@ impl Adds {
     }
 }
 
-/// Final reads are inconclusive if at least this many adds are indeterminate, and a quarter of what was acknowledged could
-/// be missing unnoticed. A few adds without an answer are normal, even in a short run.
+/// Final reads are inconclusive if at least this many adds are indeterminate, and a quarter of what was acknowledged
+/// could be missing unnoticed. A few adds without an answer are normal, even in a short run.
 const MIN_INDETERMINATE: usize = 5;
 const INDETERMINATE_FACTOR: u128 = 4;
 
@@ -273,7 +274,7 @@ fn sum(deltas: &[i64]) -> i128 {
 }
 
 /// The sum of the deltas' magnitudes.
-fn size(deltas: &[i64]) -> u128 {
+fn magnitude(deltas: &[i64]) -> u128 {
     deltas
         .iter()
         .map(|delta| u128::from(delta.unsigned_abs()))
@@ -295,12 +296,12 @@ pub(super) fn intervals(acceptable: &AcceptableSums) -> serde_json::Value {
     acceptable
         .intervals()
         .iter()
-        .map(|(from, to)| [shown(*from), shown(*to)])
+        .map(|(from, to)| [to_json(*from), to_json(*to)])
         .collect::<Vec<_>>()
         .into()
 }
 
 /// A value as JSON. Values beyond 64 bits are written as text, because they would be rounded.
-pub(super) fn shown(value: i128) -> serde_json::Value {
+pub(super) fn to_json(value: i128) -> serde_json::Value {
     i64::try_from(value).map_or_else(|_| json!(value.to_string()), |int| json!(int))
 }

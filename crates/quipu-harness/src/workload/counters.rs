@@ -8,14 +8,14 @@ use quipu_node::nodes::Count;
 use quipu_node::{ErrorKind, Request, Time};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Answer, Operation};
 use crate::text::counted;
 
 const LOST: &str = "lost updates: adds are missing from a final read";
 const INVENTED: &str = "a final read shows more than was added";
-const APART: &str = "final reads of a counter differ";
+const DIVERGED: &str = "final reads of a counter differ";
 
 pub(super) struct Counters;
 
@@ -26,7 +26,7 @@ impl Rules for Counters {
         Action::Count { key, delta }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         let Action::Count { key, delta } = *action else {
             return None;
         };
@@ -38,7 +38,12 @@ impl Rules for Counters {
         let mut anomalies = vec![
             (LOST, found.lost, "acknowledged add", "lost"),
             (INVENTED, found.extra, "add", "invented"),
-            (APART, found.diverged, "counter", "different at the nodes"),
+            (
+                DIVERGED,
+                found.diverged,
+                "counter",
+                "different at the nodes",
+            ),
         ];
         anomalies.retain(|(_, count, ..)| *count > 0);
         let kinds: Vec<_> = anomalies.iter().map(|(kind, ..)| *kind).collect();
@@ -97,7 +102,7 @@ impl Rules for Counters {
         }
     }
 
-    fn next_final_read(&self, client: &LastRead) -> Option<Action> {
+    fn next_final_read(&self, client: &ClientView) -> Option<Action> {
         client
             .key
             .and_then(|key| key.checked_sub(1))
@@ -118,13 +123,13 @@ impl Rules for Counters {
 /// All adds of a history have the same amount, 1 or -1, so a counter's value shows the number of adds that it contains.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counted {
-    /// Operations done. The final reads do not count.
+    /// Operations that succeeded, without the final reads.
     pub accepted: u64,
-    /// Operations that were certainly not done, for another reason than an empty counter.
+    /// Operations that definitely failed, for another reason than an empty counter.
     pub failed: u64,
     /// Operations refused because nothing was left.
     pub empty: u64,
-    /// Operations with an outcome that the client does not know.
+    /// Indeterminate operations.
     pub unknown: u64,
     /// Acknowledged adds that are missing in the final values.
     pub lost: u64,
@@ -136,7 +141,7 @@ pub struct Counted {
     pub oversold: u64,
     /// Units of stock left at the end.
     pub left: u64,
-    /// Reads done.
+    /// Successful reads, without the final ones.
     pub reads: u64,
     /// Reads that lack an add which was acknowledged, to any client, before they began.
     pub stale: u64,
@@ -154,14 +159,15 @@ impl Counted {
         let mut counted = Self::default();
         let mut load: Vec<&Operation> = history.iter().filter(|op| !op.is_final).collect();
         load.sort_by_key(|op| op.completed);
-        let sums = counted.count(&load);
+        let sums = counted.count_outcomes(&load);
         counted.compare_finals(history, stock, &sums);
         counted.check_staleness(&load, stock, client);
         counted
     }
 
-    /// Counts the outcomes. Returns the acknowledged and the unknown change of each counter.
-    fn count(&mut self, load: &[&Operation]) -> BTreeMap<u64, (i64, i64)> {
+    /// Counts the outcomes. Returns for each counter the sum of its acknowledged deltas, and that of its indeterminate
+    /// ones.
+    fn count_outcomes(&mut self, load: &[&Operation]) -> BTreeMap<u64, (i64, i64)> {
         let mut sums: BTreeMap<u64, (i64, i64)> = BTreeMap::new();
         for op in load {
             let Some((key, delta)) = op.count() else {
@@ -195,7 +201,11 @@ impl Counted {
         }
 
         let mut seen: BTreeMap<u64, Vec<i64>> = BTreeMap::new();
-        for (key, value) in history.iter().filter(|op| op.is_final).filter_map(shown) {
+        for (key, value) in history
+            .iter()
+            .filter(|op| op.is_final)
+            .filter_map(key_and_value)
+        {
             seen.entry(key).or_default().push(value);
         }
         for (key, values) in seen {
@@ -233,13 +243,13 @@ impl Counted {
 
         let mut seen: BTreeMap<(u32, u64), Vec<Seen>> = BTreeMap::new();
         for op in load {
-            let (Some((key, value)), Some((_, delta))) = (shown(op), op.count()) else {
+            let (Some((key, value)), Some((_, delta))) = (key_and_value(op), op.count()) else {
                 continue;
             };
             let seen = seen.entry((client(op), key)).or_default();
             // A client may have several open operations, whose answers overtake each other.
             let before = seen.partition_point(|earlier| earlier.at <= op.invoked);
-            let known = before
+            let seen_before = before
                 .checked_sub(1)
                 .map(|last| seen[last])
                 .unwrap_or_default();
@@ -260,18 +270,18 @@ impl Counted {
             }
 
             self.reads += 1;
-            self.backwards += u64::from(value < known.by_read);
-            self.own_adds_missed += u64::from(value < known.by_own_add);
+            self.backwards += u64::from(value < seen_before.by_read);
+            self.own_adds_missed += u64::from(value < seen_before.by_own_add);
             let times = acknowledged.get(&key).map_or(&[][..], Vec::as_slice);
             let before = times.partition_point(|time| *time <= op.invoked);
-            let has = usize::try_from(value - stock).unwrap_or(0);
-            let missed = if has < before {
-                op.invoked.since(times[has])
+            let adds_shown = usize::try_from(value - stock).unwrap_or(0);
+            let age = if adds_shown < before {
+                op.invoked.since(times[adds_shown])
             } else {
                 Duration::ZERO
             };
-            self.stale += u64::from(has < before);
-            self.staleness.push(missed);
+            self.stale += u64::from(adds_shown < before);
+            self.staleness.push(age);
         }
         self.staleness.sort_unstable();
     }
@@ -285,8 +295,9 @@ struct Seen {
     by_own_add: i64,
 }
 
-/// The counter and the value that the answer shows, if there is one.
-fn shown(op: &Operation) -> Option<(u64, i64)> {
+/// The key of an operation's counter, and the value in its reply. A value beyond 64 bits is replaced by a large one
+/// that leaves room for arithmetic.
+fn key_and_value(op: &Operation) -> Option<(u64, i64)> {
     let value = op.counter()?;
     let value = i64::try_from(value).unwrap_or(if value < 0 {
         i64::MIN / 4
@@ -344,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn an_add_of_unknown_outcome_may_be_there_or_not() {
+    fn an_indeterminate_add_may_or_may_not_count() {
         let unknown = Operation {
             outcome: Outcome::Info("lost".into()),
             ..op(0, 1, (0, 10), 0)
@@ -398,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_disagree_in_the_end_are_noticed() {
+    fn differing_final_reads_count_as_diverged() {
         let history = [
             op(0, 1, (0, 10), 1),
             final_read(0),

@@ -4,7 +4,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::{are, counted};
@@ -25,7 +25,7 @@ impl Rules for Echo {
     fn draw(&self, generator: &mut Generator) -> Action {
         // The ending is drawn in any case, so that the draws do not depend on `strict`.
         let ending = generator
-            .details
+            .detail_rng
             .pick(&ENDINGS)
             .copied()
             .unwrap_or_default();
@@ -33,7 +33,7 @@ impl Rules for Echo {
         Action::Echo(format!("Please echo {}{ending}", generator.rng.below(128)))
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         let Action::Echo(text) = action else {
             return None;
         };
@@ -78,7 +78,7 @@ impl Rules for Echo {
     }
 }
 
-/// The difference between an echo and its request, if any.
+/// Describes an echo that differs from its request, or that got no successful reply. An interrupted one does not count.
 fn error(op: &Operation) -> Option<String> {
     let Action::Echo(sent) = &op.action else {
         return None;

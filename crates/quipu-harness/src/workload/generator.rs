@@ -1,9 +1,9 @@
-//! Generates the operations of each workload.
+//! The random source of operations, with the state that workloads need to draw them, and helpers for the values drawn.
 
 use quipu_maelstrom::to_json;
 use quipu_node::{Rng, Value};
 
-use super::{LastRead, rules};
+use super::{ClientView, rules};
 use crate::history::{Action, Delivery, Options, Workload};
 use crate::zipf::Zipf;
 
@@ -19,11 +19,11 @@ pub(crate) struct Generator {
     /// True if echoes contain more than plain letters.
     pub(crate) strict: bool,
     /// Draws gaps between elements and endings of echoes, independently of the mix of operations.
-    pub(crate) details: Rng,
-    /// Number of unique values made so far.
-    pub(crate) made: u64,
+    pub(crate) detail_rng: Rng,
+    /// Number of results of [`Generator::next_number`] so far.
+    pub(crate) number_count: u64,
     /// Number of requests to take a job so far.
-    pub(crate) taken: u64,
+    pub(crate) dequeue_count: u64,
     /// The delivery guarantee of the queue.
     pub(crate) delivery: Delivery,
     /// The last value drawn for a register.
@@ -61,16 +61,16 @@ impl Generator {
             delivery,
             ..
         } = *options;
-        let details = rng.clone().fork();
+        let detail_rng = rng.clone().fork();
         let keys = Keys::new(options);
         let popularity = Zipf::new(options.key_count, options.skew);
         Self {
             workload,
             strict,
-            details,
+            detail_rng,
             rng,
-            made: 0,
-            taken: 0,
+            number_count: 0,
+            dequeue_count: 0,
             delivery,
             last_value: 0,
             keys,
@@ -81,8 +81,8 @@ impl Generator {
         }
     }
 
-    /// The next operation, for a client with this last read.
-    pub(crate) fn next_action(&mut self, client: &LastRead) -> Action {
+    /// Draws the next operation of a client with this view.
+    pub(crate) fn next_action(&mut self, client: &ClientView) -> Action {
         rules(self.workload).draw_for(client, self)
     }
 
@@ -91,7 +91,7 @@ impl Generator {
         self.popularity.draw(&mut self.rng)
     }
 
-    /// A number to add to a counter.
+    /// Draws a number to add to a counter, from `-max_delta` to `max_delta - 1`.
     pub(crate) fn delta(&mut self) -> i64 {
         let draw = self.rng.below(2 * self.max_delta);
         draw.cast_signed() - self.max_delta.cast_signed()
@@ -109,16 +109,16 @@ impl Generator {
     /// The next element of a set that only grows. Some numbers are left out at random. Without gaps, a node could store
     /// only the highest element and report all numbers up to it.
     fn next_element(&mut self) -> u64 {
-        if self.details.below(GAP_EVERY) == 0 {
+        if self.detail_rng.below(GAP_EVERY) == 0 {
             self.next_number();
         }
         self.next_number()
     }
 
-    /// A number that was not drawn before.
+    /// Returns the next unique number, counting from 0.
     pub(crate) const fn next_number(&mut self) -> u64 {
-        self.made += 1;
-        self.made - 1
+        self.number_count += 1;
+        self.number_count - 1
     }
 }
 
@@ -142,7 +142,8 @@ impl Keys {
         self.in_use.iter().map(|(key, _)| *key)
     }
 
-    /// A random key, and a value that was not yet written to it.
+    /// Draws a key, and returns it with a value that was not yet written to it. A key that has reached its number of
+    /// writes is first replaced by a new one.
     pub(crate) fn draw_write(&mut self, rng: &mut Rng) -> (u64, u64) {
         let slot = self.draw_slot(rng);
         let entry = &mut self.in_use[slot];
@@ -154,8 +155,8 @@ impl Keys {
         *entry
     }
 
-    /// Each slot is drawn twice as often as the one before it, as in Maelstrom. Of many slots, only the last ones
-    /// are drawn.
+    /// Draws an index into `in_use`. Each is twice as likely as the one before it, as in Maelstrom. Only the last 32
+    /// can be drawn.
     fn draw_slot(&self, rng: &mut Rng) -> usize {
         let slots = self.in_use.len().min(32);
         let draw = 1 + rng.below((1 << slots) - 1);
@@ -168,19 +169,19 @@ pub(crate) fn element_of(value: &Value) -> Option<u64> {
     value.as_int().and_then(|int| u64::try_from(int).ok())
 }
 
-/// Puts the reason in front of a sentence about wrong values, if the nodes show values that are not integers.
-pub(crate) fn with_other_type<'a>(
+/// Prefixes a sentence about a failure with [`describe_type_mismatch`] of the first value in `shown` that has one.
+pub(crate) fn with_type_mismatch<'a>(
     sentence: String,
     shown: impl IntoIterator<Item = &'a Value>,
 ) -> String {
-    match shown.into_iter().find_map(other_type) {
+    match shown.into_iter().find_map(describe_type_mismatch) {
         Some(reason) => format!("{reason}; {sentence}"),
         None => sentence,
     }
 }
 
-/// Explains a value that no client writes, because it is not an integer.
-pub(crate) fn other_type(shown: &Value) -> Option<String> {
+/// Describes a value that no client can have written, because it is neither an integer nor null.
+pub(crate) fn describe_type_mismatch(shown: &Value) -> Option<String> {
     if matches!(shown, Value::Null | Value::Int(_)) {
         return None;
     }
@@ -205,7 +206,7 @@ mod tests {
         };
         let mut generator = Generator::new(&options, Rng::new(1));
         let deltas: Vec<i64> = (0..100)
-            .filter_map(|_| match generator.next_action(&LastRead::default()) {
+            .filter_map(|_| match generator.next_action(&ClientView::default()) {
                 Action::Add(delta) => Some(delta),
                 _ => None,
             })

@@ -1,4 +1,6 @@
 //! The goals of each challenge: the demands of its text, including those that Maelstrom does not check.
+//!
+//! A [`Goal`] pairs a demand with a measurement of the run. Some goals only report a number, and have no verdict.
 
 mod counter;
 
@@ -31,13 +33,13 @@ pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
         checked,
     };
     let mut goals = match options.extra_run {
-        None => meter.of_maelstrom(),
-        Some(ExtraRun::Restarts) => vec![meter.stateless()],
-        Some(ExtraRun::StaleReads) => meter.fresh(),
+        None => meter.maelstrom_goals(),
+        Some(ExtraRun::Restarts) => vec![meter.restart_goal()],
+        Some(ExtraRun::StaleReads) => meter.stale_read_goals(),
         Some(ExtraRun::DirtyReads) => vec![meter.committed_reads()],
     };
-    goals.extend(meter.of_workload());
-    goals.extend(meter.of_challenge(challenge));
+    goals.extend(meter.workload_goals());
+    goals.extend(meter.challenge_goals(challenge));
     checked.require(goals);
 }
 
@@ -50,7 +52,7 @@ struct Meter<'a> {
 
 impl Meter<'_> {
     /// The goals that Maelstrom checks too.
-    fn of_maelstrom(&self) -> Vec<Goal> {
+    fn maelstrom_goals(&self) -> Vec<Goal> {
         let all = self.checked.stats.all;
         let finding = self.checked.workload();
         let succeeded = format!("{} of {} operations ok", all.ok, all.total());
@@ -102,7 +104,7 @@ impl Meter<'_> {
             ),
             Workload::GCounter => (
                 "final reads show the sum of the adds".into(),
-                self.wrong_finals(),
+                self.describe_wrong_finals(),
             ),
             Workload::Kafka => (
                 "no message is lost or reordered".into(),
@@ -131,24 +133,25 @@ impl Meter<'_> {
     }
 
     /// The further goals that all challenges of a workload share.
-    fn of_workload(&self) -> Vec<Goal> {
-        let answered = || self.adopt(FINAL_READS_PRESENT, "every node answers its final reads");
+    fn workload_goals(&self) -> Vec<Goal> {
+        let answered =
+            || self.goal_from_check(FINAL_READS_PRESENT, "every node answers its final reads");
         let mut goals = match self.options.workload {
             Workload::Broadcast | Workload::GCounter => vec![answered()],
             Workload::Kafka => vec![
                 answered(),
-                self.adopt(COMMITTED_OFFSETS, "listed offsets were committed"),
-                self.adopt(COMMITS_KEPT, "committed offsets are kept"),
+                self.goal_from_check(COMMITTED_OFFSETS, "listed offsets were committed"),
+                self.goal_from_check(COMMITS_KEPT, "committed offsets are kept"),
             ],
             _ => Vec::new(),
         };
         goals.extend(match self.options.workload {
             _ if self.options.node_count == 1 => None,
             Workload::Kafka => {
-                Some(self.adopt(COMMITS_SHARED, "committed offsets reach all nodes"))
+                Some(self.goal_from_check(COMMITS_SHARED, "committed offsets reach all nodes"))
             }
             Workload::TxnRwRegister if self.options.extra_run.is_none() => {
-                Some(self.adopt(REPLICATION, "writes reach all nodes"))
+                Some(self.goal_from_check(REPLICATION, "writes reach all nodes"))
             }
             _ => None,
         });
@@ -156,7 +159,7 @@ impl Meter<'_> {
     }
 
     /// The goals that only this challenge has.
-    fn of_challenge(&self, challenge: Challenge) -> Vec<Goal> {
+    fn challenge_goals(&self, challenge: Challenge) -> Vec<Goal> {
         let efficient = |messages, median_ms, maximum_ms| {
             vec![
                 self.messages_per_operation(Some(messages)),
@@ -167,7 +170,7 @@ impl Meter<'_> {
 
         match challenge {
             Challenge::SingleNodeBroadcast => {
-                vec![self.adopt("read-your-writes", "a read lists all values received")]
+                vec![self.goal_from_check("read-your-writes", "a read lists all values received")]
             }
             Challenge::MultiNodeBroadcast => {
                 let latency =
@@ -182,13 +185,14 @@ impl Meter<'_> {
             Challenge::LowTrafficBroadcast if self.options.nemesis.is_empty() => {
                 efficient(20.0, 1000, 2000)
             }
-            Challenge::Counter => self.store().into_iter().collect(),
+            Challenge::Counter => self.store_goal().into_iter().collect(),
             Challenge::EfficientLog => {
                 let failure = quipu_node::KvError::PreconditionFailed.to_string();
                 let is_failure = |event: &TraceEvent| {
                     matches!(event.from, Endpoint::Service(_)) && event.label == failure
                 };
-                let failures = self.count("failed-cas", "failed compare-and-swaps", &is_failure);
+                let failures =
+                    self.message_count("failed-cas", "failed compare-and-swaps", &is_failure);
                 [self.messages_per_operation(None)]
                     .into_iter()
                     .chain(failures)
@@ -196,7 +200,7 @@ impl Meter<'_> {
             }
             Challenge::SingleNodeTransactions => {
                 vec![
-                    self.adopt_if_listed(
+                    self.goal_from_violations(
                         ABSENT_REGISTERS,
                         "a missing key reads as null",
                         "wrong read",
@@ -209,8 +213,8 @@ impl Meter<'_> {
         }
     }
 
-    /// Makes an additional check a goal. The result is unknown if the check had nothing to examine.
-    fn adopt(&self, name: &'static str, demand: &str) -> Goal {
+    /// Turns the read check `name` into a goal. The goal is unmeasured if the check had nothing to examine.
+    fn goal_from_check(&self, name: &'static str, demand: &str) -> Goal {
         match self
             .checked
             .reads
@@ -235,8 +239,8 @@ impl Meter<'_> {
         }
     }
 
-    /// Makes an additional check a goal, if the check is listed only when it fails. `noun` names a violation.
-    fn adopt_if_listed(&self, name: &'static str, demand: &str, noun: &str) -> Goal {
+    /// Turns the read check `name`, which is present only if it has violations, into a goal. `noun` names a violation.
+    fn goal_from_violations(&self, name: &'static str, demand: &str, noun: &str) -> Goal {
         let check = self.checked.reads.iter().find(|check| check.name == name);
         let violations = check.map_or(0, |check| check.violations);
         Goal::new(
@@ -247,6 +251,7 @@ impl Meter<'_> {
         )
     }
 
+    /// The goal of [`ExtraRun::DirtyReads`]: the workload's check passes.
     fn committed_reads(&self) -> Goal {
         let finding = self.checked.workload();
         let demand = "reads stay committed when messages are reordered";
@@ -259,14 +264,14 @@ impl Meter<'_> {
     }
 
     fn write_cycles(&self) -> Goal {
-        self.adopt_if_listed(
+        self.goal_from_violations(
             WRITE_CYCLES,
             "transactions do not interleave their writes (G0)",
             "cycle",
         )
     }
 
-    /// A node that answers reads from its own data can do so during a partition.
+    /// The goal that every read succeeds. A node that answers reads from its own data can do so during a partition.
     fn reads_served(&self) -> Goal {
         let reads = self
             .checked
@@ -285,7 +290,8 @@ impl Meter<'_> {
         )
     }
 
-    /// Maelstrom's `:net :servers :msgs-per-op`.
+    /// The goal that Maelstrom's `:net :servers :msgs-per-op` is below `limit`. Without a limit, it only reports the
+    /// value.
     fn messages_per_operation(&self, limit: Option<f64>) -> Goal {
         const NAME: &str = "messages-per-operation";
         let below = limit
@@ -303,7 +309,8 @@ impl Meter<'_> {
         }
     }
 
-    /// A quantile of Maelstrom's `:stable-latencies`: the time after which no read misses a value.
+    /// The goal that the quantile `share` of Maelstrom's `:stable-latencies` is below a limit. A value's stable latency
+    /// is the time after which no read misses it.
     fn stable_latency(
         &self,
         name: &'static str,
@@ -331,7 +338,7 @@ impl Meter<'_> {
     /// Reports the largest message between nodes, which shows whether they send their whole state.
     fn message_size(&self) -> Option<Goal> {
         let between_nodes = self
-            .sent()
+            .sent_messages()
             .filter(|event| !event.from.is_client() && !event.to.is_client());
         let bytes = between_nodes
             .filter_map(|event| self.run.bodies.get(event.id))
@@ -350,14 +357,17 @@ impl Meter<'_> {
         })
     }
 
-    /// Reports the number of some messages. `None` if messages were not recorded.
-    fn count(
+    /// Reports the number of sent messages that `is_counted` selects. `None` if messages were not recorded.
+    fn message_count(
         &self,
         name: &'static str,
         description: &str,
         is_counted: &dyn Fn(&TraceEvent) -> bool,
     ) -> Option<Goal> {
-        let count = self.sent().filter(|event| is_counted(event)).count();
+        let count = self
+            .sent_messages()
+            .filter(|event| is_counted(event))
+            .count();
         let goal = Goal {
             value: Some(count as f64),
             ..Goal::new(name, description, count.to_string(), None)
@@ -365,7 +375,7 @@ impl Meter<'_> {
         (!self.run.trace.is_empty()).then_some(goal)
     }
 
-    fn sent(&self) -> impl Iterator<Item = &TraceEvent> {
+    fn sent_messages(&self) -> impl Iterator<Item = &TraceEvent> {
         self.run
             .trace
             .iter()

@@ -1,8 +1,8 @@
 //! `kafka`: logs by key. Clients append messages, poll them in order, and commit how far they have read.
 //!
-//! Operations and keys are drawn as in Maelstrom, with two differences. A client without logs first gets some, because
-//! its polls would return nothing. Clients crash after a number of operations, not after a time, so that short runs have
-//! crashes too.
+//! Operations and keys are drawn as in Maelstrom, with two differences. A client without logs is first assigned some,
+//! because its polls would return nothing. Clients crash after a number of operations, not after a time, so that short
+//! runs have crashes too.
 
 mod commits;
 mod offsets;
@@ -15,7 +15,9 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{LogRequest, Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, element_of, probe_keys, with_last_reads, with_other_type};
+use super::{
+    ClientView, Generator, Rules, element_of, probe_keys, with_client_views, with_type_mismatch,
+};
 use crate::check::{Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
 use crate::text::counted;
@@ -49,7 +51,7 @@ impl Rules for Kafka {
         }
     }
 
-    fn draw_for(&self, client: &LastRead, generator: &mut Generator) -> Action {
+    fn draw_for(&self, client: &ClientView, generator: &mut Generator) -> Action {
         if client.consumer.next.is_empty() {
             assign(generator, false)
         } else if client.consumer.uncommitted.is_empty() {
@@ -59,7 +61,7 @@ impl Rules for Kafka {
         }
     }
 
-    fn request(&self, action: &Action, client: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, client: &ClientView) -> Option<(Request, ReplyShape)> {
         let consumer = &client.consumer;
         Some(match action {
             Action::Send { key, message } => {
@@ -96,11 +98,13 @@ impl Rules for Kafka {
         let (report, numbers) = check(history);
         let describe = |found: &log::Finding| describe(found, &numbers);
         let has = |anomaly| report.findings.iter().any(|found| found.anomaly == anomaly);
-        let is_wrong = |anomaly| anomaly != Anomaly::UncommittedOffset;
+        // `check_reads` reports offsets that were never committed.
+        let is_violation = |anomaly| anomaly != Anomaly::UncommittedOffset;
 
         // Without a poll at the end, nobody knows what the logs contain.
-        let was_read = was_read(history);
-        let counts = |anomaly| is_wrong(anomaly) && (was_read || anomaly != Anomaly::Unseen);
+        let was_polled_at_end = was_polled_at_end(history);
+        let counts =
+            |anomaly| is_violation(anomaly) && (was_polled_at_end || anomaly != Anomaly::Unseen);
         let mut found: Vec<_> = report
             .findings
             .iter()
@@ -123,17 +127,17 @@ impl Rules for Kafka {
                     Some(format!("{}; {more}", describe(first))),
                 )
             }
-            None if !was_read => (
+            None if !was_polled_at_end => (
                 Validity::Unknown,
                 Some("no client could read the logs at the end".into()),
             ),
-            None if !history.iter().any(|op| sent(op).is_some()) => {
+            None if !history.iter().any(|op| sent_offset(op).is_some()) => {
                 (Validity::Unknown, Some("no message was sent".into()))
             }
             None => (Validity::Valid, None),
         };
-        let sentence =
-            sentence.map(|sentence| with_other_type(sentence, history.iter().flat_map(contents)));
+        let sentence = sentence
+            .map(|sentence| with_type_mismatch(sentence, history.iter().flat_map(contents)));
 
         let kinds = found.iter().map(|found| kind(found.anomaly)).collect();
         let details = json!({
@@ -153,7 +157,12 @@ impl Rules for Kafka {
         let maelstrom = if has(Anomaly::UnsentMessage) {
             Validity::Unknown
         } else {
-            Validity::of(!report.findings.iter().any(|found| is_wrong(found.anomaly)))
+            Validity::of(
+                !report
+                    .findings
+                    .iter()
+                    .any(|found| is_violation(found.anomaly)),
+            )
         };
 
         let polls = found
@@ -213,9 +222,10 @@ impl Rules for Kafka {
             .collect()
     }
 
+    /// Polls all logs from the beginning, up to the highest offset that any reply has named.
     fn final_read(&self, history: &[Operation]) -> Action {
         let mut ends: BTreeMap<u64, u64> = BTreeMap::new();
-        let mut reaches = |key, offset: Offset| {
+        let mut extend_to = |key, offset: Offset| {
             // Polls begin at 0, so they never reach a negative offset.
             let offset = u64::try_from(offset.max(0)).unwrap_or(u64::MAX);
             let end = ends.entry(key).or_default();
@@ -223,19 +233,20 @@ impl Rules for Kafka {
         };
 
         for op in history {
-            if let (Action::Send { key, .. }, Some(offset)) = (&op.action, sent(op)) {
-                reaches(*key, offset);
+            if let (Action::Send { key, .. }, Some(offset)) = (&op.action, sent_offset(op)) {
+                extend_to(*key, offset);
             }
             for (key, messages) in polled(op) {
                 for (offset, _) in messages {
-                    reaches(key, offset);
+                    extend_to(key, offset);
                 }
             }
         }
         Action::PollAll(ends)
     }
 
-    fn next_final_read(&self, client: &LastRead) -> Option<Action> {
+    /// Polls again while a log has not been read up to its end, unless too many polls in a row were empty.
+    fn next_final_read(&self, client: &ClientView) -> Option<Action> {
         let Consumer {
             next,
             ends,
@@ -253,7 +264,7 @@ impl Rules for Kafka {
         matches!(action, Action::Assign { .. })
     }
 
-    fn takes_custom(&self, kind: &str) -> bool {
+    fn accepts_custom_reply(&self, kind: &str) -> bool {
         // These replies contain offsets, which may be any integers.
         ["send_ok", "poll_ok", "list_committed_offsets_ok"].contains(&kind)
     }
@@ -273,7 +284,7 @@ fn assign(generator: &mut Generator, crashed: bool) -> Action {
     }
 }
 
-/// The logs that a client reads.
+/// A client's position in the logs that are assigned to it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Consumer {
     /// The next offset of each assigned log.
@@ -315,6 +326,7 @@ impl Consumer {
         }
     }
 
+    /// Moves past the messages that a poll returned, and marks their offsets for the next commit.
     fn advance(&mut self, reply: &Reply) {
         self.empty_polls += 1;
         for (key, messages) in offsets::polled(reply) {
@@ -331,8 +343,8 @@ impl Consumer {
     }
 }
 
-/// True if a client could poll all logs at the end.
-fn was_read(history: &[Operation]) -> bool {
+/// True if the last final poll of some worker succeeded.
+fn was_polled_at_end(history: &[Operation]) -> bool {
     let finals = history
         .iter()
         .filter(|op| op.is_final && !matches!(op.action, Action::Assign { .. }));
@@ -341,7 +353,7 @@ fn was_read(history: &[Operation]) -> bool {
 }
 
 /// The offset that a successful send got.
-fn sent(op: &Operation) -> Option<Offset> {
+fn sent_offset(op: &Operation) -> Option<Offset> {
     match (&op.action, &op.outcome) {
         (Action::Send { .. }, Outcome::Ok(reply)) => offsets::sent(reply),
         _ => None,
@@ -364,17 +376,19 @@ fn contents(op: &Operation) -> impl Iterator<Item = &Value> {
         .map(|(_, message)| message)
 }
 
-fn signed(message: u64) -> i64 {
+/// Converts a message to the checker's type. -1 stands for a message that no client sends.
+fn to_checker_value(message: u64) -> i64 {
     i64::try_from(message).unwrap_or(-1)
 }
 
-/// Checks a history. The findings name its operations, and numbers instead of offsets.
+/// Checks a history with the log checker. The findings contain indices into `history`, and offsets as renumbered by the
+/// returned [`Numbers`].
 fn check(history: &[Operation]) -> (Report, Numbers) {
     let numbers = Numbers::of(history.iter().flat_map(known_offsets).collect());
     let mut operations = Vec::new();
     let mut entries = Vec::new();
-    for (index, (op, client)) in with_last_reads(history).enumerate() {
-        for (action, is_local) in actions(op, &client, &numbers) {
+    for (index, (op, client)) in with_client_views(history).enumerate() {
+        for (action, is_local) in checker_actions(op, &client, &numbers) {
             let completion = match op.outcome {
                 Outcome::Info(_) => Completion::Indeterminate,
                 Outcome::Fail(_) if !is_local => Completion::Failed,
@@ -419,7 +433,11 @@ fn known_offsets(op: &Operation) -> Vec<Offset> {
 
 /// Converts an operation to the checker's actions. The flag is true for an action of the client alone, which happens
 /// whatever the node answers.
-fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Action, bool)> {
+fn checker_actions(
+    op: &Operation,
+    client: &ClientView,
+    numbers: &Numbers,
+) -> Vec<(log::Action, bool)> {
     let numbered = |offsets: &BTreeMap<u64, Offset>| {
         offsets
             .iter()
@@ -431,7 +449,7 @@ fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Ac
             // Anything but a number that a client can send counts as a message that nobody sent.
             Message {
                 offset: numbers.number(offset),
-                value: element_of(message).map_or(-1, signed),
+                value: element_of(message).map_or(-1, to_checker_value),
             }
         };
         let log =
@@ -443,11 +461,11 @@ fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Ac
 
     match &op.action {
         Action::Send { key, message } => {
-            let offset = sent(op).map(|offset| numbers.number(offset));
+            let offset = sent_offset(op).map(|offset| numbers.number(offset));
             vec![(
                 log::Action::Send {
                     key: *key,
-                    value: signed(*message),
+                    value: to_checker_value(*message),
                     offset,
                 },
                 false,

@@ -1,21 +1,26 @@
-//! The last read of a client, which some operations build on.
+//! The state that a client keeps between operations, such as its last read. Later requests build on it.
 
 use std::collections::BTreeMap;
 
 use quipu_node::{Reply, Value};
 
-use super::lock::held;
+use super::lock::held_token;
 use super::queue::Jobs;
 use super::{Consumer, element_of};
 use crate::history::{Action, Operation, Outcome};
 
-/// The last read of a client. A client that gives up on an operation is replaced by one that has read nothing.
+/// A client's knowledge from its earlier operations. Each workload uses only some of the fields.
+///
+/// An indeterminate operation resets everything except the worker and its jobs.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct LastRead {
+pub(crate) struct ClientView {
+    /// The context of the last read of a multi-value register.
     context: Option<Value>,
+    /// The values of that read.
     values: Vec<u64>,
+    /// The number of characters in the last read of a text, minus those that the client has deleted since.
     length: u64,
-    /// The last of many counters that was read.
+    /// The key of the last operation in the workload `counters`.
     pub(crate) key: Option<u64>,
     /// The logs that the client reads.
     pub(crate) consumer: Consumer,
@@ -23,13 +28,13 @@ pub(crate) struct LastRead {
     pub(crate) worker: u32,
     /// The jobs of the worker.
     pub(crate) jobs: Jobs,
-    /// The token of the lock that the client holds.
+    /// The token of the lock, if the last operation has taken it.
     pub(crate) token: Option<u64>,
 }
 
-impl LastRead {
-    /// The last read of a worker's first client.
-    pub(crate) fn of(worker: u32) -> Self {
+impl ClientView {
+    /// Creates the view of a worker's first client.
+    pub(crate) fn new(worker: u32) -> Self {
         Self {
             worker,
             ..Self::default()
@@ -42,7 +47,7 @@ impl LastRead {
             self.forget();
         }
         self.jobs.record(action, outcome);
-        self.token = held(action, outcome);
+        self.token = held_token(action, outcome);
         if let Action::Count { key, .. } = action {
             self.key = Some(*key);
         }
@@ -56,9 +61,9 @@ impl LastRead {
                 self.context = Some(context.clone());
                 self.values = values.iter().filter_map(element_of).collect();
             }
-            Outcome::Ok(Reply::Text(text)) => self.length = count(text),
+            Outcome::Ok(Reply::Text(text)) => self.length = char_count(text),
             Outcome::Ok(Reply::Deleted(text)) => {
-                self.length = self.length.saturating_sub(count(text));
+                self.length = self.length.saturating_sub(char_count(text));
             }
             Outcome::Info(_) => self.forget(),
             Outcome::Ok(_) => {}
@@ -69,7 +74,7 @@ impl LastRead {
     fn forget(&mut self) {
         *self = Self {
             jobs: std::mem::take(&mut self.jobs),
-            ..Self::of(self.worker)
+            ..Self::new(self.worker)
         };
     }
 
@@ -89,24 +94,24 @@ impl LastRead {
     }
 
     /// `length`, limited to the number of characters after `position`.
-    pub(crate) fn at_most(&self, position: u64, length: u64) -> u64 {
+    pub(crate) fn clamp_length(&self, position: u64, length: u64) -> u64 {
         length.min(self.length.saturating_sub(position))
     }
 }
 
-/// Pairs each operation of a history with the last read of its client before the operation.
-pub(crate) fn with_last_reads(
+/// Pairs each operation of a history with its client's view before the operation.
+pub(crate) fn with_client_views(
     history: &[Operation],
-) -> impl Iterator<Item = (&Operation, LastRead)> {
-    let mut workers: BTreeMap<u32, LastRead> = BTreeMap::new();
+) -> impl Iterator<Item = (&Operation, ClientView)> {
+    let mut workers: BTreeMap<u32, ClientView> = BTreeMap::new();
     history.iter().map(move |op| {
-        let last_read = workers.entry(op.worker).or_default();
-        let before = last_read.clone();
-        last_read.record(&op.action, &op.outcome);
+        let view = workers.entry(op.worker).or_default();
+        let before = view.clone();
+        view.record(&op.action, &op.outcome);
         (op, before)
     })
 }
 
-fn count(text: &str) -> u64 {
+fn char_count(text: &str) -> u64 {
     text.chars().count() as u64
 }

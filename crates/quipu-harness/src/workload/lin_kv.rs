@@ -8,7 +8,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{ErrorKind, KvRequest, Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, with_other_type};
+use super::{ClientView, Generator, Rules, with_type_mismatch};
 use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
 use crate::history::{Action, Answer, Operation, Outcome};
 
@@ -48,7 +48,7 @@ impl Rules for LinKv {
         }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         let (request, shape) = match *action {
             Action::ReadKey(key) => (KvRequest::Read { key: key.into() }, ReplyShape::ReadKey),
             Action::WriteKey { key, value } => (
@@ -86,7 +86,10 @@ impl Rules for LinKv {
                 let sentence = format!("key {}: {}", first.key, first.reason);
                 (
                     Validity::Invalid,
-                    Some(with_other_type(sentence, history.iter().filter_map(shown))),
+                    Some(with_type_mismatch(
+                        sentence,
+                        history.iter().filter_map(shown),
+                    )),
                 )
             }
             None if unknown > 0 => (
@@ -124,8 +127,8 @@ impl Rules for LinKv {
         }
     }
 
-    /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker ignores
-    /// failed operations, so it accepts a node that refuses at random.
+    /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker
+    /// ignores failed operations, so it accepts a node that refuses at random.
     fn check_reads(&self, _: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut by_key: BTreeMap<u64, Vec<CheckerOperation<Access>>> = BTreeMap::new();
         for access in history
@@ -145,7 +148,7 @@ impl Rules for LinKv {
             let Action::SwapKey { key, from, .. } = op.action else {
                 continue;
             };
-            let held = by_key
+            let constant_value = by_key
                 .get(&key)
                 .and_then(|accesses| value_throughout(op, accesses));
             let text = || {
@@ -156,7 +159,7 @@ impl Rules for LinKv {
             };
             check.record(
                 index,
-                (held.map(i128::from) == Some(from.into())).then(text),
+                (constant_value.map(i128::from) == Some(from.into())).then(text),
             );
         }
         vec![check]
@@ -166,7 +169,7 @@ impl Rules for LinKv {
         false
     }
 
-    fn client_survives(&self) -> bool {
+    fn reuses_client(&self) -> bool {
         true
     }
 

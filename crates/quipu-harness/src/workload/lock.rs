@@ -3,9 +3,11 @@
 //! A client holds the lock for certain from the answer to its request until it releases the lock, or until the earliest
 //! time at which the lock can expire. If these spans of two clients overlap, the lock has two holders.
 //!
-//! A client that pauses does not notice that its lock has expired, so it may write to a storage at any later time. No
-//! lock can prevent that. The storage can, if the server numbers the holders: it refuses lower numbers than the highest
-//! one that it has seen. The check models this storage, and a late write of each holder.
+//! A client that pauses does not notice that its lock has expired, so it may write to a storage service at any later
+//! time. No lock can prevent that, but fencing tokens can: the storage refuses tokens below the highest one that it has
+//! seen. The check therefore requires each holder's fencing token to exceed those of all earlier holders.
+//!
+//! Below, a lock's `token` is the unique value that its client stores in it, and `number` is the fencing token.
 
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Answer, Reply, Request, Time, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::{Finding, Incarnations, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::counted;
@@ -22,10 +24,10 @@ use crate::text::counted;
 const EXPIRES_AFTER: Duration = Duration::from_secs(1);
 
 /// The shortest time after which it can expire, because clocks run at different speeds.
-const SHORTEST: Duration = Duration::from_millis(990);
+const MIN_LIFETIME: Duration = Duration::from_millis(990);
 
 /// The time after which a server must have noticed that the lock has expired.
-const LONGEST: Duration = Duration::from_millis(1500);
+const MAX_LIFETIME: Duration = Duration::from_millis(1500);
 
 /// One holder in this many forgets to release the lock.
 const FORGETS_EVERY: u64 = 16;
@@ -46,14 +48,14 @@ impl Rules for Lock {
         Action::Lock(generator.next_number())
     }
 
-    fn draw_for(&self, client: &LastRead, generator: &mut Generator) -> Action {
+    fn draw_for(&self, client: &ClientView, generator: &mut Generator) -> Action {
         match client.token {
             Some(token) if generator.rng.below(FORGETS_EVERY) > 0 => Action::Unlock(token),
             _ => self.draw(generator),
         }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         let fields = match action {
             Action::Lock(token) => {
                 let span = u64::try_from(EXPIRES_AFTER.as_millis()).unwrap_or(u64::MAX);
@@ -73,9 +75,9 @@ impl Rules for Lock {
 
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let holds = holds(history);
-        let mut errors = two_holders(history, &holds);
-        errors.extend(early_ends(history, &holds));
-        errors.extend(refused_writes(history, &holds));
+        let mut errors = find_overlaps(history, &holds);
+        errors.extend(find_early_expiries(history, &holds));
+        errors.extend(find_stale_fencing_tokens(history, &holds));
         let refused =
             refusals(incarnations, history, &holds, false).filter(|(_, is_wrong)| *is_wrong);
         errors.extend(refused.map(|(index, _)| {
@@ -160,15 +162,15 @@ impl Rules for Lock {
 }
 
 /// The token of the lock that a client holds after an operation.
-pub(super) fn held(action: &Action, outcome: &Outcome) -> Option<u64> {
+pub(super) fn held_token(action: &Action, outcome: &Outcome) -> Option<u64> {
     match (action, outcome) {
-        (Action::Lock(token), Outcome::Ok(reply)) => value(reply).map(|_| *token),
+        (Action::Lock(token), Outcome::Ok(reply)) => fencing_token(reply).map(|_| *token),
         _ => None,
     }
 }
 
-/// The value of a reply: the number of the holder, if the lock was taken.
-const fn value(reply: &Reply) -> Option<&Value> {
+/// The fencing token in the reply to a request for the lock. `None` if the lock was refused.
+const fn fencing_token(reply: &Reply) -> Option<&Value> {
     match reply {
         Reply::Kv(Answer::Value(Value::Null)) => None,
         Reply::Kv(Answer::Value(value)) => Some(value),
@@ -179,12 +181,12 @@ const fn value(reply: &Reply) -> Option<&Value> {
 /// A client's possession of the lock.
 struct Hold {
     /// The operation that took it.
-    taken: usize,
-    /// The operation that released it, if there is one.
+    acquired: usize,
+    /// The operation that tried to release it, if there is one.
     released: Option<usize>,
-    /// The number of the holder, if the server gives one.
+    /// The fencing token, if it is an integer.
     number: Option<i128>,
-    /// The client holds the lock for certain from the answer until then.
+    /// The earliest time at which the lock can expire.
     until: Time,
 }
 
@@ -194,10 +196,12 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
     for (index, op) in history.iter().enumerate() {
         match (&op.action, &op.outcome) {
             (Action::Lock(_), Outcome::Ok(reply)) => {
-                let Some(number) = value(reply) else { continue };
-                let until = op.invoked + SHORTEST;
+                let Some(number) = fencing_token(reply) else {
+                    continue;
+                };
+                let until = op.invoked + MIN_LIFETIME;
                 holds.push(Hold {
-                    taken: index,
+                    acquired: index,
                     released: None,
                     number: number.as_int(),
                     until,
@@ -206,7 +210,7 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
             (Action::Unlock(_), _) => {
                 let own = holds
                     .iter_mut()
-                    .rfind(|hold| history[hold.taken].worker == op.worker);
+                    .rfind(|hold| history[hold.acquired].worker == op.worker);
                 if let Some(hold) = own {
                     hold.released = Some(index);
                 }
@@ -217,38 +221,40 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
     holds
 }
 
+/// The kind of a failure, and its proof.
 type Anomaly = (&'static str, Proof);
 
-fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
+/// Finds clients that certainly held the lock at the same time.
+fn find_overlaps(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
     let end = |hold: &Hold| {
         hold.released
             .map_or(hold.until, |index| hold.until.min(history[index].invoked))
     };
     let mut spans: Vec<_> = holds
         .iter()
-        .map(|hold| (history[hold.taken].completed, end(hold), hold.taken))
+        .map(|hold| (history[hold.acquired].completed, end(hold), hold.acquired))
         .collect();
     spans.retain(|(from, until, _)| from < until);
     spans.sort();
 
     let mut anomalies = Vec::new();
     let mut last: Option<(Time, usize)> = None;
-    for (from, until, taken) in spans {
+    for (from, until, acquired) in spans {
         if let Some((_, other)) = last.filter(|(end, _)| from < *end) {
             let at = from.as_secs_f64();
             let one = history[other].node;
-            let two = history[taken].node;
+            let two = history[acquired].node;
             let sentence =
                 format!("at {at:.3} s, a client at n{one} and one at n{two} both hold the lock");
-            anomalies.push((TWO_HOLDERS, Proof::of(sentence, vec![other, taken])));
+            anomalies.push((TWO_HOLDERS, Proof::of(sentence, vec![other, acquired])));
         }
-        last = last.max(Some((until, taken)));
+        last = last.max(Some((until, acquired)));
     }
     anomalies
 }
 
-/// Locks that the server had forgotten when their holders released them in time.
-fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
+/// Finds locks that were already gone when their holders released them, although they cannot have expired.
+fn find_early_expiries(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
     let gone = |hold: &Hold| {
         let released = hold.released?;
         let op = &history[released];
@@ -262,27 +268,27 @@ fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
         is_gone.then(|| {
             (
                 ENDS_EARLY,
-                Proof::of(sentence(), vec![hold.taken, released]),
+                Proof::of(sentence(), vec![hold.acquired, released]),
             )
         })
     };
     holds.iter().filter_map(gone).collect()
 }
 
-/// Lets each holder write to the storage, and the previous one write again.
-fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
+/// Finds holders whose fencing token does not exceed that of every holder who got the lock before they asked for it.
+fn find_stale_fencing_tokens(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     let mut by_end: Vec<_> = holds
         .iter()
-        .filter_map(|hold| Some((hold.taken, hold.number?)))
+        .filter_map(|hold| Some((hold.acquired, hold.number?)))
         .collect();
     let numbered = by_end.clone();
-    by_end.sort_by_key(|(taken, _)| history[*taken].completed);
+    by_end.sort_by_key(|(acquired, _)| history[*acquired].completed);
 
     let mut earlier = by_end.into_iter().peekable();
     let mut highest: Option<(i128, usize)> = None;
-    for (taken, number) in numbered {
-        let op = &history[taken];
+    for (acquired, number) in numbered {
+        let op = &history[acquired];
         let node = |index: usize| history[index].node;
         while let Some((before, seen)) =
             earlier.next_if(|(before, _)| history[*before].completed < op.invoked)
@@ -314,7 +320,7 @@ fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Anomaly> {
                 format!("{numbers}: a storage accepts late writes of the first"),
             )
         };
-        anomalies.push((kind, Proof::of(sentence, vec![before, taken])));
+        anomalies.push((kind, Proof::of(sentence, vec![before, acquired])));
     }
     anomalies
 }
@@ -327,13 +333,13 @@ fn refusals<'a>(
     holds: &[Hold],
     counts_releases: bool,
 ) -> impl Iterator<Item = (usize, bool)> + use<'a> {
-    // The latest time at which the lock may still be taken by each operation.
-    let mut taken_until = vec![Time::ZERO; history.len()];
+    // For each operation, the latest time until which it may keep the lock. Zero if it cannot have taken it.
+    let mut held_until = vec![Time::ZERO; history.len()];
     for (index, op) in history.iter().enumerate() {
         if matches!(op.action, Action::Lock(_)) && op.is_unknown() {
-            taken_until[index] = incarnations
+            held_until[index] = incarnations
                 .last_effect(op)
-                .map_or(Time::ZERO, |at| at + LONGEST);
+                .map_or(Time::ZERO, |at| at + MAX_LIFETIME);
         }
     }
 
@@ -342,20 +348,20 @@ fn refusals<'a>(
             .released
             .map(|index| &history[index])
             .filter(|op| op.counter() == Some(1));
-        taken_until[hold.taken] = match released {
+        held_until[hold.acquired] = match released {
             Some(release) if counts_releases => release.completed,
-            _ => history[hold.taken].completed + LONGEST,
+            _ => history[hold.acquired].completed + MAX_LIFETIME,
         };
     }
 
-    let mut before = Time::ZERO;
+    let mut held_before = Time::ZERO;
     history.iter().enumerate().filter_map(move |(index, op)| {
-        before = before.max(taken_until[index]);
-        let is_refused = matches!((&op.action, &op.outcome), (Action::Lock(_), Outcome::Ok(reply)) if value(reply).is_none());
-        let mut during =
+        held_before = held_before.max(held_until[index]);
+        let is_refused = matches!((&op.action, &op.outcome), (Action::Lock(_), Outcome::Ok(reply)) if fencing_token(reply).is_none());
+        let mut overlapping =
             (index + 1..history.len()).take_while(|other| history[*other].invoked <= op.completed);
         is_refused.then(|| {
-            (index, before < op.invoked && during.all(|other| taken_until[other] == Time::ZERO))
+            (index, held_before < op.invoked && overlapping.all(|other| held_until[other] == Time::ZERO))
         })
     })
 }

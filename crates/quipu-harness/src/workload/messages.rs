@@ -31,7 +31,7 @@ mod tests {
 
     use super::*;
     use crate::history::{Action, Named, Options, Workload};
-    use crate::workload::{Generator, LastRead, rules};
+    use crate::workload::{ClientView, Generator, rules};
 
     /// The examples of a section that start with `mark`.
     fn examples(name: &str, mark: &'static str) -> impl Iterator<Item = &'static str> {
@@ -58,7 +58,7 @@ mod tests {
         let actions = (0..2000)
             .map(|_| rules.draw(&mut generator))
             .chain([Action::CommitOffsets]);
-        let drawn = actions.filter_map(|action| rules.request(&action, &LastRead::default()));
+        let drawn = actions.filter_map(|action| rules.request(&action, &ClientView::default()));
         let setup = rules
             .setup(&options)
             .map(|request| (request, ReplyShape::Topology));

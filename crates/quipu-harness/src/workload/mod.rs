@@ -3,6 +3,9 @@
 //! Each workload has a file of its own with everything about it: the mix of operations, the request and the expected
 //! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history, and
 //! `goals.rs` the goals of the challenges.
+//!
+//! A checker reports failures by *kind*: a short constant text, such as `an acknowledged add is lost`. Exploration
+//! counts runs by kind, and shrinking preserves the kind. A read *shows* the values that it returns.
 
 mod bounded_counter;
 mod broadcast;
@@ -37,10 +40,10 @@ pub use cart::{LOST as CART_ADDITION_LOST, RESURRECTED as CART_LINE_RESURRECTED}
 pub(crate) use counter::acceptable_sums;
 pub use counter::{is_lost_add, is_stale_read};
 pub use counters::Counted;
-pub(crate) use generator::{Generator, element_of, other_type, with_other_type};
+pub(crate) use generator::{Generator, describe_type_mismatch, element_of, with_type_mismatch};
 pub use goals::check_goals;
 pub(crate) use kafka::{COMMITTED_OFFSETS, Consumer};
-pub(crate) use last_read::{LastRead, with_last_reads};
+pub(crate) use last_read::{ClientView, with_client_views};
 pub(crate) use lock::RELEASED;
 pub(crate) use rules::Rules;
 use rules::probe_keys;
@@ -56,8 +59,10 @@ pub(crate) fn rules(workload: Workload) -> &'static dyn Rules {
         Workload::UniqueIds => &unique_ids::UniqueIds,
         Workload::Broadcast => &broadcast::Broadcast,
         Workload::GSet => &set::GSet,
-        Workload::GCounter => &counter::Counter { shrinks: false },
-        Workload::PnCounter => &counter::Counter { shrinks: true },
+        Workload::GCounter => &counter::Counter {
+            can_subtract: false,
+        },
+        Workload::PnCounter => &counter::Counter { can_subtract: true },
         Workload::Counters => &counters::Counters,
         Workload::OrSet => &or_set::OrSet,
         Workload::MvRegister => &mv_register::MvRegister,

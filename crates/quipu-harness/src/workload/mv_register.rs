@@ -5,8 +5,10 @@
 //! its client has not read is wrong, whatever it reports. Only for a write without a context does the reply determine
 //! what was replaced.
 //!
-//! A value is only ever replaced by another one. So a missing value must lead, from writer to writer, to one that is
-//! shown. A write without an answer that left no trace explains nothing.
+//! A value is only ever replaced by another one. So a read may lack a value only if a chain of replacing writes leads
+//! from it to a value that the read shows. An indeterminate write outside such a chain does not excuse a missing value.
+//!
+//! The check builds on `check::ledger`, in which each write is a *contribution*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +16,7 @@ use quipu_maelstrom::{ChangeKind, ReplyShape};
 use quipu_node::{Reply, Request, Time, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, element_of, with_last_reads};
+use super::{ClientView, Generator, Rules, element_of, with_client_views};
 use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{INCOMPLETE_REMOVAL, Ledger, View};
 use crate::check::names::{Intent, Removes};
@@ -38,13 +40,13 @@ impl Rules for MvRegister {
         }
     }
 
-    fn request(&self, action: &Action, last_read: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, client: &ClientView) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::Write { value, blind } => {
                 let context = if *blind {
                     None
                 } else {
-                    last_read.context().cloned()
+                    client.context().cloned()
                 };
                 (
                     Request::Write {
@@ -61,8 +63,8 @@ impl Rules for MvRegister {
 
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let mut writes = Writes::new(incarnations, history);
-        let mut of_all = std::mem::take(&mut writes.ledger.anomalies);
-        of_all.extend(writes.left_behind(incarnations));
+        let mut history_anomalies = std::mem::take(&mut writes.ledger.anomalies);
+        history_anomalies.extend(writes.incomplete_removals(incarnations));
 
         let acknowledged: BTreeSet<u64> = history
             .iter()
@@ -76,7 +78,13 @@ impl Rules for MvRegister {
             values.sort();
             Some(values)
         };
-        finals::finding(history, sorted, |values| json!(values), anomalies, of_all)
+        finals::finding(
+            history,
+            sorted,
+            |values| json!(values),
+            anomalies,
+            history_anomalies,
+        )
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been written by then.
@@ -117,7 +125,7 @@ struct Writes<'a> {
     history: &'a [Operation],
     /// The contributions by value.
     ledger: Ledger<'a, u64>,
-    /// The writes in the order of the history.
+    /// The writes that may have taken effect, each with its index in the history and its value.
     all: Vec<(usize, u64)>,
     /// The writes without an answer that may have replaced any value, each with the last time at which it may have done
     /// so.
@@ -137,12 +145,12 @@ impl<'a> Writes<'a> {
             writes.iter().map(|(op, value)| (*value, *op)).collect();
 
         // A write before the first read has no context to send.
-        let based_on: Vec<Option<Vec<usize>>> = with_last_reads(history)
-            .map(|(op, last_read)| {
+        let based_on: Vec<Option<Vec<usize>>> = with_client_views(history)
+            .map(|(op, client)| {
                 if !matches!(op.action, Action::Write { blind: false, .. }) {
                     return None;
                 }
-                let read = last_read.values()?;
+                let read = client.values()?;
                 Some(
                     read.iter()
                         .filter_map(|value| of_value.get(value))
@@ -152,7 +160,7 @@ impl<'a> Writes<'a> {
             })
             .collect();
 
-        let asked = |index: usize, op: &Operation| {
+        let intent = |index: usize, op: &Operation| {
             let removes = based_on[index]
                 .clone()
                 .map_or(Removes::Everything, Removes::These);
@@ -184,7 +192,7 @@ impl<'a> Writes<'a> {
         Self {
             history,
             blind_indeterminate: blind_indeterminate.collect(),
-            ledger: Ledger::new(incarnations, history, asked, shows),
+            ledger: Ledger::new(incarnations, history, intent, shows),
             all: writes,
         }
     }
@@ -224,11 +232,11 @@ impl<'a> Writes<'a> {
         anomalies
     }
 
-    /// Finds acknowledged writes that do not name the values that their clients had read, although their nodes still
-    /// had them.
-    fn left_behind(&self, incarnations: &Incarnations) -> Vec<Anomaly> {
+    /// Finds acknowledged writes whose replies do not list a value as replaced, although their client had read it and
+    /// their node still had it.
+    fn incomplete_removals(&self, incarnations: &Incarnations) -> Vec<Anomaly> {
         let reads = incarnations.last_reads(self.history);
-        let leaves = |write: usize, earlier: usize| {
+        let incomplete_removal = |write: usize, earlier: usize| {
             let op = &self.history[write];
             let by = &self.history[earlier];
             let name = by.change().and_then(|change| change.added.first())?;
@@ -265,7 +273,7 @@ impl<'a> Writes<'a> {
             .filter(|op| self.history[*op].is_ok());
         writes
             .flat_map(parts)
-            .filter_map(|(write, earlier)| leaves(write, earlier))
+            .filter_map(|(write, earlier)| incomplete_removal(write, earlier))
             .collect()
     }
 
@@ -312,6 +320,7 @@ const fn written(op: &Operation) -> Option<u64> {
     }
 }
 
+/// The values that a successful read returned.
 fn shown(op: &Operation) -> Option<&[Value]> {
     match &op.outcome {
         Outcome::Ok(Reply::Siblings { values, .. }) => Some(values),

@@ -1,4 +1,6 @@
-//! `or-set`: a set with removal. An element is present if and only if some add of it had been seen by no removal.
+//! `or-set`: a set with removal. An element is present if and only if it has an add that no removal had seen.
+//!
+//! The check builds on `check::ledger`, in which each add is a *contribution* to its element.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +8,7 @@ use quipu_maelstrom::{ChangeKind, ReplyShape};
 use quipu_node::Request;
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, element_of};
+use super::{ClientView, Generator, Rules, element_of};
 use crate::check::finals::{self, Anomaly};
 use crate::check::ledger::{Ledger, Standing, View};
 use crate::check::names::{Intent, Removes};
@@ -32,7 +34,7 @@ impl Rules for OrSet {
         }
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::AddElement(element) => (
                 Request::AddElement((*element).into()),
@@ -49,7 +51,7 @@ impl Rules for OrSet {
 
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let mut ledger = ledger(incarnations, history);
-        let of_all = std::mem::take(&mut ledger.anomalies);
+        let history_anomalies = std::mem::take(&mut ledger.anomalies);
         let check_read = |elements: &Vec<u64>| {
             anomalies(&ledger, elements, View::End, &|element| {
                 ledger.must_end_with(element)
@@ -60,7 +62,7 @@ impl Rules for OrSet {
             shown,
             |elements| json!(elements),
             check_read,
-            of_all,
+            history_anomalies,
         )
         .unknown_if(ledger.inconclusive_reason(shows))
     }
@@ -89,7 +91,7 @@ impl Rules for OrSet {
 
 /// The additions and removals of each element.
 fn ledger<'a>(incarnations: &Incarnations, history: &'a [Operation]) -> Ledger<'a, u64> {
-    let asked = |_, op: &Operation| match op.action {
+    let intent = |_, op: &Operation| match op.action {
         Action::AddElement(element) => Some(Intent {
             makes: Some(element),
             names: 1..=1,
@@ -102,7 +104,7 @@ fn ledger<'a>(incarnations: &Incarnations, history: &'a [Operation]) -> Ledger<'
         }),
         _ => None,
     };
-    Ledger::new(incarnations, history, asked, shows)
+    Ledger::new(incarnations, history, intent, shows)
 }
 
 #[expect(
@@ -119,6 +121,7 @@ fn shows(read: &Operation, element: &u64) -> bool {
 /// A placeholder for any value that is not a number, which no client can have added.
 const NOT_A_NUMBER: u64 = u64::MAX;
 
+/// The elements that a successful read returned, sorted and with any duplicates.
 fn shown(op: &Operation) -> Option<Vec<u64>> {
     let id = |value| element_of(value).unwrap_or(NOT_A_NUMBER);
     let mut shown: Vec<u64> = op.elements()?.iter().map(id).collect();

@@ -1,10 +1,10 @@
 //! `queue`: clients put jobs into a queue, and do jobs as the workers of common packages do.
 //!
-//! If jobs may be lost, a worker removes a job when it takes it. Otherwise, it moves the job to a list of its own, does
-//! the work, and removes the job there.
+//! With at-most-once delivery, a worker removes a job when it takes it (`BRPOP`). Otherwise, it moves the job to a list
+//! of its own (`BLMOVE`), does the work, and removes the job there (`LREM`).
 //!
-//! At the end, each worker looks for jobs in its own list, as it does when it starts, and all together empty the queue. A job
-//! that appears only then was late, not lost.
+//! At the end, each worker looks for jobs in its own list, as it would after a restart, and then all workers drain the
+//! queue. A job that appears only then was late, not lost.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Answer, Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, element_of, with_last_reads};
+use super::{ClientView, Generator, Rules, element_of, with_client_views};
 use crate::check::reads::{MIN_ANSWERS, SERVED_SHARE};
 use crate::check::{Finding, Incarnations, Proof, Validity};
 use crate::history::{Action, Delivery, Operation, Outcome};
@@ -24,7 +24,7 @@ const TWICE: &str = "a job is done twice";
 const LOST: &str = "an acknowledged job is lost";
 const NEARLY_ALL: &str = "nearly all jobs are lost";
 
-/// The number of jobs after which the queue begins to shrink or to grow.
+/// The number of enqueued jobs after which the queue switches between growing and shrinking.
 const PHASE: u64 = 64;
 
 pub(super) struct Queue;
@@ -32,8 +32,8 @@ pub(super) struct Queue;
 impl Rules for Queue {
     fn draw(&self, generator: &mut Generator) -> Action {
         // The queue grows and shrinks in turn. At most one worker waits for a job that does not exist yet.
-        let grows = (generator.made / PHASE).is_multiple_of(2);
-        let enqueues = match generator.taken.cmp(&generator.made) {
+        let grows = (generator.number_count / PHASE).is_multiple_of(2);
+        let enqueues = match generator.dequeue_count.cmp(&generator.number_count) {
             Ordering::Less => generator.rng.below(4) < if grows { 3 } else { 1 },
             Ordering::Equal => generator.rng.below(4) > 0,
             Ordering::Greater => true,
@@ -42,7 +42,7 @@ impl Rules for Queue {
         if enqueues {
             return Action::Enqueue(generator.next_number());
         }
-        generator.taken += 1;
+        generator.dequeue_count += 1;
         if generator.delivery == Delivery::AtMostOnce {
             Action::Dequeue
         } else {
@@ -50,16 +50,18 @@ impl Rules for Queue {
         }
     }
 
-    fn draw_for(&self, client: &LastRead, generator: &mut Generator) -> Action {
+    fn draw_for(&self, client: &ClientView, generator: &mut Generator) -> Action {
         // Without this correction, the clients of a dead node would make the others wait at an empty queue.
-        generator.taken = generator.taken.saturating_add_signed(client.jobs.miscount);
+        generator.dequeue_count = generator
+            .dequeue_count
+            .saturating_add_signed(client.jobs.miscount);
         match client.jobs.finished.first() {
             Some(job) => Action::Acknowledge(*job),
             None => self.draw(generator),
         }
     }
 
-    fn request(&self, action: &Action, client: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, client: &ClientView) -> Option<(Request, ReplyShape)> {
         let worker = ("worker", u64::from(client.worker).into());
         let (fields, shape) = match action {
             Action::Enqueue(job) => (vec![("job", (*job).into())], ReplyShape::Add),
@@ -80,20 +82,20 @@ impl Rules for Queue {
 
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let delivery = incarnations.options().delivery;
-        let found = Found::new(history);
+        let report = JobReport::new(history);
 
-        let mut errors = vec![(NEVER_ENQUEUED, &found.never_enqueued)];
+        let mut errors = vec![(NEVER_ENQUEUED, &report.never_enqueued)];
         if delivery != Delivery::AtLeastOnce {
-            errors.push((TWICE, &found.twice));
+            errors.push((TWICE, &report.twice));
         }
-        let inconclusive_reason = found.inconclusive_reason(history);
+        let inconclusive_reason = report.inconclusive_reason(history);
         if delivery != Delivery::AtMostOnce && inconclusive_reason.is_none() {
-            errors.push((LOST, &found.lost));
+            errors.push((LOST, &report.lost));
         }
         errors.retain(|(_, proofs)| !proofs.is_empty());
 
         let mut kinds: Vec<_> = errors.iter().map(|(kind, _)| *kind).collect();
-        if delivery == Delivery::AtMostOnce && found.is_useless() {
+        if delivery == Delivery::AtMostOnce && report.delivers_too_few() {
             kinds.push(NEARLY_ALL);
         }
         let proofs: Vec<Proof> = errors
@@ -103,19 +105,19 @@ impl Rules for Queue {
             .collect();
 
         let details = json!({
-            "acknowledged-count": found.accepted,
-            "done-count": found.done,
-            "late-count": found.late,
-            "lost-count": found.lost.len(),
-            "repeated-count": found.twice.len(),
-            "unknown-count": found.never_enqueued.len(),
+            "acknowledged-count": report.accepted,
+            "done-count": report.done,
+            "late-count": report.late,
+            "lost-count": report.lost.len(),
+            "repeated-count": report.twice.len(),
+            "unknown-count": report.never_enqueued.len(),
             "problems": proofs
                 .iter()
                 .take(10)
                 .map(|proof| json!({ "ops": proof.operations, "why": proof.sentence }))
                 .collect::<Vec<_>>(),
         });
-        let validity = if found.accepted == 0 && kinds.is_empty() {
+        let validity = if report.accepted == 0 && kinds.is_empty() {
             Validity::Unknown
         } else {
             Validity::of(kinds.is_empty())
@@ -125,7 +127,7 @@ impl Rules for Queue {
             .flat_map(|proof| &proof.operations)
             .copied()
             .collect();
-        let sentence = Some(found.sentence(proofs.first()));
+        let sentence = Some(report.sentence(proofs.first()));
         let finding = Finding {
             blamed,
             proofs,
@@ -139,7 +141,8 @@ impl Rules for Queue {
         }
     }
 
-    /// A server can accept jobs and report an empty queue although it hands out none.
+    /// Counts only operations that return a job, because a broken server can accept jobs and still report an empty
+    /// queue.
     fn is_progress(&self, op: &Operation) -> bool {
         matches!(&op.outcome, Outcome::Ok(reply) if !jobs(reply).is_empty())
     }
@@ -148,7 +151,7 @@ impl Rules for Queue {
         Action::Recover
     }
 
-    fn next_final_read(&self, client: &LastRead) -> Option<Action> {
+    fn next_final_read(&self, client: &ClientView) -> Option<Action> {
         client.jobs.may_have_more.then_some(Action::Dequeue)
     }
 }
@@ -158,7 +161,8 @@ impl Rules for Queue {
 pub(crate) struct Jobs {
     /// Finished jobs that may still be in the worker's own list.
     finished: Vec<u64>,
-    /// True if the queue was not empty when the worker last looked, or if it has not looked yet.
+    /// True if the worker should continue to drain the queue at the end: its last operation listed its own jobs, or
+    /// dequeued a job.
     may_have_more: bool,
     /// The number of jobs by which the generator overestimates the queue, because the last request was refused.
     miscount: i64,
@@ -207,7 +211,7 @@ fn jobs(reply: &Reply) -> &[Value] {
 
 /// The anomalies of a history, and the numbers of jobs.
 #[derive(Default)]
-struct Found {
+struct JobReport {
     never_enqueued: Vec<Proof>,
     twice: Vec<Proof>,
     lost: Vec<Proof>,
@@ -219,11 +223,11 @@ struct Found {
     late: usize,
 }
 
-impl Found {
+impl JobReport {
     fn new(history: &[Operation]) -> Self {
-        let mut found = Self::default();
+        let mut report = Self::default();
         let mut done: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-        for (index, (op, client)) in with_last_reads(history).enumerate() {
+        for (index, (op, client)) in with_client_views(history).enumerate() {
             let Outcome::Ok(reply) = &op.outcome else {
                 continue;
             };
@@ -236,43 +240,46 @@ impl Found {
                     None => {
                         let sentence =
                             format!("n{} handed out {job}, which nobody had enqueued", op.node);
-                        found.never_enqueued.push(Proof::of(sentence, vec![index]));
+                        report.never_enqueued.push(Proof::of(sentence, vec![index]));
                     }
                 }
             }
         }
 
-        let emptied = history.iter().rposition(|op| op.is_final && is_empty(op));
+        let emptied = history
+            .iter()
+            .rposition(|op| op.is_final && found_queue_empty(op));
         for (index, op) in history.iter().enumerate() {
             let Action::Enqueue(job) = op.action else {
                 continue;
             };
-            let times = done.remove(&job).unwrap_or_default();
-            found.count(op, index, job, &times, emptied, history);
+            let deliveries = done.remove(&job).unwrap_or_default();
+            report.classify_job(op, index, job, &deliveries, emptied, history);
         }
 
-        for (job, times) in done {
+        for (job, deliveries) in done {
             let sentence = format!(
                 "n{} handed out job {job}, which nobody had enqueued",
-                history[times[0]].node
+                history[deliveries[0]].node
             );
-            found.never_enqueued.push(Proof::of(sentence, times));
+            report.never_enqueued.push(Proof::of(sentence, deliveries));
         }
-        found
+        report
     }
 
-    /// Classifies the job that the operation `index` enqueued. `times` are the operations that handed it out.
-    fn count(
+    /// Classifies the job that `op`, at `index` in the history, enqueued. `deliveries` are the operations that returned
+    /// the job. `emptied` is the last final operation that found the queue empty.
+    fn classify_job(
         &mut self,
         op: &Operation,
         index: usize,
         job: u64,
-        times: &[usize],
+        deliveries: &[usize],
         emptied: Option<usize>,
         history: &[Operation],
     ) {
         let node = |index: usize| history[index].node;
-        if let [one, other, ..] = times {
+        if let [one, other, ..] = deliveries {
             let one_node = node(*one);
             let other_node = node(*other);
             let sentence = if one_node == other_node {
@@ -284,7 +291,7 @@ impl Found {
                 .push(Proof::of(sentence, vec![index, *one, *other]));
         }
 
-        match (&op.outcome, times) {
+        match (&op.outcome, deliveries) {
             (Outcome::Fail(_), [first, ..]) => {
                 let sentence = format!(
                     "n{} refused job {job}, but n{} handed it out",
@@ -324,7 +331,7 @@ impl Found {
                 unread.node
             ));
         }
-        if !finals().any(is_empty) {
+        if !finals().any(found_queue_empty) {
             return Some(format!(
                 "{missing}, but the queue was not emptied at the end"
             ));
@@ -344,20 +351,20 @@ impl Found {
     }
 
     /// True if the queue delivers hardly anything.
-    const fn is_useless(&self) -> bool {
+    const fn delivers_too_few(&self) -> bool {
         self.accepted >= MIN_ANSWERS as usize && self.done * (SERVED_SHARE as usize) < self.accepted
     }
 
-    /// The numbers of anomalies, also of those that the delivery guarantee allows, and the first error.
+    /// Summarizes the numbers of anomalies, including those that the delivery guarantee allows, and the first error.
     fn sentence(&self, first: Option<&Proof>) -> String {
         let counts = [
             (&self.never_enqueued, "from nowhere"),
             (&self.twice, "done twice"),
             (&self.lost, "lost"),
         ];
-        let counts = counts.iter().filter(|(found, _)| !found.is_empty());
+        let counts = counts.iter().filter(|(proofs, _)| !proofs.is_empty());
         let counts: Vec<_> = counts
-            .map(|(found, description)| format!("{} {description}", counted(found.len(), "job")))
+            .map(|(proofs, description)| format!("{} {description}", counted(proofs.len(), "job")))
             .collect();
         match first {
             Some(first) => format!("{}; {}", counts.join(", "), first.sentence),
@@ -369,7 +376,7 @@ impl Found {
 }
 
 /// True if the operation found the queue empty.
-fn is_empty(op: &Operation) -> bool {
+fn found_queue_empty(op: &Operation) -> bool {
     op.action == Action::Dequeue
         && matches!(&op.outcome, Outcome::Ok(reply) if jobs(reply).is_empty())
 }

@@ -18,10 +18,11 @@ pub(crate) struct History {
 }
 
 impl History {
+    /// Appends an operation at `node`.
     pub(crate) fn then(mut self, node: u16, action: Action, outcome: Outcome) -> Self {
         let invoked = self.now();
         // A client without an answer gives up after 5 s. Others continue meanwhile.
-        let span = if outcome == lost() { 5000 } else { 5 };
+        let span = if outcome == timed_out() { 5000 } else { 5 };
         self.operations.push(Operation {
             worker: u32::from(node),
             process: u32::from(node),
@@ -36,14 +37,15 @@ impl History {
         self
     }
 
-    pub(crate) fn ends(self, node: u16, returned: Reply) -> Self {
+    /// Appends a final read at `node`.
+    pub(crate) fn final_read(self, node: u16, returned: Reply) -> Self {
         let mut history = self.then(node, Action::Read, Outcome::Ok(returned));
         history.operations.last_mut().unwrap().is_final = true;
         history
     }
 
     /// Kills and restarts the node, and lets two seconds pass.
-    pub(crate) fn dies(mut self, node: u16) -> Self {
+    pub(crate) fn restarts(mut self, node: u16) -> Self {
         let at = self.now();
         self.faults.extend([
             (at, Fault::Kill(vec![node])),
@@ -52,7 +54,7 @@ impl History {
         self
     }
 
-    /// A time after all operations so far. Each death takes two seconds.
+    /// A time after all operations so far. Each restart takes two seconds.
     fn now(&self) -> Time {
         Time::from_millis(10 * self.operations.len() as u64 + 1000 * self.faults.len() as u64)
     }
@@ -100,7 +102,7 @@ impl History {
     }
 }
 
-pub(crate) fn lost() -> Outcome {
+pub(crate) fn timed_out() -> Outcome {
     Outcome::Info("no answer within 5 s".into())
 }
 
@@ -132,47 +134,47 @@ fn elements(elements: &[u64]) -> Reply {
 }
 
 #[test]
-fn an_element_is_there_exactly_if_an_add_of_it_was_not_seen_by_a_remove() {
+fn an_element_is_present_if_and_only_if_no_remove_saw_one_of_its_adds() {
     let add = Action::AddElement(1);
     let remove = Action::RemoveElement(1);
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     added()
-        .ends(1, elements(&[1]))
+        .final_read(1, elements(&[1]))
         .assert_valid(Workload::OrSet);
     added()
-        .ends(1, elements(&[]))
+        .final_read(1, elements(&[]))
         .assert_wrong(Workload::OrSet, "add is lost");
     added()
-        .ends(0, elements(&[1]))
-        .ends(1, elements(&[]))
+        .final_read(0, elements(&[1]))
+        .final_read(1, elements(&[]))
         .assert_wrong(Workload::OrSet, "differ");
 
     let removed = |seen: &[&str]| added().then(1, remove.clone(), changed(&[], seen));
     removed(&["a"])
-        .ends(1, elements(&[]))
+        .final_read(1, elements(&[]))
         .assert_valid(Workload::OrSet);
     removed(&["a"])
-        .ends(1, elements(&[1]))
+        .final_read(1, elements(&[1]))
         .assert_wrong(Workload::OrSet, "came back");
     removed(&[])
-        .ends(1, elements(&[1]))
+        .final_read(1, elements(&[1]))
         .assert_valid(Workload::OrSet);
     removed(&[])
-        .ends(1, elements(&[]))
+        .final_read(1, elements(&[]))
         .assert_wrong(Workload::OrSet, "add is lost");
 
     added()
         .then(1, add.clone(), changed(&["a"], &[]))
-        .ends(0, elements(&[1]))
+        .final_read(0, elements(&[1]))
         .assert_wrong(Workload::OrSet, "same name");
     added()
-        .ends(0, elements(&[1, 2]))
+        .final_read(0, elements(&[1, 2]))
         .assert_wrong(Workload::OrSet, "was never added");
 }
 
 /// Redis-compatible servers name no changes.
 #[test]
-fn a_removal_without_names_takes_what_its_node_had_and_perhaps_the_rest() {
+fn a_removal_without_names_covers_local_adds_and_may_cover_remote_ones() {
     let removed_at = |node| {
         let added = History::default().then(0, Action::AddElement(1), done());
         added
@@ -180,74 +182,74 @@ fn a_removal_without_names_takes_what_its_node_had_and_perhaps_the_rest() {
             .then(1, Action::AddElement(2), done())
     };
     removed_at(0)
-        .ends(0, elements(&[2]))
+        .final_read(0, elements(&[2]))
         .assert_valid(Workload::OrSet);
     removed_at(0)
-        .ends(0, elements(&[1, 2]))
+        .final_read(0, elements(&[1, 2]))
         .assert_wrong(Workload::OrSet, "came back");
     removed_at(1)
-        .ends(0, elements(&[2]))
+        .final_read(0, elements(&[2]))
         .assert_valid(Workload::OrSet);
     removed_at(1)
-        .ends(0, elements(&[1, 2]))
+        .final_read(0, elements(&[1, 2]))
         .assert_valid(Workload::OrSet);
     removed_at(1)
-        .ends(0, elements(&[1]))
+        .final_read(0, elements(&[1]))
         .assert_wrong(Workload::OrSet, "add is lost");
 }
 
 #[test]
-fn what_had_no_answer_may_have_happened_to_a_set_or_not() {
+fn an_indeterminate_set_operation_may_or_may_not_take_effect() {
     let add = Action::AddElement(1);
     let remove = Action::RemoveElement(1);
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     for shown in [elements(&[1]), elements(&[])] {
         added()
-            .then(1, remove.clone(), lost())
-            .ends(1, shown.clone())
+            .then(1, remove.clone(), timed_out())
+            .final_read(1, shown.clone())
             .assert_valid(Workload::OrSet);
         History::default()
-            .then(0, add.clone(), lost())
-            .ends(1, shown.clone())
+            .then(0, add.clone(), timed_out())
+            .final_read(1, shown.clone())
             .assert_valid(Workload::OrSet);
         // The add without an answer replaced "a" by "b", and the remove saw only "b".
         let replaced =
             added()
-                .then(0, add.clone(), lost())
+                .then(0, add.clone(), timed_out())
                 .then(1, remove.clone(), changed(&[], &["b"]));
-        replaced.ends(1, shown).assert_valid(Workload::OrSet);
+        replaced.final_read(1, shown).assert_valid(Workload::OrSet);
     }
 
     added()
-        .then(0, add.clone(), lost())
-        .ends(1, elements(&[]))
+        .then(0, add.clone(), timed_out())
+        .final_read(1, elements(&[]))
         .assert_wrong(Workload::OrSet, "add is lost");
     History::default()
         .then(0, add, refused())
-        .ends(1, elements(&[1]))
+        .final_read(1, elements(&[1]))
         .assert_wrong(Workload::OrSet, "never added");
 }
 
 #[test]
-fn a_set_names_what_it_has_made_and_all_that_it_removes() {
+fn a_set_must_name_the_changes_that_it_adds_and_removes() {
     let add = Action::AddElement(1);
     let remove = Action::RemoveElement(1);
     let workload = Workload::OrSet;
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     added()
         .then(0, add.clone(), changed(&[], &[]))
-        .ends(0, elements(&[1]))
+        .final_read(0, elements(&[1]))
         .assert_wrong(workload, "does not name the new change");
 
     let removed = |node, seen: &[&str]| added().then(node, remove.clone(), changed(&[], seen));
     removed(0, &[])
-        .ends(0, elements(&[1]))
+        .final_read(0, elements(&[1]))
         .assert_wrong(workload, "was incomplete");
     removed(1, &[])
-        .ends(0, elements(&[1]))
+        .final_read(0, elements(&[1]))
         .assert_valid(workload);
     removed(1, &["b"])
-        .ends(0, elements(&[1]))
+        .final_read(0, elements(&[1]))
         .assert_wrong(workload, "cannot have been present");
 
     // A node must also remove what it has shown, unless somebody else may have removed it meanwhile, or the node died.
@@ -255,29 +257,29 @@ fn a_set_names_what_it_has_made_and_all_that_it_removes() {
     let leaves = |history: History| {
         history
             .then(1, remove.clone(), changed(&[], &[]))
-            .ends(0, elements(&[1]))
+            .final_read(0, elements(&[1]))
     };
     leaves(shown()).assert_wrong(workload, "was incomplete");
-    leaves(shown().dies(1)).assert_valid(workload);
-    leaves(shown().then(0, remove.clone(), lost())).assert_valid(workload);
+    leaves(shown().restarts(1)).assert_valid(workload);
+    leaves(shown().then(0, remove.clone(), timed_out())).assert_valid(workload);
 }
 
 #[test]
 fn an_indeterminate_operation_cannot_outlive_its_node() {
     let add = Action::AddElement(1);
     let remove = Action::RemoveElement(1);
-    let asked = || History::default().then(1, remove.clone(), lost());
+    let asked = || History::default().then(1, remove.clone(), timed_out());
     let added = |history: History| {
         history
             .then(0, add.clone(), changed(&["a"], &[]))
-            .ends(0, elements(&[]))
+            .final_read(0, elements(&[]))
     };
 
     added(asked()).assert_valid(Workload::OrSet);
-    added(asked().dies(0)).assert_valid(Workload::OrSet);
-    added(asked().dies(1)).assert_wrong(Workload::OrSet, "add is lost");
+    added(asked().restarts(0)).assert_valid(Workload::OrSet);
+    added(asked().restarts(1)).assert_wrong(Workload::OrSet, "add is lost");
     let failed = History::default().then(1, remove, Outcome::Info("Crash: who knows".into()));
-    added(failed.dies(0)).assert_wrong(Workload::OrSet, "add is lost");
+    added(failed.restarts(0)).assert_wrong(Workload::OrSet, "add is lost");
 }
 
 #[test]
@@ -314,7 +316,7 @@ fn siblings(values: &[u64]) -> Reply {
 }
 
 #[test]
-fn a_value_is_replaced_by_those_alone_who_have_read_it() {
+fn only_a_writer_that_has_read_a_value_replaces_it() {
     let write = |value| Action::Write {
         value,
         blind: false,
@@ -327,19 +329,19 @@ fn a_value_is_replaced_by_those_alone_who_have_read_it() {
     };
 
     written(&[1])
-        .ends(0, siblings(&[2]))
+        .final_read(0, siblings(&[2]))
         .assert_valid(Workload::MvRegister);
     written(&[1])
-        .ends(0, siblings(&[1, 2]))
+        .final_read(0, siblings(&[1, 2]))
         .assert_wrong(Workload::MvRegister, "came back");
     written(&[])
-        .ends(0, siblings(&[1, 2]))
+        .final_read(0, siblings(&[1, 2]))
         .assert_valid(Workload::MvRegister);
     written(&[])
-        .ends(0, siblings(&[2]))
+        .final_read(0, siblings(&[2]))
         .assert_wrong(Workload::MvRegister, "write is lost");
     written(&[])
-        .ends(0, siblings(&[1, 2, 3]))
+        .final_read(0, siblings(&[1, 2, 3]))
         .assert_wrong(Workload::MvRegister, "was never written");
 
     // Without a context, the reply determines what was replaced.
@@ -360,14 +362,14 @@ fn a_value_is_replaced_by_those_alone_who_have_read_it() {
             .then(1, write, outcome)
     };
     blind(changed(&["b"], &["a"]))
-        .ends(0, siblings(&[2]))
+        .final_read(0, siblings(&[2]))
         .assert_valid(Workload::MvRegister);
     blind(changed(&["b"], &[]))
-        .ends(0, siblings(&[2]))
+        .final_read(0, siblings(&[2]))
         .assert_wrong(Workload::MvRegister, "write is lost");
     for shown in [&[1][..], &[2], &[1, 2]] {
-        blind(lost())
-            .ends(0, siblings(shown))
+        blind(timed_out())
+            .final_read(0, siblings(shown))
             .assert_valid(Workload::MvRegister);
     }
 }
@@ -380,51 +382,54 @@ fn a_write_without_a_context_replaces_what_its_node_had() {
     let kept = siblings(&[1, 2]);
     written()
         .then(0, write(2), changed(&["b"], &[]))
-        .ends(0, kept.clone())
+        .final_read(0, kept.clone())
         .assert_wrong(workload, "was incomplete");
     written()
         .then(1, write(2), changed(&["b"], &[]))
-        .ends(0, kept.clone())
+        .final_read(0, kept.clone())
         .assert_valid(workload);
     let read = written().then(1, Action::Read, Outcome::Ok(siblings(&[1])));
     read.then(1, write(2), changed(&["b"], &[]))
-        .ends(0, kept)
+        .final_read(0, kept)
         .assert_wrong(workload, "was incomplete");
 
     // A write that left no trace replaced nothing.
     written()
-        .then(1, write(2), lost())
-        .ends(0, siblings(&[]))
+        .then(1, write(2), timed_out())
+        .final_read(0, siblings(&[]))
         .assert_wrong(workload, "write is lost");
-    let replaced = written()
-        .then(1, write(2), lost())
-        .then(0, write(3), changed(&["c"], &["b"]));
-    replaced.ends(0, siblings(&[3])).assert_valid(workload);
+    let replaced =
+        written()
+            .then(1, write(2), timed_out())
+            .then(0, write(3), changed(&["c"], &["b"]));
+    replaced
+        .final_read(0, siblings(&[3]))
+        .assert_valid(workload);
 }
 
 #[test]
-fn nothing_is_sold_that_is_not_there() {
+fn sales_must_not_exceed_the_stock() {
     let workload = Workload::BoundedCounter;
     let stocked = || History::default().then(0, Action::Add(3), done());
     let count = Reply::Counter;
     stocked()
         .then(1, Action::Add(-3), done())
-        .ends(0, count(0))
+        .final_read(0, count(0))
         .assert_valid(workload);
     stocked()
         .then(1, Action::Add(-4), refused())
-        .ends(0, count(3))
+        .final_read(0, count(3))
         .assert_valid(workload);
     stocked()
         .then(1, Action::Add(-3), done())
-        .ends(0, count(3))
+        .final_read(0, count(3))
         .assert_wrong(workload, "not the sum");
 
     let twice = stocked()
         .then(1, Action::Add(-2), done())
         .then(0, Action::Add(-2), done());
     twice
-        .ends(0, count(-1))
+        .final_read(0, count(-1))
         .assert_wrong(workload, "more was sold");
 
     // The sale came before the stock.
@@ -432,17 +437,16 @@ fn nothing_is_sold_that_is_not_there() {
         .then(1, Action::Add(-1), done())
         .then(0, Action::Add(1), done());
     early
-        .ends(0, count(0))
+        .final_read(0, count(0))
         .assert_wrong(workload, "more was sold");
 
-    let perhaps =
-        History::default()
-            .then(0, Action::Add(1), lost())
-            .then(1, Action::Add(-1), done());
-    perhaps.ends(0, count(0)).assert_valid(workload);
+    let perhaps = History::default()
+        .then(0, Action::Add(1), timed_out())
+        .then(1, Action::Add(-1), done());
+    perhaps.final_read(0, count(0)).assert_valid(workload);
     let negative = stocked().then(0, Action::Read, Outcome::Ok(count(-1)));
     negative
-        .ends(0, count(3))
+        .final_read(0, count(3))
         .assert_wrong(workload, "below zero");
 }
 
@@ -469,17 +473,17 @@ fn quantities_add_up_and_the_largest_setting_counts() {
             .then(0, add(2), changed(&["a"], &[]))
             .then(1, add(3), changed(&["b"], &[]))
     };
-    added().ends(0, lines(5)).assert_valid(workload);
+    added().final_read(0, lines(5)).assert_valid(workload);
     added()
-        .ends(0, lines(3))
+        .final_read(0, lines(3))
         .assert_wrong(workload, "addition is lost");
 
     let removed = added().then(0, Action::RemoveItem(product()), changed(&[], &["a"]));
-    removed.ends(0, lines(3)).assert_valid(workload);
+    removed.final_read(0, lines(3)).assert_valid(workload);
     let ordered = || added().then(0, Action::Checkout, changed(&["o"], &["a", "b"]));
-    ordered().ends(0, lines(0)).assert_valid(workload);
+    ordered().final_read(0, lines(0)).assert_valid(workload);
     ordered()
-        .ends(0, lines(2))
+        .final_read(0, lines(2))
         .assert_wrong(workload, "came back");
 
     let settings = || {
@@ -489,42 +493,42 @@ fn quantities_add_up_and_the_largest_setting_counts() {
             changed(&["t"], &["a", "b"]),
         )
     };
-    settings().ends(0, lines(7)).assert_valid(workload);
+    settings().final_read(0, lines(7)).assert_valid(workload);
     settings()
-        .ends(0, lines(11))
+        .final_read(0, lines(11))
         .assert_wrong(workload, "counts twice");
 
     for quantity in [0, 2, 3, 5] {
         added()
-            .then(0, Action::RemoveItem(product()), lost())
-            .ends(0, lines(quantity))
+            .then(0, Action::RemoveItem(product()), timed_out())
+            .final_read(0, lines(quantity))
             .assert_valid(workload);
     }
     for quantity in [5, 9] {
         added()
-            .then(0, add(4), lost())
-            .ends(0, lines(quantity))
+            .then(0, add(4), timed_out())
+            .final_read(0, lines(quantity))
             .assert_valid(workload);
     }
     added()
-        .then(0, add(4), lost())
-        .ends(0, lines(7))
+        .then(0, add(4), timed_out())
+        .final_read(0, lines(7))
         .assert_wrong(workload, "no sum");
 
     // An add that works by setting: the contributions that it names as replaced are removed together with it.
     let folded = added().then(0, add(1), changed(&["c"], &["a", "b"]));
     folded
         .then(1, Action::RemoveItem(product()), changed(&[], &["c"]))
-        .ends(0, lines(0))
+        .final_read(0, lines(0))
         .assert_valid(workload);
 }
 
 #[test]
-fn none_of_a_product_is_as_good_as_no_line() {
+fn a_quantity_of_zero_equals_a_missing_line() {
     let none = Reply::Lines(Arc::new([(Arc::from("tea"), 0)].into()));
     History::default()
-        .ends(0, none.clone())
-        .ends(1, lines(0))
+        .final_read(0, none.clone())
+        .final_read(1, lines(0))
         .assert_valid(Workload::Cart);
     let set = Action::SetQuantity {
         product: "tea".into(),
@@ -532,6 +536,6 @@ fn none_of_a_product_is_as_good_as_no_line() {
     };
     History::default()
         .then(0, set, changed(&["a"], &[]))
-        .ends(0, none)
+        .final_read(0, none)
         .assert_valid(Workload::Cart);
 }

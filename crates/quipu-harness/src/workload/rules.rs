@@ -1,30 +1,32 @@
-//! The rules of a workload.
+//! The interface that every workload implements.
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 
-use super::{Generator, LastRead};
+use super::{ClientView, Generator};
 use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Options, Outcome};
 
-/// The rules of a workload.
+/// A workload: how its operations are drawn, how they become requests, and how its history is checked.
 pub(crate) trait Rules {
     /// Draws the next operation of a client.
     fn draw(&self, generator: &mut Generator) -> Action;
 
-    /// Draws the next operation of a client with this last read. Clients of most workloads do not depend on it.
-    fn draw_for(&self, _client: &LastRead, generator: &mut Generator) -> Action {
+    /// Draws the next operation of a client with this view. The generator calls this method; by default it ignores the
+    /// view.
+    fn draw_for(&self, _client: &ClientView, generator: &mut Generator) -> Action {
         self.draw(generator)
     }
 
     /// The request for an operation, and the shape of a successful reply. `None` if clients of this workload do not do
     /// the operation.
-    fn request(&self, action: &Action, last_read: &LastRead) -> Option<(Request, ReplyShape)>;
+    fn request(&self, action: &Action, view: &ClientView) -> Option<(Request, ReplyShape)>;
 
     /// Checks a history.
     fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding;
 
-    /// Checks every read, not only the final ones. These checks count only under `--strict`.
+    /// Checks every read, not only the final ones. These checks decide the verdict only under `--strict`, or as goals
+    /// of a challenge.
     fn check_reads(&self, _incarnations: &Incarnations, _history: &[Operation]) -> Vec<ReadCheck> {
         Vec::new()
     }
@@ -55,12 +57,12 @@ pub(crate) trait Rules {
     }
 
     /// The read with which a client continues its final read, if there is more to read.
-    fn next_final_read(&self, _client: &LastRead) -> Option<Action> {
+    fn next_final_read(&self, _client: &ClientView) -> Option<Action> {
         None
     }
 
-    /// True if a client continues after an indeterminate operation. Other workloads replace it by a new client.
-    fn client_survives(&self) -> bool {
+    /// True if a worker keeps its client after an indeterminate operation. Otherwise it opens a new one.
+    fn reuses_client(&self) -> bool {
         false
     }
 
@@ -84,11 +86,11 @@ pub(crate) trait Rules {
     }
 
     /// True if a reply of this type may have the general form [`Reply::Custom`].
-    fn takes_custom(&self, _kind: &str) -> bool {
+    fn accepts_custom_reply(&self, _kind: &str) -> bool {
         false
     }
 
-    /// True if the operation changes nothing, so that it counts as failed after any error.
+    /// True if the operation changes nothing, so that even an indefinite error counts as a failure.
     fn is_read_only(&self, _action: &Action) -> bool {
         false
     }
@@ -97,18 +99,19 @@ pub(crate) trait Rules {
     fn outcome(&self, action: &Action, reply: &Reply) -> Outcome {
         match reply {
             Reply::Error { kind, text } => {
-                self.error(action, kind.is_definite(), format!("{kind:?}: {text}"))
+                self.error_outcome(action, kind.is_definite(), format!("{kind:?}: {text}"))
             }
-            Reply::Custom { kind, .. } if !self.takes_custom(kind) => {
+            Reply::Custom { kind, .. } if !self.accepts_custom_reply(kind) => {
                 Outcome::Info(format!("an answer of an unknown type `{kind}`"))
             }
             reply => Outcome::Ok(reply.clone()),
         }
     }
 
-    /// The outcome of an operation without a successful reply.
-    fn error(&self, action: &Action, definite: bool, text: String) -> Outcome {
-        let failed = self.trusts_errors() && (definite || self.is_read_only(action));
+    /// The outcome of an operation that got an error or no answer. It has failed if the workload trusts errors, and the
+    /// error is definite or the operation is read-only. Otherwise it is indeterminate.
+    fn error_outcome(&self, action: &Action, is_definite: bool, text: String) -> Outcome {
+        let failed = self.trusts_errors() && (is_definite || self.is_read_only(action));
         if failed {
             Outcome::Fail(text)
         } else {
@@ -120,7 +123,8 @@ pub(crate) trait Rules {
 /// The maximum number of keys that the probes of a node read.
 const MAX_PROBED_KEYS: usize = 200;
 
-/// Selects the keys to probe, at even distances. Keys are numbered in order of use, so the sample covers the whole load.
+/// Selects the keys to probe, at even distances. Keys are numbered in order of use, so the sample covers the whole
+/// load.
 pub(super) fn probe_keys(keys: Vec<u64>) -> Vec<u64> {
     let distance = keys.len().div_ceil(MAX_PROBED_KEYS).max(1);
     keys.into_iter().step_by(distance).collect()

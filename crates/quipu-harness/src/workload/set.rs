@@ -2,7 +2,7 @@
 //!
 //! The check is Jepsen's full-set check, as used by Maelstrom, applied to every final read.
 //!
-//! Maelstrom reads every node at the end, in random order, and checks only by the read that was invoked last. If one
+//! Maelstrom reads every node at the end, in random order, but only the read that was invoked last decides. If one
 //! node in five lacks elements, it notices in one run out of five. Here every final read counts, so the verdict is the
 //! one that Maelstrom gives in the least favourable order. A final read must also not show elements that were never
 //! added, which Maelstrom does not check.
@@ -15,7 +15,7 @@ use quipu_maelstrom::{ReplyShape, to_json};
 use quipu_node::{Request, Time, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, element_of, other_type};
+use super::{ClientView, Generator, Rules, describe_type_mismatch, element_of};
 use crate::check::{Finding, Incarnations, ReadCheck, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::counted;
@@ -34,7 +34,7 @@ impl Rules for GSet {
         generator.element_or_read(Action::AddElement)
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::AddElement(element) => {
                 (Request::AddElement((*element).into()), ReplyShape::Add)
@@ -60,11 +60,12 @@ impl Rules for GSet {
 /// Facts about one element.
 #[derive(Clone, Copy, Debug)]
 struct Element {
+    /// The invocation of its add.
     invoked: Time,
     /// True if the node reported that it was not added. Maelstrom believes such reports.
     refused: bool,
     /// The first time at which it was known to be added: acknowledged, or shown by a read.
-    known: Option<Time>,
+    known_at: Option<Time>,
     /// The invocation of the latest read that shows it.
     last_present: Option<Time>,
     /// The invocation of the latest read that does not show it.
@@ -73,17 +74,21 @@ struct Element {
     missing: bool,
 }
 
-/// The outcome for one element.
+/// Jepsen's classification of an element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ElementOutcome {
+    /// It was known to be added, but the last read lacks it.
     Lost,
+    /// It is neither lost nor stable, for example because no read followed its add.
     NeverRead,
+    /// The last read shows it. The latency is the time from when it was known to the last read that lacks it.
     Stable { latency_ms: u64 },
 }
 
 /// A final read, the known elements that it lacks, and the values that it shows although nobody had added them by then.
 struct FinalRead<'a> {
     read: &'a Operation,
+    /// The number of distinct elements that it shows.
     shown: usize,
     missing: Vec<u64>,
     never_added: Vec<&'a Value>,
@@ -113,7 +118,7 @@ pub(super) fn check_history(history: &[Operation]) -> Finding {
         .collect();
     latencies.sort_unstable();
 
-    let short: Vec<_> = finals
+    let incomplete_reads: Vec<_> = finals
         .iter()
         .filter(|found| !found.missing.is_empty())
         .collect();
@@ -129,7 +134,7 @@ pub(super) fn check_history(history: &[Operation]) -> Finding {
     let described = [
         (
             LOST,
-            sentence(&lost, "lost").map(|text| text + &by_node(&short)),
+            sentence(&lost, "lost").map(|text| text + &describe_missing_by_node(&incomplete_reads)),
         ),
         (REFUSED, sentence(&refused, "refused but shown")),
         (NEVER_ADDED, sentence(&never_added, "shown but never added")),
@@ -146,8 +151,11 @@ pub(super) fn check_history(history: &[Operation]) -> Finding {
             .parse()
             .is_ok_and(|id| find(&elements, id).is_some())
     };
-    if let Some(other_type) = never_added_values().filter(was_added).find_map(other_type) {
-        sentences.insert(0, other_type);
+    if let Some(mismatch) = never_added_values()
+        .filter(was_added)
+        .find_map(describe_type_mismatch)
+    {
+        sentences.insert(0, mismatch);
     }
 
     let validity = match (kinds.is_empty(), latencies.is_empty()) {
@@ -170,14 +178,17 @@ pub(super) fn check_history(history: &[Operation]) -> Finding {
         "strange": never_added,
         "stable-latencies": quantiles(&latencies),
         "final-reads": finals.iter().map(|found| found.shown).collect::<Vec<_>>(),
-        "errors": short.iter().map(|found| found.to_json()).collect::<Vec<_>>(),
+        "errors": incomplete_reads.iter().map(|found| found.to_json()).collect::<Vec<_>>(),
     });
     let sentence = (!sentences.is_empty()).then(|| sentences.join("; "));
     Finding {
         kinds,
-        maelstrom: maelstrom(&elements),
+        maelstrom: maelstrom_verdict(&elements),
         final_reads: finals.len(),
-        wrong_finals: short.iter().map(|found| found.read.process).collect(),
+        wrong_finals: incomplete_reads
+            .iter()
+            .map(|found| found.read.process)
+            .collect(),
         visible_after: Some(latencies),
         ..Finding::new("workload", validity, details, sentence)
     }
@@ -205,7 +216,7 @@ fn find(elements: &[(u64, Element)], wanted: u64) -> Option<&Element> {
 }
 
 /// Maelstrom's verdict on this order of final reads.
-fn maelstrom(elements: &[(u64, Element)]) -> Validity {
+fn maelstrom_verdict(elements: &[(u64, Element)]) -> Validity {
     let outcomes = || elements.iter().map(|(_, element)| element.outcome());
     if outcomes().any(|outcome| outcome == ElementOutcome::Lost) {
         Validity::Invalid
@@ -216,10 +227,10 @@ fn maelstrom(elements: &[(u64, Element)]) -> Validity {
     }
 }
 
-/// The number of elements that each final read lacks.
-fn by_node(short: &[&FinalRead<'_>]) -> String {
+/// Returns a clause with the number of elements that each node's final read lacks, or an empty string.
+fn describe_missing_by_node(incomplete_reads: &[&FinalRead<'_>]) -> String {
     let mut max_missing: BTreeMap<u16, usize> = BTreeMap::new();
-    for found in short {
+    for found in incomplete_reads {
         let missing = max_missing.entry(found.read.node).or_default();
         *missing = found.missing.len().max(*missing);
     }
@@ -265,11 +276,15 @@ fn analyze(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
             }
             while rest.next_if(|next| *next < id).is_some() {}
             if rest.peek() == Some(&&*id) {
-                element.learn(read.completed);
+                element.record_known(read.completed);
                 element.last_present = Some(read.invoked);
             } else {
                 element.last_absent = Some(read.invoked);
-                if read.is_final && element.known.is_some_and(|known| known < read.invoked) {
+                if read.is_final
+                    && element
+                        .known_at
+                        .is_some_and(|known_at| known_at < read.invoked)
+                {
                     element.missing = true;
                     missing.push(*id);
                 }
@@ -299,7 +314,7 @@ fn attempts(history: &[Operation]) -> BTreeMap<u64, Element> {
         let element = Element {
             invoked: op.invoked,
             refused: matches!(op.outcome, Outcome::Fail(_)),
-            known: op.is_ok().then_some(op.completed),
+            known_at: op.is_ok().then_some(op.completed),
             last_present: None,
             last_absent: None,
             missing: false,
@@ -323,8 +338,8 @@ impl FinalRead<'_> {
 
 impl Element {
     /// Records that the element was known at `at`.
-    fn learn(&mut self, at: Time) {
-        self.known = Some(self.known.map_or(at, |known| known.min(at)));
+    fn record_known(&mut self, at: Time) {
+        self.known_at = Some(self.known_at.map_or(at, |known_at| known_at.min(at)));
     }
 
     /// Jepsen's classification, which depends on the read invoked last.
@@ -333,13 +348,13 @@ impl Element {
             (Some(present), absent) if absent.is_none_or(|absent| absent < present) => {
                 let settled = absent.unwrap_or(Time::ZERO);
                 let latency = self
-                    .known
-                    .map_or(0, |known| settled.since(known).as_millis());
+                    .known_at
+                    .map_or(0, |known_at| settled.since(known_at).as_millis());
                 ElementOutcome::Stable {
                     latency_ms: u64::try_from(latency).unwrap_or(u64::MAX),
                 }
             }
-            (_, Some(absent)) if self.known.is_some_and(|known| known < absent) => {
+            (_, Some(absent)) if self.known_at.is_some_and(|known_at| known_at < absent) => {
                 ElementOutcome::Lost
             }
             _ => ElementOutcome::NeverRead,

@@ -25,7 +25,7 @@ fn done() -> Outcome {
     Outcome::Ok(Reply::AddOk)
 }
 
-fn lost() -> Outcome {
+fn timed_out() -> Outcome {
     Outcome::Info("no answer within 5 s".into())
 }
 
@@ -42,7 +42,7 @@ fn shows(elements: &[u64]) -> Outcome {
     ))
 }
 
-fn last(mut read: Operation) -> Operation {
+fn as_final(mut read: Operation) -> Operation {
     read.is_final = true;
     read
 }
@@ -103,7 +103,7 @@ fn acceptable_sums_are_those_of_all_subsets() {
 }
 
 #[test]
-fn acceptable_sums_of_huge_deltas_are_kept_apart_too() {
+fn acceptable_sums_of_huge_deltas_are_exact() {
     let sums = AcceptableSums::new(0, &[i64::MAX, i64::MIN, 3]);
     assert!(sums.contains(-1) && sums.contains(2) && sums.contains(i128::from(i64::MAX)));
     assert!(!sums.contains(1) && !sums.contains(4) && !sums.contains(i128::from(i64::MAX) - 1));
@@ -130,8 +130,8 @@ fn a_counter_may_show_an_indeterminate_add_or_not_but_nothing_else() {
     let history = |shown| {
         vec![
             op(0, Action::Add(3), 0, 1, done()),
-            op(0, Action::Add(4), 2, 5002, lost()),
-            last(op(1, Action::Read, 20_000, 20_001, counter(shown))),
+            op(0, Action::Add(4), 2, 5002, timed_out()),
+            as_final(op(1, Action::Read, 20_000, 20_001, counter(shown))),
         ]
     };
     assert_eq!(verdict(Workload::GCounter, &history(3)), Validity::Valid);
@@ -141,17 +141,17 @@ fn a_counter_may_show_an_indeterminate_add_or_not_but_nothing_else() {
 }
 
 #[test]
-fn a_counter_proves_little_when_a_quarter_of_what_it_acknowledged_could_be_missing_unseen() {
+fn a_counter_is_inconclusive_if_indeterminate_adds_reach_a_quarter_of_the_acknowledged_sum() {
     let verdict_with = |indeterminate: &[i64], answer, shown| {
         let mut history: Vec<_> = indeterminate
             .iter()
-            .map(|delta| op(0, Action::Add(*delta), 2, 3, lost()))
+            .map(|delta| op(0, Action::Add(*delta), 2, 3, timed_out()))
             .collect();
         for op in &mut history {
             op.answer = answer;
         }
         history.push(op(0, Action::Add(100), 0, 1, done()));
-        history.push(last(op(1, Action::Read, 9, 10, counter(shown))));
+        history.push(as_final(op(1, Action::Read, 9, 10, counter(shown))));
         (
             verdict(Workload::GCounter, &history),
             violations(Workload::GCounter, &history, "refusals"),
@@ -166,7 +166,7 @@ fn a_counter_proves_little_when_a_quarter_of_what_it_acknowledged_could_be_missi
         verdict_with(&[5, 5, 5, 5, 5], Answer::Missing, 100),
         (Validity::Unknown, 0)
     );
-    // A few adds indeterminate are normal in a short run.
+    // A few indeterminate adds are normal in a short run.
     assert_eq!(
         verdict_with(&[25, 25, 25, 25], Answer::Missing, 100),
         (Validity::Valid, 0)
@@ -190,7 +190,7 @@ fn a_wrong_sum_is_named_after_the_adds_that_explain_it() {
             .map(|delta| op(0, Action::Add(*delta), 0, 1, done()));
         let finals = finals
             .iter()
-            .map(|value| last(op(1, Action::Read, 9, 10, counter(*value))));
+            .map(|value| as_final(op(1, Action::Read, 9, 10, counter(*value))));
         check(
             &options(workload, false),
             &adds.chain(finals).collect::<Vec<_>>(),
@@ -226,7 +226,7 @@ fn no_answered_final_read_leaves_a_counter_unknown() {
     let history = [
         op(0, Action::Add(3), 0, 1, done()),
         op(0, Action::Read, 2, 3, counter(3)),
-        last(op(0, Action::Read, 20_000, 25_000, lost())),
+        as_final(op(0, Action::Read, 20_000, 25_000, timed_out())),
     ];
     assert_eq!(verdict(Workload::GCounter, &history), Validity::Unknown);
 }
@@ -236,16 +236,16 @@ fn a_failed_add_counts_for_nothing() {
     let history = [
         op(0, Action::Add(3), 0, 1, Outcome::Fail("refused".into())),
         op(0, Action::Add(1), 2, 3, done()),
-        last(op(1, Action::Read, 20_000, 20_001, counter(1))),
+        as_final(op(1, Action::Read, 20_000, 20_001, counter(1))),
     ];
     assert_eq!(verdict(Workload::PnCounter, &history), Validity::Valid);
 }
 
 #[test]
-fn a_kind_of_operation_that_never_succeeds_is_invalid_as_in_the_original() {
+fn a_kind_of_operation_that_never_succeeds_is_invalid_as_in_maelstrom() {
     let history = [
         op(0, Action::Add(3), 0, 1, done()),
-        last(op(1, Action::Read, 20_000, 25_000, lost())),
+        as_final(op(1, Action::Read, 20_000, 25_000, timed_out())),
     ];
     assert_eq!(verdict(Workload::GCounter, &history), Validity::Invalid);
 }
@@ -289,8 +289,8 @@ fn a_few_refused_swaps_prove_nothing() {
 fn a_missing_final_read_counts_only_when_strict() {
     let history = [
         op(0, Action::Add(3), 0, 1, done()),
-        last(op(0, Action::Read, 20_000, 20_001, counter(3))),
-        last(op(1, Action::Read, 20_000, 25_000, lost())),
+        as_final(op(0, Action::Read, 20_000, 20_001, counter(3))),
+        as_final(op(1, Action::Read, 20_000, 25_000, timed_out())),
     ];
     assert_eq!(verdict(Workload::GCounter, &history), Validity::Valid);
     assert_eq!(
@@ -380,11 +380,11 @@ fn an_acknowledged_element_that_the_last_reads_lack_is_lost() {
 }
 
 #[test]
-fn every_final_read_decides_in_whichever_order_they_were_asked() {
+fn every_final_read_counts_regardless_of_their_order() {
     let history = |nodes: [u16; 2]| {
         let finals = [(nodes[0], 20), (nodes[1], 30)].map(|(node, at)| {
             let shown: &[u64] = if node == 0 { &[0, 1] } else { &[0] };
-            last(op(node, Action::Read, at, at + 1, shows(shown)))
+            as_final(op(node, Action::Read, at, at + 1, shows(shown)))
         });
         let adds = [0, 1].map(|id| op(0, Action::AddElement(id), 0, 1, done()));
         adds.into_iter().chain(finals).collect::<Vec<_>>()
@@ -412,8 +412,8 @@ fn final_reads_of_a_set_that_lack_elements_do_not_count_as_agreeing() {
     let added = op(0, Action::AddElement(1), 0, 1, done());
     let finals = |one: &[u64], other: &[u64]| {
         [
-            last(op(0, Action::Read, 8, 9, shows(one))),
-            last(op(1, Action::Read, 8, 9, shows(other))),
+            as_final(op(0, Action::Read, 8, 9, shows(one))),
+            as_final(op(1, Action::Read, 8, 9, shows(other))),
         ]
     };
     let compared = |finals: [Operation; 2]| {
@@ -431,7 +431,7 @@ fn final_reads_of_a_set_that_lack_elements_do_not_count_as_agreeing() {
 
 #[test]
 fn agreement_is_not_reported_if_a_wrong_final_read_of_a_counter_differs() {
-    let read = |node, value| last(op(node, Action::Read, 8, 9, counter(value)));
+    let read = |node, value| as_final(op(node, Action::Read, 8, 9, counter(value)));
     let history = [
         op(0, Action::Add(4), 0, 1, done()),
         read(0, 4),
@@ -448,14 +448,14 @@ fn agreement_is_not_reported_if_a_wrong_final_read_of_a_counter_differs() {
 }
 
 #[test]
-fn what_was_refused_must_not_be_shown() {
+fn a_refused_element_must_not_be_shown() {
     let mut refused = op(0, Action::Broadcast(1), 0, 1, Outcome::Fail("no".into()));
     refused.answer = Answer::Rejection(ErrorKind::Abort);
     let added = op(0, Action::Broadcast(0), 0, 1, done());
     let history = [
         added,
         refused,
-        last(op(1, Action::Read, 9, 10, shows(&[0, 1]))),
+        as_final(op(1, Action::Read, 9, 10, shows(&[0, 1]))),
     ];
     assert_eq!(verdict(Workload::Broadcast, &history), Validity::Invalid);
     assert_eq!(violations(Workload::Broadcast, &history, "refusals"), 1);
@@ -466,7 +466,7 @@ fn a_number_that_is_shown_as_text_has_another_type() {
     let shows = |values: &[Value]| Outcome::Ok(Reply::Messages(values.into()));
     let sentence_of = |values: &[Value]| {
         let added = op(0, Action::Broadcast(7), 0, 1, done());
-        let history = [added, last(op(1, Action::Read, 9, 10, shows(values)))];
+        let history = [added, as_final(op(1, Action::Read, 9, 10, shows(values)))];
         let checked = check(&options(Workload::Broadcast, false), &history, &[]);
         let bounds = checked
             .reads
@@ -512,7 +512,7 @@ fn a_number_that_is_shown_as_text_has_another_type() {
 }
 
 #[test]
-fn values_of_another_type_are_named_as_they_are() {
+fn a_failure_names_values_of_the_wrong_type() {
     let sentence_of = |workload, action: Action, reply: Reply| {
         let history = [op(0, action, 0, 1, Outcome::Ok(reply))];
         let checked = check(&options(workload, false), &history, &[]);
@@ -552,7 +552,7 @@ fn values_of_another_type_are_named_as_they_are() {
 }
 
 #[test]
-fn a_register_that_nobody_wrote_may_show_0_unless_every_read_counts() {
+fn an_unwritten_register_may_show_0_unless_strict() {
     let read = |value| MicroOperation {
         kind: MicroKind::Read,
         key: 8_i64.into(),
@@ -613,7 +613,7 @@ fn a_0_that_a_client_wrote_is_a_value() {
 #[test]
 fn an_element_never_acknowledged_and_never_seen_is_fine() {
     let history = [
-        op(0, Action::AddElement(0), 0, 5000, lost()),
+        op(0, Action::AddElement(0), 0, 5000, timed_out()),
         op(0, Action::AddElement(1), 0, 1, done()),
         op(1, Action::Read, 20_000, 20_001, shows(&[1])),
     ];
@@ -623,7 +623,7 @@ fn an_element_never_acknowledged_and_never_seen_is_fine() {
 #[test]
 fn no_stable_element_at_all_is_unknown_rather_than_valid() {
     let history = [
-        op(0, Action::Broadcast(0), 0, 5000, lost()),
+        op(0, Action::Broadcast(0), 0, 5000, timed_out()),
         op(0, Action::Broadcast(1), 6000, 6001, done()),
         op(1, Action::Read, 0, 1, shows(&[])),
     ];
@@ -662,7 +662,7 @@ fn sets_are_checked_at_every_read() {
 }
 
 #[test]
-fn an_id_made_twice_is_invalid() {
+fn a_duplicate_id_is_invalid() {
     let id = |text: &str| Outcome::Ok(Reply::Id(Value::text(text)));
     let history = |second| {
         [
@@ -678,7 +678,7 @@ fn an_id_made_twice_is_invalid() {
 }
 
 #[test]
-fn an_echo_must_come_back_unchanged_and_come_at_all() {
+fn a_changed_or_missing_echo_is_invalid() {
     let echo = |outcome| {
         [
             op(
@@ -709,13 +709,16 @@ fn an_echo_must_come_back_unchanged_and_come_at_all() {
             .unwrap()
             .starts_with("1 echo is wrong, e.g. ")
     );
-    assert_eq!(verdict(Workload::Echo, &echo(lost())), Validity::Invalid);
+    assert_eq!(
+        verdict(Workload::Echo, &echo(timed_out())),
+        Validity::Invalid
+    );
 }
 
 #[test]
 fn the_availability_asked_for_must_be_reached() {
     let history = [
-        op(0, Action::Generate, 0, 1, lost()),
+        op(0, Action::Generate, 0, 1, timed_out()),
         op(
             0,
             Action::Generate,
@@ -773,7 +776,7 @@ fn a_server_that_does_not_run_may_refuse_all_requests() {
 fn a_node_that_exceeds_the_limit_on_messages_fails_the_run() {
     let history = [
         op(0, Action::Add(4), 0, 1, done()),
-        last(op(0, Action::Read, 8, 9, counter(4))),
+        as_final(op(0, Action::Read, 8, 9, counter(4))),
     ];
     let mut checked = check(&options(Workload::GCounter, false), &history, &[]);
     checked.count_mistakes(&[Mistake {

@@ -17,7 +17,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Time};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::{Finding, Incarnations, ReadCheck, finals};
 use crate::history::{Action, Operation, Outcome};
 use chars::{Chars, InsertedChar};
@@ -48,10 +48,10 @@ impl Rules for Text {
         }
     }
 
-    fn request(&self, action: &Action, last_read: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, view: &ClientView) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::Insert { at, text } => {
-                let position = last_read.position(*at);
+                let position = view.position(*at);
                 (
                     Request::Insert {
                         position,
@@ -61,8 +61,8 @@ impl Rules for Text {
                 )
             }
             Action::Delete { at, length } => {
-                let position = last_read.position(*at);
-                let length = last_read.at_most(position, *length);
+                let position = view.position(*at);
+                let length = view.clamp_length(position, *length);
                 (Request::Delete { position, length }, ReplyShape::Delete)
             }
             Action::Read => (Request::Read, ReplyShape::ReadText),
@@ -88,14 +88,14 @@ impl Rules for Text {
             )
         };
 
-        let mut of_all = positions::anomalies(incarnations, &chars);
-        of_all.extend(order::anomaly(history));
+        let mut history_anomalies = positions::anomalies(incarnations, &chars);
+        history_anomalies.extend(order::anomaly(history));
         finals::finding(
             history,
             |op| shown(op).map(String::from),
             |text| json!(text),
             anomalies,
-            of_all,
+            history_anomalies,
         )
     }
 

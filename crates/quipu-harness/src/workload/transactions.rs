@@ -12,7 +12,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{MicroKind, MicroOperation, Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules, with_other_type};
+use super::{ClientView, Generator, Rules, with_type_mismatch};
 use crate::check::reads::MIN_ANSWERS;
 use crate::check::{Finding, Incarnations, Link, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
@@ -57,7 +57,7 @@ impl Rules for Transactions {
         Action::Transact((0..length).map(draw).collect())
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         let Action::Transact(operations) = action else {
             return None;
         };
@@ -108,7 +108,7 @@ impl Rules for Transactions {
             };
             reports(models, history, list, check_lists)
         } else {
-            let is_absent = is_absent(history);
+            let is_absent = absent_predicate(history);
             reports(
                 models,
                 history,
@@ -123,7 +123,7 @@ impl Rules for Transactions {
                 let shown = history.iter().flat_map(shown);
                 finding.sentence = finding
                     .sentence
-                    .map(|sentence| with_other_type(sentence, shown));
+                    .map(|sentence| with_type_mismatch(sentence, shown));
                 finding.maelstrom = maelstrom::verdict(models, &reports, history, self.change);
                 finding
             }
@@ -139,7 +139,7 @@ impl Rules for Transactions {
 
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let mut check = ReadCheck::new(ABSENT_REGISTERS);
-        let is_absent = is_absent(history);
+        let is_absent = absent_predicate(history);
         for (index, op) in history.iter().enumerate() {
             for value in shown(op).filter(|value| is_absent(value)) {
                 let text = || {
@@ -174,13 +174,14 @@ impl Rules for Transactions {
         true
     }
 
-    fn client_survives(&self) -> bool {
+    fn reuses_client(&self) -> bool {
         true
     }
 }
 
 impl Transactions {
-    /// Finds the cycles that show in transactions which read another's value after their own write.
+    /// Finds G0 cycles among register transactions that read another transaction's value after their own write. Finds
+    /// none for lists, or if no model forbids G0.
     fn write_cycles(&self, options: &Options, history: &[Operation]) -> ReadCheck {
         let mut check = ReadCheck::new(WRITE_CYCLES);
         let forbids =
@@ -191,7 +192,7 @@ impl Transactions {
             return check;
         }
 
-        let is_absent = is_absent(history);
+        let is_absent = absent_predicate(history);
         let register = |value: &Value| (!is_absent(value)).then(|| integer(value));
         let transactions: Vec<_> = history
             .iter()
@@ -289,6 +290,7 @@ fn integer(value: &Value) -> i64 {
         .unwrap_or(-1)
 }
 
+/// Combines the reports of all models into the workload's finding.
 fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation]) -> Finding {
     let mut found: Vec<&transaction::Finding> = Vec::new();
     for finding in reports.iter().flat_map(|report| &report.findings) {
@@ -297,7 +299,7 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
         }
     }
 
-    let is_blank = found.is_empty() && is_blank(history);
+    let reads_only_absent = found.is_empty() && reads_only_absent(history);
     let (validity, sentence) = match found.first() {
         Some(first) => (Validity::Invalid, Some(sentence(first, history))),
         None if !history.iter().any(Operation::is_ok) => {
@@ -307,7 +309,7 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
             Validity::Unknown,
             Some("too many transactions depend on each other to check all".into()),
         ),
-        None if is_blank => (
+        None if reads_only_absent => (
             Validity::Unknown,
             Some("no read returned anything, so the node may ignore all writes".into()),
         ),
@@ -337,9 +339,9 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
     }
 }
 
-/// Recognizes the value of an absent key: null. Maps with a default value answer 0 instead. Maelstrom accepts that, and
-/// no client writes a 0.
-fn is_absent(history: &[Operation]) -> impl Fn(&Value) -> bool {
+/// Returns a predicate for the value of an absent key: null, or 0 if no client wrote a 0. Nodes whose maps have a
+/// default value answer 0, and Maelstrom accepts that.
+fn absent_predicate(history: &[Operation]) -> impl Fn(&Value) -> bool {
     let zero = Value::from(0_i64);
     let writes = |op: &Operation| match &op.action {
         Action::Transact(asked) => asked
@@ -352,11 +354,15 @@ fn is_absent(history: &[Operation]) -> impl Fn(&Value) -> bool {
 }
 
 /// True if many transactions succeeded, but their reads found all keys absent. Weak models allow it.
-fn is_blank(history: &[Operation]) -> bool {
+fn reads_only_absent(history: &[Operation]) -> bool {
     history.iter().filter(|op| op.is_ok()).count() >= MIN_ANSWERS as usize
-        && history.iter().flat_map(shown).all(is_absent(history))
+        && history
+            .iter()
+            .flat_map(shown)
+            .all(absent_predicate(history))
 }
 
+/// Converts an anomaly into a proof, with a link for each dependency between its transactions.
 fn proof(found: &transaction::Finding) -> Proof {
     let operations = found.transactions();
     let link = |from: usize, cause: &Cause| {
@@ -414,6 +420,7 @@ fn sentence(found: &transaction::Finding, history: &[Operation]) -> String {
     )
 }
 
+/// Identifies an operation by its node and the time of its invocation.
 fn location(op: &Operation) -> String {
     format!(
         "n{} at {:.3} ms",

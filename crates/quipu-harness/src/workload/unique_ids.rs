@@ -6,7 +6,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 use serde_json::json;
 
-use super::{Generator, LastRead, Rules};
+use super::{ClientView, Generator, Rules};
 use crate::check::{Finding, Incarnations, Validity};
 use crate::history::{Action, Operation, Outcome};
 use crate::text::counted;
@@ -18,45 +18,45 @@ impl Rules for UniqueIds {
         Action::Generate
     }
 
-    fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
+    fn request(&self, action: &Action, _: &ClientView) -> Option<(Request, ReplyShape)> {
         (*action == Action::Generate).then_some((Request::Generate, ReplyShape::Generate))
     }
 
     fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
-        let mut times: BTreeMap<_, u64> = BTreeMap::new();
+        let mut counts: BTreeMap<_, u64> = BTreeMap::new();
         for op in history {
             if let Outcome::Ok(Reply::Id(id)) = &op.outcome {
-                *times.entry(id).or_default() += 1;
+                *counts.entry(id).or_default() += 1;
             }
         }
 
-        let twice: Vec<_> = times.iter().filter(|(_, count)| **count > 1).collect();
-        let sentence = match twice.first() {
+        let duplicates: Vec<_> = counts.iter().filter(|(_, count)| **count > 1).collect();
+        let sentence = match duplicates.first() {
             Some((id, count)) => Some(format!(
                 "{}, e.g. {id} ({count} times)",
-                counted(twice.len(), "duplicate id")
+                counted(duplicates.len(), "duplicate id")
             )),
-            None => times.is_empty().then(|| "no id was generated".into()),
+            None => counts.is_empty().then(|| "no id was generated".into()),
         };
         // Maelstrom calls a run without any id valid.
-        let validity = if times.is_empty() {
+        let validity = if counts.is_empty() {
             Validity::Unknown
         } else {
-            Validity::of(twice.is_empty())
+            Validity::of(duplicates.is_empty())
         };
 
         let details = json!({
             "attempted-count": history.len(),
-            "acknowledged-count": times.values().sum::<u64>(),
-            "duplicated-count": twice.len(),
-            "duplicated": twice.iter().take(48).map(|(id, count)| json!([shown(id), count])).collect::<Vec<_>>(),
-            "range": [times.keys().next().copied().map(shown), times.keys().next_back().copied().map(shown)],
+            "acknowledged-count": counts.values().sum::<u64>(),
+            "duplicated-count": duplicates.len(),
+            "duplicated": duplicates.iter().take(48).map(|(id, count)| json!([to_json(id), count])).collect::<Vec<_>>(),
+            "range": [counts.keys().next().copied().map(to_json), counts.keys().next_back().copied().map(to_json)],
         });
-        let is_duplicate = |op: &Operation| matches!((&op.outcome, twice.first()), (Outcome::Ok(Reply::Id(id)), Some((duplicate, _))) if id == **duplicate);
+        let is_duplicate = |op: &Operation| matches!((&op.outcome, duplicates.first()), (Outcome::Ok(Reply::Id(id)), Some((duplicate, _))) if id == **duplicate);
         Finding {
             wrong_reply: history.iter().rposition(is_duplicate),
-            maelstrom: Validity::of(twice.is_empty()),
-            kinds: if twice.is_empty() {
+            maelstrom: Validity::of(duplicates.is_empty()),
+            kinds: if duplicates.is_empty() {
                 vec![]
             } else {
                 vec!["duplicate id"]
@@ -69,12 +69,12 @@ impl Rules for UniqueIds {
         false
     }
 
-    fn client_survives(&self) -> bool {
+    fn reuses_client(&self) -> bool {
         true
     }
 }
 
 /// An id as JSON; as text if it contains a number beyond 64 bits.
-fn shown(id: &Value) -> serde_json::Value {
+fn to_json(id: &Value) -> serde_json::Value {
     serde_json::to_value(id).unwrap_or_else(|_| json!(id.to_string()))
 }

@@ -97,7 +97,7 @@ fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'
     kinds
 }
 
-/// The kind among `found` that equals `wanted` or is more specific.
+/// Returns the kind of failure among `found` that equals `wanted`, or else one that is more specific.
 pub fn same_kind(found: &[&'static str], wanted: &str) -> Option<&'static str> {
     let exact = found.iter().find(|kind| **kind == wanted);
     exact

@@ -29,10 +29,10 @@ struct Sent {
 }
 
 impl Divergence {
-    /// Compares the messages that the nodes sent in two traced runs.
+    /// Compares the messages that the nodes sent in two traced runs. Returns `None` if they are the same.
     pub(super) fn between(first: &Run, second: &Run) -> Option<Self> {
-        let mut first = sent(first);
-        let mut second = sent(second);
+        let mut first = sent_messages(first);
+        let mut second = sent_messages(second);
         loop {
             match [first.next(), second.next()] {
                 [None, None] => return None,
@@ -48,6 +48,7 @@ impl Divergence {
             .map(|sent| sent.as_ref().map_or("", |sent| sent.body.as_str()))
     }
 
+    /// Guesses the cause from the two bodies.
     fn cause(&self) -> &'static str {
         let now = SystemTime::UNIX_EPOCH
             .elapsed()
@@ -62,7 +63,7 @@ impl Divergence {
     }
 }
 
-fn sent(run: &Run) -> impl Iterator<Item = Sent> {
+fn sent_messages(run: &Run) -> impl Iterator<Item = Sent> {
     let events = run
         .trace
         .iter()

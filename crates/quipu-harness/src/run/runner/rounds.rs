@@ -1,8 +1,8 @@
-//! Rounds of adds and reads that examine a counter after the load.
+//! Rounds of adds and reads that examine a counter after the load, in an [`ExtraRun`] of challenge 4.
 //!
-//! A counter has the quiet time to show an add. Waiting that long in every round would take minutes in real time, so
-//! the nodes are read earlier, and only a reading that is still wrong after the whole quiet time counts. The last
-//! reading becomes the final reads of the run, which the workload checks.
+//! A *reading* is one read of every node. A counter has the quiet time to show an add. Waiting that long in every round
+//! would take minutes in real time, so the nodes are read earlier, and only a reading that is still wrong after the
+//! whole quiet time counts. The last reading becomes the final reads of the run, which the workload checks.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,7 +19,7 @@ use crate::workload::acceptable_sums;
 const RESTARTS: u32 = 3;
 
 /// The time between the last acknowledgement and the kill. A node may release a lock after its reply.
-const GRACE: Duration = Duration::from_millis(50);
+const DELAY_BEFORE_KILL: Duration = Duration::from_millis(50);
 
 /// The time for which the nodes stay down, so that no answer to the old process reaches the new one.
 const DOWNTIME: Duration = Duration::from_millis(200);
@@ -27,8 +27,8 @@ const DOWNTIME: Duration = Duration::from_millis(200);
 /// The interval between readings while the nodes catch up.
 const READ_EVERY: Duration = Duration::from_millis(250);
 
-/// The waits between adds and reads, as shares of the quiet time, each with the number of right readings in a row that
-/// pass the test. A wrong reading moves on to the next longer wait.
+/// The waits between adds and reads, as shares of the quiet time, each with the number of correct readings in a row
+/// that pass the test. A wrong reading moves on to the next longer wait.
 ///
 /// On Maelstrom's store, the usual flaky counters are wrong in more than half of the readings, however long they wait.
 const WAITS: [(f64, u32); 4] = [(0.0, 30), (0.1, 15), (0.3, 15), (1.0, 12)];
@@ -44,7 +44,7 @@ type Reading = Range<usize>;
 
 impl Runner<'_> {
     /// Does the rounds, and makes their last reading the final reads. Returns false if the run has no rounds.
-    pub(super) fn rounds(&mut self, rng: &mut Rng) -> bool {
+    pub(super) fn run_rounds(&mut self, rng: &mut Rng) -> bool {
         let last = match self.options.extra_run {
             Some(ExtraRun::Restarts) => self.restart_rounds(rng),
             Some(ExtraRun::StaleReads) => self.stale_rounds(rng),
@@ -58,7 +58,10 @@ impl Runner<'_> {
         true
     }
 
-    /// Restarts all nodes between adds. The adds after a restart expose a node that overwrites the store from memory.
+    /// Adds at every node and reads, and restarts all nodes after the adds of every second round. The adds after a
+    /// restart expose a node that overwrites the store from memory.
+    ///
+    /// Stops at the first reading that does not become correct. Returns the last reading.
     fn restart_rounds(&mut self, rng: &mut Rng) -> Reading {
         let readers = self.readers();
         let mut reading = 0..0;
@@ -69,18 +72,19 @@ impl Runner<'_> {
             if round % 2 == 1 {
                 self.restart_all();
             }
-            reading = self.read_until_right();
-            if !self.is_right(&reading) {
+            reading = self.read_until_correct();
+            if !self.is_correct(&reading) {
                 break;
             }
         }
         reading
     }
 
-    /// Adds at one node while the others are idle, and then reads each node once.
+    /// Adds at one node while the others are idle, waits, and reads each node once. Repeats this as [`WAITS`]
+    /// prescribes, and returns the last reading.
     fn stale_rounds(&mut self, rng: &mut Rng) -> Reading {
-        let mut reading = self.read_until_right();
-        if !self.is_right(&reading) {
+        let mut reading = self.read_until_correct();
+        if !self.is_correct(&reading) {
             return reading;
         }
 
@@ -96,10 +100,10 @@ impl Runner<'_> {
                 }
             }
             // The last reading may lack an answer.
-            return if self.is_right(&reading) {
+            return if self.is_correct(&reading) {
                 reading
             } else {
-                self.read_until_right()
+                self.read_until_correct()
             };
         }
         reading
@@ -107,7 +111,7 @@ impl Runner<'_> {
 
     /// Kills all nodes, erases their disks, and starts them again.
     fn restart_all(&mut self) {
-        self.wait(Phase::Load, GRACE);
+        self.wait(Phase::Load, DELAY_BEFORE_KILL);
         if self.interrupted {
             return;
         }
@@ -141,14 +145,14 @@ impl Runner<'_> {
         self.history.last().is_some_and(Operation::is_ok)
     }
 
-    /// Reads all nodes until they are right, or until the quiet time is over. A read that is only temporarily stale is
-    /// therefore not a failure.
-    fn read_until_right(&mut self) -> Reading {
+    /// Reads all nodes until the reading is correct, or until the quiet time is over. A read that is only temporarily
+    /// stale is therefore not a failure.
+    fn read_until_correct(&mut self) -> Reading {
         let deadline = self.world.now() + self.options.quiet_span();
         loop {
             let is_last = self.world.now() >= deadline;
             let reading = self.read_all();
-            if is_last || self.interrupted || self.is_right(&reading) {
+            if is_last || self.interrupted || self.is_correct(&reading) {
                 return reading;
             }
             self.wait(Phase::Quiet, READ_EVERY);
@@ -176,7 +180,7 @@ impl Runner<'_> {
     }
 
     /// True if every node answered with an acceptable sum.
-    fn is_right(&self, reading: &Reading) -> bool {
+    fn is_correct(&self, reading: &Reading) -> bool {
         self.history[reading.clone()]
             .iter()
             .all(|read| read.counter().is_some())

@@ -7,7 +7,7 @@ use super::{FILE_NAME, SavedRun, VERSION};
 use crate::history::{Action, OptionError, Workload};
 use crate::run::fault_nodes::nodes_of;
 use crate::text_file::{self, FileError, ReadError};
-use crate::workload::{LastRead, rules};
+use crate::workload::{ClientView, rules};
 
 /// The reason why a file is not a run that can be replayed.
 #[derive(Debug, thiserror::Error)]
@@ -82,7 +82,7 @@ impl SavedRun {
         let workload = self.options.workload;
         let is_known = |action| {
             rules(workload)
-                .request(action, &LastRead::default())
+                .request(action, &ClientView::default())
                 .is_some()
         };
         if let Some(op) = script.operations.iter().find(|op| !is_known(&op.action)) {

@@ -1,8 +1,8 @@
 //! The nodes of a search: their real code, run once for each history of inputs.
 //!
-//! A node is deterministic, so its behaviour is a function of its inputs so far. Histories form a tree, and each is
-//! stored with the resulting RPCs and replies. The search works with the numbers of histories, and runs a node
-//! only when a history occurs for the first time.
+//! In this module, a *history* is the sequence of one node's inputs. A node is deterministic, so its history determines
+//! its behaviour. Histories form a tree, and each is stored as a [`Local`] with the resulting RPCs and replies. The
+//! search works with the ids of histories, and runs a node only when a history occurs for the first time.
 //!
 //! Each node has its own clock, which advances only when one of its timers fires or one of its RPCs is given up.
 //! So nothing is assumed about the relative speed of clocks.
@@ -55,7 +55,7 @@ pub(super) struct Rpc {
     /// The request to the store. `None` asks for the next timestamp.
     pub(super) call: Option<KvCall>,
     /// The node's RPCs to the store that were answered before it asked this one, as a bit set.
-    pub(super) after: u64,
+    pub(super) predecessors: u64,
     pub(super) state: RpcState,
 }
 
@@ -68,25 +68,27 @@ pub(super) enum RpcState {
     Lost,
 }
 
-/// The state that results from a node's history.
+/// The state of one node that results from its history.
 pub(super) struct Local {
     node: usize,
-    from: Option<(LocalId, Input)>,
+    /// The history without its last input, and that input. `None` for a node that has just started.
+    parent: Option<(LocalId, Input)>,
     now: Time,
     pub(super) rpcs: Vec<Rpc>,
     /// The messages that the node has sent, with their receivers.
     pub(super) sent: Vec<(u8, MessageId)>,
     /// The messages that the node has received, with their senders.
     received: Vec<(u8, MessageId)>,
+    /// The pending timers, earliest first.
     timers: Vec<(Time, Timer)>,
     /// The number of requests received.
-    pub(super) invoked: usize,
+    pub(super) request_count: usize,
     /// The replies, in the order of the requests.
     pub(super) replies: Vec<Option<Reply>>,
     /// The number of RPCs given up.
-    pub(super) lost: u8,
+    pub(super) lost_rpcs: u8,
     /// The number of timers fired.
-    pub(super) fired: u8,
+    pub(super) fired_timers: u8,
     /// The running node. It moves to the first history that extends this history; other extensions replay the inputs.
     host: Option<NodeHost>,
 }
@@ -99,7 +101,8 @@ pub(super) struct Actors<'a> {
     pub(super) interner: Interner,
     messages: Vec<PeerMessage>,
     locals: Vec<Local>,
-    next: BTreeMap<(LocalId, Input), LocalId>,
+    /// The results of [`Actors::step`] so far.
+    successors: BTreeMap<(LocalId, Input), LocalId>,
 }
 
 impl<'a> Actors<'a> {
@@ -114,7 +117,7 @@ impl<'a> Actors<'a> {
             interner: Interner::default(),
             messages: Vec::new(),
             locals: Vec::new(),
-            next: BTreeMap::new(),
+            successors: BTreeMap::new(),
         }
     }
 
@@ -130,27 +133,27 @@ impl<'a> Actors<'a> {
     pub(super) fn start(&mut self, node: usize) -> Result<LocalId, Unsearchable> {
         let known = (0..)
             .zip(&self.locals)
-            .find(|(_, local)| local.node == node && local.from.is_none());
+            .find(|(_, local)| local.node == node && local.parent.is_none());
         if let Some((id, _)) = known {
             return Ok(id);
         }
 
         let local = Local {
             node,
-            from: None,
+            parent: None,
             now: Time::ZERO,
             rpcs: Vec::new(),
             sent: Vec::new(),
             received: Vec::new(),
             timers: Vec::new(),
-            invoked: 0,
+            request_count: 0,
             replies: Vec::new(),
-            lost: 0,
-            fired: 0,
+            lost_rpcs: 0,
+            fired_timers: 0,
             host: None,
         };
 
-        let mut host = self.host(node);
+        let mut host = self.new_host(node);
         let local = self.apply_input(local, Input::Start, &mut host)?;
         self.insert(Local {
             host: Some(host),
@@ -158,9 +161,9 @@ impl<'a> Actors<'a> {
         })
     }
 
-    /// The history that extends `id` by `input`.
+    /// Returns the history that extends `id` by `input`. Runs the node only if that history is new.
     pub(super) fn step(&mut self, id: LocalId, input: Input) -> Result<LocalId, Unsearchable> {
-        if let Some(known) = self.next.get(&(id, input)) {
+        if let Some(known) = self.successors.get(&(id, input)) {
             return Ok(*known);
         }
         let mut host = match self.locals[id as usize].host.take() {
@@ -170,7 +173,7 @@ impl<'a> Actors<'a> {
 
         let before = self.local(id);
         let local = Local {
-            from: Some((id, input)),
+            parent: Some((id, input)),
             rpcs: before.rpcs.clone(),
             sent: before.sent.clone(),
             received: before.received.clone(),
@@ -185,7 +188,7 @@ impl<'a> Actors<'a> {
             host: Some(host),
             ..local
         })?;
-        self.next.insert((id, input), next);
+        self.successors.insert((id, input), next);
         Ok(next)
     }
 
@@ -200,12 +203,12 @@ impl<'a> Actors<'a> {
     fn replay(&self, id: LocalId) -> NodeHost {
         let mut path = Vec::new();
         let mut at = id;
-        while let Some((before, input)) = self.local(at).from {
+        while let Some((before, input)) = self.local(at).parent {
             path.push((before, input, self.local(at).now));
             at = before;
         }
 
-        let mut host = self.host(self.local(id).node);
+        let mut host = self.new_host(self.local(id).node);
         let mut effects = Vec::new();
         host.step(
             Time::ZERO,
@@ -218,7 +221,7 @@ impl<'a> Actors<'a> {
         host
     }
 
-    fn host(&self, node: usize) -> NodeHost {
+    fn new_host(&self, node: usize) -> NodeHost {
         let boot = node as u64 + 1;
         let identity = Identity {
             me: self.names[node].clone(),
@@ -237,7 +240,7 @@ impl<'a> Actors<'a> {
             Input::Request(operation) => Event::Request {
                 from: ReplyTo {
                     client: format!("c{}", before.node).into(),
-                    msg_id: i64::try_from(before.invoked).expect("few requests"),
+                    msg_id: i64::try_from(before.request_count).expect("few requests"),
                     deadline: before.now + REPLY_WITHIN,
                 },
                 request: operation.request(),
@@ -275,7 +278,7 @@ impl<'a> Actors<'a> {
         match input {
             Input::Start => {}
             Input::Request(_) => {
-                local.invoked += 1;
+                local.request_count += 1;
                 local.replies.push(None);
             }
             Input::Answer(index, result) => {
@@ -285,11 +288,11 @@ impl<'a> Actors<'a> {
                 let rpc = &mut local.rpcs[usize::from(index)];
                 rpc.state = RpcState::Lost;
                 local.now = local.now.max(rpc.deadline);
-                local.lost += 1;
+                local.lost_rpcs += 1;
             }
             Input::Timer => {
                 local.now = local.now.max(local.timers.remove(0).0);
-                local.fired = local.fired.saturating_add(1);
+                local.fired_timers = local.fired_timers.saturating_add(1);
             }
             Input::Receive(from, message) => local.received.push((from, message)),
         }
@@ -302,6 +305,7 @@ impl<'a> Actors<'a> {
         Ok(local)
     }
 
+    /// Records an effect of the node in `local`. Fails for an effect that the search does not model.
     fn record_effect(&mut self, local: &mut Local, effect: Effect) -> Result<(), Unsearchable> {
         match effect {
             Effect::Ask {
@@ -310,18 +314,19 @@ impl<'a> Actors<'a> {
                 request,
                 timeout,
             } => {
+                // Sets of RPCs are bit sets of 64 bits.
                 if local.rpcs.len() == 64 {
                     return Err(Unsearchable::TooManyRpcs);
                 }
 
-                let after = (0..)
+                let bits = (0..)
                     .zip(&local.rpcs)
-                    .filter(|(_, rpc)| rpc.is_known())
+                    .filter(|(_, rpc)| rpc.is_answered_by_store())
                     .map(|(bit, _)| 1 << bit);
-                let after = after.sum();
+                let predecessors = bits.sum();
                 let call = match (service, &request) {
                     (Service::LinTso, KvRequest::Timestamp) => None,
-                    (Service::SeqKv, request) => Some(self.interner.call(request)?),
+                    (Service::SeqKv, request) => Some(self.interner.intern_request(request)?),
                     _ => return Err(Unsearchable::OtherService),
                 };
 
@@ -330,7 +335,7 @@ impl<'a> Actors<'a> {
                     question,
                     deadline,
                     call,
-                    after,
+                    predecessors,
                     state: RpcState::Open,
                 });
             }
@@ -372,36 +377,37 @@ impl<'a> Actors<'a> {
 }
 
 impl Local {
-    /// Returns true if the node's next input can only be the answer to its single open RPC, or a timeout.
+    /// Returns true if the node's next input can only be the answer to its single open RPC, or a timeout. `requests` is
+    /// the total number of requests of its client.
     ///
-    /// Then the time that the answer takes makes no difference to the node. If its client learns earlier that an
-    /// operation has ended, the property only becomes stricter for later operations.
+    /// The delay of that answer then makes no difference to the node, so the search may deliver it at once. If the
+    /// client learns earlier that an operation has ended, the property only becomes stricter for later operations.
     pub(super) fn awaits_one_answer(&self, requests: usize) -> bool {
         let open = self
             .rpcs
             .iter()
             .filter(|rpc| rpc.state == RpcState::Open)
             .count();
-        open == 1 && self.timers.is_empty() && (self.is_busy() || self.invoked == requests)
+        open == 1 && self.timers.is_empty() && (self.is_busy() || self.request_count == requests)
     }
 
-    /// The messages in flight from node `from`, which has sent `sent`. Each is listed once, but arrives as often as it
-    /// was sent.
+    /// The messages in flight to this node from the node `from`, whose [`Local::sent`] is `sent`. Each is listed once,
+    /// but arrives as often as it was sent.
     pub(super) fn in_flight(&self, from: u8, sent: &[(u8, MessageId)]) -> Vec<MessageId> {
         let me = u8::try_from(self.node).unwrap_or(u8::MAX);
         let count =
             |list: &[(u8, MessageId)], entry| list.iter().filter(|other| **other == entry).count();
-        let mut coming: Vec<_> = sent
+        let mut messages: Vec<_> = sent
             .iter()
             .filter(|(to, _)| *to == me)
             .map(|(_, message)| *message)
             .collect();
-        coming.sort_unstable();
-        coming.dedup();
-        coming.retain(|message| {
+        messages.sort_unstable();
+        messages.dedup();
+        messages.retain(|message| {
             count(sent, (me, *message)) > count(&self.received, (from, *message))
         });
-        coming
+        messages
     }
 
     /// Returns true if a timer is set.
@@ -418,12 +424,12 @@ impl Local {
 impl Rpc {
     /// Creates an RPC without a node.
     #[cfg(test)]
-    pub(super) fn for_test(call: KvCall, after: u64, state: RpcState) -> Self {
+    pub(super) fn for_test(call: KvCall, predecessors: u64, state: RpcState) -> Self {
         Self {
             question: quipu_node::QuestionId(0),
             deadline: Time::ZERO,
             call: Some(call),
-            after,
+            predecessors,
             state,
         }
     }
@@ -442,7 +448,7 @@ impl Rpc {
     }
 
     /// Returns true for an RPC to the store whose answer the node has received.
-    const fn is_known(&self) -> bool {
+    const fn is_answered_by_store(&self) -> bool {
         matches!(self.state, RpcState::Answered(_)) && self.call.is_some()
     }
 }

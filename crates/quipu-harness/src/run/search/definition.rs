@@ -6,8 +6,8 @@
 //! The search tries operations one by one on a state of the store. An operation whose answer is explained by this
 //! state, and which cannot change any state (a read or a refused swap), is placed at once, because a later position is
 //! never better. The other operations are tried in every order. They include a write of the current value, which might
-//! change something at another position. Writes to keys that are never read are also placed at once, because they affect
-//! no answer.
+//! change something at another position. Writes to keys that are never read are also placed at once, because they
+//! affect no answer.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +21,8 @@ pub(super) type Sessions<'a> = [&'a [Rpc]];
 /// An operation: the index of its caller, and its index among the caller's operations.
 pub(super) type Operation = (usize, usize);
 
-/// Finds an order that explains every answer, for a store with the initial state `first`.
-pub(super) fn explanation(sessions: &Sessions<'_>, first: &Map) -> Option<Vec<Operation>> {
+/// Finds an order that explains every answer, for a store with the initial state `initial`.
+pub(super) fn find_order(sessions: &Sessions<'_>, initial: &Map) -> Option<Vec<Operation>> {
     let observed = sessions
         .iter()
         .flat_map(|rpcs| rpcs.iter().filter_map(|rpc| rpc.call));
@@ -38,7 +38,7 @@ pub(super) fn explanation(sessions: &Sessions<'_>, first: &Map) -> Option<Vec<Op
         tried: BTreeSet::new(),
     };
     search
-        .extend_order([0; MAX_NODES], *first)
+        .extend_order([0; MAX_NODES], *initial)
         .then_some(search.order)
 }
 
@@ -47,6 +47,7 @@ struct Search<'a> {
     /// The keys whose values affect an answer.
     observed: Vec<u8>,
     order: Vec<Operation>,
+    /// The combinations of placed operations and store state that were already explored.
     tried: BTreeSet<(Placed, Map)>,
 }
 
@@ -70,7 +71,7 @@ impl Search<'_> {
                     {
                         continue;
                     }
-                    let Some(next) = change(rpc, index, placed[session], &map) else {
+                    let Some(next) = try_apply(rpc, index, placed[session], &map) else {
                         continue;
                     };
 
@@ -93,8 +94,8 @@ impl Search<'_> {
     /// if all answered operations are then placed.
     fn place_read_only(&mut self, placed: &mut Placed, map: &Map) -> bool {
         loop {
-            let mut moved = false;
-            let mut open = false;
+            let mut has_progressed = false;
+            let mut has_unplaced = false;
             for (session, rpcs) in self.sessions.iter().enumerate() {
                 for (index, rpc) in rpcs.iter().enumerate() {
                     let (RpcState::Answered(result), Some(call)) = (rpc.state, rpc.call) else {
@@ -104,42 +105,43 @@ impl Search<'_> {
                         continue;
                     }
 
-                    let held = map[usize::from(call.key)];
-                    let (expected, put) = call.execute(held);
-                    let changes_nothing = put == held && !call.is_write();
+                    let current = map[usize::from(call.key)];
+                    let (expected, updated) = call.execute(current);
+                    let changes_nothing = updated == current && !call.is_write();
                     let is_placeable = result == expected
                         && (changes_nothing || !self.observed.contains(&call.key));
-                    if is_placeable && rpc.after & !placed[session] == 0 {
+                    if is_placeable && rpc.predecessors & !placed[session] == 0 {
                         placed[session] |= 1 << index;
                         self.order.push((session, index));
-                        moved = true;
+                        has_progressed = true;
                     } else {
-                        open = true;
+                        has_unplaced = true;
                     }
                 }
             }
 
-            if !open || !moved {
-                return !open;
+            if !has_unplaced || !has_progressed {
+                return !has_unplaced;
             }
         }
     }
 }
 
-/// The state after an operation, if the operation may come next and either changes the state or is a write.
-fn change(rpc: &Rpc, index: usize, placed: u64, map: &Map) -> Option<Map> {
+/// Returns the state after an operation, if it may come next and either changes the state or is an answered write.
+/// `placed` holds the operations of its caller that are already in the order.
+fn try_apply(rpc: &Rpc, index: usize, placed: u64, map: &Map) -> Option<Map> {
     let call = rpc.call?;
-    if placed >> index & 1 == 1 || rpc.after & !placed != 0 {
+    if placed >> index & 1 == 1 || rpc.predecessors & !placed != 0 {
         return None;
     }
 
-    let held = map[usize::from(call.key)];
-    let (result, put) = call.execute(held);
+    let current = map[usize::from(call.key)];
+    let (result, updated) = call.execute(current);
     let applies = match rpc.state {
-        RpcState::Answered(answer) => answer == result && (put != held || call.is_write()),
-        RpcState::Open | RpcState::Lost => put != held,
+        RpcState::Answered(answer) => answer == result && (updated != current || call.is_write()),
+        RpcState::Open | RpcState::Lost => updated != current,
     };
     let mut next = *map;
-    next[usize::from(call.key)] = put;
+    next[usize::from(call.key)] = updated;
     applies.then_some(next)
 }

@@ -42,20 +42,21 @@ pub(super) enum KvResult {
     Written,
     Swapped,
     NoSuchKey,
+    /// A compare-and-swap found another value.
     Refused,
     Timestamp(u8),
 }
 
 impl KvCall {
-    /// Executes the request on a key with the value `held`. Returns the answer and the new value.
-    pub(super) fn execute(self, held: Option<ValueId>) -> (KvResult, Option<ValueId>) {
-        match (self.operation, held) {
-            (KvOperation::Read, Some(value)) => (KvResult::Value(value), held),
+    /// Executes the request on a key with the value `current`. Returns the answer and the new value.
+    pub(super) fn execute(self, current: Option<ValueId>) -> (KvResult, Option<ValueId>) {
+        match (self.operation, current) {
+            (KvOperation::Read, Some(value)) => (KvResult::Value(value), current),
             (KvOperation::Write(value), _) => (KvResult::Written, Some(value)),
             (KvOperation::Swap { from, to, .. }, Some(value)) if value == from => {
                 (KvResult::Swapped, Some(to))
             }
-            (KvOperation::Swap { .. }, Some(_)) => (KvResult::Refused, held),
+            (KvOperation::Swap { .. }, Some(_)) => (KvResult::Refused, current),
             (
                 KvOperation::Swap {
                     to, create: true, ..
@@ -72,7 +73,7 @@ impl KvCall {
     }
 
     /// The value that the request tries to write.
-    pub(super) const fn puts(self) -> Option<ValueId> {
+    pub(super) const fn written_value(self) -> Option<ValueId> {
         match self.operation {
             KvOperation::Read => None,
             KvOperation::Write(value) | KvOperation::Swap { to: value, .. } => Some(value),
@@ -89,19 +90,19 @@ pub(super) struct Interner {
 }
 
 impl Interner {
-    /// Converts a request to numbers.
-    pub(super) fn call(&mut self, request: &KvRequest) -> Result<KvCall, Unsearchable> {
+    /// Converts a request to its compact form, and interns its key and values.
+    pub(super) fn intern_request(&mut self, request: &KvRequest) -> Result<KvCall, Unsearchable> {
         let (key, operation) = match request {
             KvRequest::Read { key } => (key, KvOperation::Read),
-            KvRequest::Write { key, value } => (key, KvOperation::Write(self.value(value)?)),
+            KvRequest::Write { key, value } => (key, KvOperation::Write(self.intern_value(value)?)),
             KvRequest::CompareAndSwap {
                 key,
                 from,
                 to,
                 create_if_not_exists,
             } => {
-                let from = self.value(from)?;
-                let to = self.value(to)?;
+                let from = self.intern_value(from)?;
+                let to = self.intern_value(to)?;
                 (
                     key,
                     KvOperation::Swap {
@@ -114,19 +115,19 @@ impl Interner {
             KvRequest::Timestamp => return Err(Unsearchable::OtherService),
         };
         Ok(KvCall {
-            key: self.key(key)?,
+            key: self.intern_key(key)?,
             operation,
         })
     }
 
-    /// A store in which every key has the same value.
+    /// Returns a state of the store in which every key has `value`, or in which no key exists.
     pub(super) fn map_of(&mut self, value: Option<i64>) -> Result<Map, Unsearchable> {
         Ok([value
-            .map(|value| self.value(&Value::from(value)))
+            .map(|value| self.intern_value(&Value::from(value)))
             .transpose()?; MAX_KEYS])
     }
 
-    fn key(&mut self, key: &Value) -> Result<u8, Unsearchable> {
+    fn intern_key(&mut self, key: &Value) -> Result<u8, Unsearchable> {
         let index = self
             .keys
             .iter()
@@ -141,7 +142,7 @@ impl Interner {
         number.ok_or(Unsearchable::TooManyKeys)
     }
 
-    fn value(&mut self, value: &Value) -> Result<ValueId, Unsearchable> {
+    fn intern_value(&mut self, value: &Value) -> Result<ValueId, Unsearchable> {
         if let Some(known) = self.numbers.get(value) {
             return Ok(*known);
         }

@@ -8,11 +8,11 @@ use super::story::counterexample;
 use super::world::{Global, Step, World};
 use super::{MAX_NODES, SearchStats, Unsearchable, Verdict};
 
-/// The search. It only looks for executions with fewer than `below` steps.
+/// A breadth-first search of one program. It looks only at executions with fewer than `step_limit` steps.
 pub(super) struct Levels<'l, 'w, 'a> {
     pub(super) world: World<'w, 'a>,
     pub(super) stats: &'l mut SearchStats,
-    pub(super) below: usize,
+    pub(super) step_limit: usize,
     pub(super) watch: &'l mut dyn FnMut(&SearchStats) -> ControlFlow<()>,
     /// True once `watch` has stopped the search.
     pub(super) stopped: bool,
@@ -30,7 +30,7 @@ struct Reached {
     /// For each node, the simplest path whose last step concerns this node, as an index into [`Paths`].
     simplest: [Option<u32>; MAX_NODES],
     /// True if the last step answered a client. Only such a step can violate the property.
-    is_new: bool,
+    has_new_reply: bool,
 }
 
 /// A tree of paths to states.
@@ -38,6 +38,7 @@ struct Paths(Vec<Path>);
 
 #[derive(Clone, Copy, Debug)]
 struct Path {
+    /// The path without its last step. `None` if it has only one.
     from: Option<u32>,
     step: Step,
     /// The number of switches between nodes. Of several paths with the same length, the one with the fewest switches
@@ -49,11 +50,12 @@ struct Path {
 const WATCH_EVERY: u64 = 4096;
 
 impl Levels<'_, '_, '_> {
+    /// Expands the states level by level, and stops at the first level with a violation.
     pub(super) fn run(mut self) -> Result<Verdict, Unsearchable> {
         let mut paths = Paths(Vec::new());
         let mut level = Level::new();
         level.insert(
-            self.world.first()?,
+            self.world.initial_state()?,
             Reached {
                 paths: 1,
                 ..Reached::default()
@@ -61,7 +63,7 @@ impl Levels<'_, '_, '_> {
         );
 
         let mut steps = 1;
-        while !level.is_empty() && steps < self.below {
+        while !level.is_empty() && steps < self.step_limit {
             let mut next = Level::new();
             for (global, reached) in level {
                 if self.stopped || self.stats.states == self.world.bounds.states {
@@ -80,7 +82,8 @@ impl Levels<'_, '_, '_> {
         Ok(Verdict::Right)
     }
 
-    /// Counts a state and adds all its successors to `next`.
+    /// Counts a state and adds all its successors to `next`. A state without successors ends an execution, and is
+    /// counted in the statistics of executions.
     fn expand(
         &mut self,
         global: &Global,
@@ -93,31 +96,29 @@ impl Levels<'_, '_, '_> {
             self.stopped |= (self.watch)(self.stats).is_break();
         }
 
-        let steps = self.world.next(global)?;
+        let steps = self.world.successors(global)?;
         if steps.is_empty() {
             let locals = self.world.locals(global);
             let is_cut = locals
                 .iter()
                 .any(|local| local.has_timer() && local.is_busy());
             let is_unanswered = !is_cut && locals.iter().any(|local| local.is_busy());
-            self.stats.unanswered =
-                self.stats
-                    .unanswered
-                    .saturating_add(if is_unanswered { reached.paths } else { 0 });
             self.stats.executions = self.stats.executions.saturating_add(reached.paths);
-            self.stats.cut = self
-                .stats
-                .cut
-                .saturating_add(if is_cut { reached.paths } else { 0 });
+            if is_unanswered {
+                self.stats.unanswered = self.stats.unanswered.saturating_add(reached.paths);
+            }
+            if is_cut {
+                self.stats.cut = self.stats.cut.saturating_add(reached.paths);
+            }
             self.stats.reads += sums_read(&locals);
         }
 
         for (step, after) in steps {
             let node = usize::from(step.node());
-            let known = next.entry(after).or_default();
-            known.paths = known.paths.saturating_add(reached.paths);
-            known.is_new |= self.world.has_replied(global, &after, node);
-            paths.extend(&reached.simplest, step, &mut known.simplest[node])?;
+            let successor = next.entry(after).or_default();
+            successor.paths = successor.paths.saturating_add(reached.paths);
+            successor.has_new_reply |= self.world.has_replied(global, &after, node);
+            paths.extend(&reached.simplest, step, &mut successor.simplest[node])?;
         }
         Ok(())
     }
@@ -126,7 +127,7 @@ impl Levels<'_, '_, '_> {
     fn simplest_violation(&self, level: &Level, paths: &Paths) -> Option<(u32, String)> {
         let wrong = level
             .iter()
-            .filter(|(_, reached)| reached.is_new)
+            .filter(|(_, reached)| reached.has_new_reply)
             .filter_map(|(global, reached)| {
                 let world = &self.world;
                 let text = violation(
@@ -143,12 +144,12 @@ impl Levels<'_, '_, '_> {
 
 impl Paths {
     /// Extends by `step` the path in `from` that then has the fewest switches between nodes. Stores the result in
-    /// `known` if that is empty, or holds a path with more switches.
+    /// `best_so_far` if that is empty, or holds a path with more switches.
     fn extend(
         &mut self,
         from: &[Option<u32>; MAX_NODES],
         step: Step,
-        known: &mut Option<u32>,
+        best_so_far: &mut Option<u32>,
     ) -> Result<(), Unsearchable> {
         let switches = |from: u32| {
             let path = &self.0[from as usize];
@@ -166,11 +167,11 @@ impl Paths {
             switches,
         };
 
-        match *known {
-            Some(known) if self.switches(known) <= switches => {}
-            Some(known) => self.0[known as usize] = path,
+        match *best_so_far {
+            Some(index) if self.switches(index) <= switches => {}
+            Some(index) => self.0[index as usize] = path,
             None => {
-                *known =
+                *best_so_far =
                     Some(u32::try_from(self.0.len()).map_err(|_| Unsearchable::TooManyHistories)?);
                 self.0.push(path);
             }
@@ -190,6 +191,7 @@ impl Paths {
         self.0[path as usize].switches
     }
 
+    /// Returns the steps of the path `end`, from the initial state on.
     fn steps(&self, end: u32) -> Vec<Step> {
         let mut steps = Vec::new();
         let mut at = Some(end);

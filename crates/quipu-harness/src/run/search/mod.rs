@@ -1,10 +1,10 @@
 //! Exhaustive search: runs the real nodes through every execution up to a bound, with every answer that the store may
 //! give.
 //!
-//! Simulated runs with seeds only sample executions; this search covers all of them. The clients make every short
-//! program of adds and reads, and any message that is in flight may arrive next. Where the store has a choice of
-//! answers, the search tries each. A [`Rule`] defines the answers that are allowed, a [`Property`] defines correctness,
-//! and [`Bounds`] limit the search.
+//! This is a model checker for counters on `seq-kv`. Simulated runs with seeds only sample executions; this search
+//! covers all of them. It tries every short *program*: a sequence of adds and reads for each node's client. Any message
+//! in flight may arrive next. Where the store has a choice of answers, the search tries each. A [`Rule`] defines the
+//! answers that are allowed, a [`Property`] defines correctness, and [`Bounds`] limit the search.
 //!
 //! A global state is identified by the *inputs of each node*. Nodes are deterministic, so their RPCs and replies
 //! follow from their inputs. By the definition of sequential consistency, the store's possible answers follow from the
@@ -83,7 +83,7 @@ pub struct Bounds {
     pub states: u64,
 }
 
-/// The subject of a search.
+/// The subject of a search: the node, the store, and the property to check.
 pub struct Searched<'a> {
     /// Creates a node.
     pub make: &'a dyn Fn() -> Box<dyn Node>,
@@ -110,8 +110,8 @@ pub struct SearchStats {
     pub executions: u128,
     /// The number of executions that ended only because no more timers may fire.
     pub cut: u128,
-    /// The number of executions that ended while a client still waits for its answer, because the node has forgotten
-    /// it.
+    /// The number of executions that ended while a client was still waiting, although its node had no timer left to
+    /// fire.
     pub unanswered: u128,
     /// The number of sums that clients read, over all final states. These are the values that were checked.
     pub reads: u64,
@@ -165,8 +165,8 @@ pub enum Unsearchable {
     TooManyHistories,
 }
 
-/// Finds a seed with which the first three coroutines of a node draw the same number below 100. It refutes nodes that are
-/// correct only as long as random numbers do not repeat.
+/// Finds a seed with which the first three coroutines of a node draw the same number below 100. It refutes nodes that
+/// are correct only as long as random numbers do not repeat.
 pub fn unlucky_seed() -> u64 {
     let repeats = |seed: &u64| {
         let mut rng = Rng::new(*seed);
@@ -221,11 +221,11 @@ pub fn search(
             for program in Program::all(bounds.nodes, operations) {
                 stats.programs += 1;
                 let world = World::new(&mut actors, &program, bounds, searched)?;
-                let below = shortest.as_ref().map_or(usize::MAX, |found| found.steps);
+                let step_limit = shortest.as_ref().map_or(usize::MAX, |found| found.steps);
                 let levels = Levels {
                     world,
                     stats: &mut stats,
-                    below,
+                    step_limit,
                     watch,
                     stopped: false,
                 };

@@ -34,9 +34,9 @@ impl Program {
             .map(|share| kinds.by_ref().take(*share).collect())
             .collect();
 
-        let is_first = kinds.is_sorted_by(|one, next| one.len() > next.len() || one >= next);
+        let is_canonical = kinds.is_sorted_by(|one, next| one.len() > next.len() || one >= next);
         let all = || kinds.iter().flatten();
-        if !is_first || !all().any(|read| *read) || all().all(|read| *read) {
+        if !is_canonical || !all().any(|read| *read) || all().all(|read| *read) {
             return None;
         }
 
@@ -77,7 +77,7 @@ impl Program {
     }
 }
 
-/// The ways to share so many operations among the nodes, larger shares first.
+/// Returns all ways to divide `operations` among `nodes`, as descending lists of shares of at most `max_share`.
 fn shares(operations: usize, nodes: usize, max_share: usize) -> Vec<Vec<usize>> {
     if nodes == 0 {
         return if operations == 0 {

@@ -37,8 +37,9 @@ enum Outcome {
     Read(i128),
 }
 
-/// The operations that count as finished before `next` begins, as a bit set.
-pub(super) fn acknowledged(
+/// Returns the acknowledged operations that the property orders before `next`, which begins now, as a bit set.
+/// [`Property::CompleteReads`] orders only adds before reads.
+pub(super) fn required_predecessors(
     program: &Program,
     locals: &[&Local],
     property: Property,
@@ -76,15 +77,16 @@ pub(super) fn violation(
 
     match property {
         Property::CompleteReads => {
-            (0..observed.len()).find_map(|number| incomplete(program, &observed, number))
+            (0..observed.len()).find_map(|number| describe_wrong_read(program, &observed, number))
         }
-        Property::Linearizable if linearizable(&observed) => None,
+        Property::Linearizable if is_linearizable(&observed) => None,
         Property::Linearizable => Some(
             "no order of these operations that keeps real time makes a counter show this".into(),
         ),
     }
 }
 
+/// The outcome so far of the operation `index` of a node's client.
 fn outcome(local: &Local, index: usize) -> Outcome {
     match local.replies.get(index) {
         None => Outcome::None,
@@ -104,7 +106,7 @@ pub(super) fn sums_read(locals: &[&Local]) -> u64 {
 }
 
 /// Describes a read that lacks an acknowledged add, or that no set of adds explains.
-fn incomplete(program: &Program, observed: &[Observed], number: usize) -> Option<String> {
+fn describe_wrong_read(program: &Program, observed: &[Observed], number: usize) -> Option<String> {
     let Outcome::Read(sum) = observed[number].outcome else {
         return None;
     };
@@ -143,7 +145,7 @@ fn incomplete(program: &Program, observed: &[Observed], number: usize) -> Option
 }
 
 /// Returns true if one order of the operations explains all answers and respects real time.
-fn linearizable(observed: &[Observed]) -> bool {
+fn is_linearizable(observed: &[Observed]) -> bool {
     let must = (0..observed.len())
         .filter(|bit| matches!(observed[*bit].outcome, Outcome::Added | Outcome::Read(_)));
     let must = must.fold(0, |bits, bit| bits | 1_u8 << bit);

@@ -30,7 +30,7 @@ pub(super) struct Store {
     next_timestamp: u8,
 }
 
-/// One change of the store.
+/// One change of the store: the node `by` has set `key` to the value `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Change {
     pub(super) by: u8,
@@ -44,6 +44,7 @@ pub(super) struct Way {
     /// The state that the answer comes from.
     pub(super) state: u8,
     pub(super) result: KvResult,
+    /// The services afterwards.
     pub(super) after: Store,
 }
 
@@ -65,7 +66,7 @@ impl Store {
         after
     }
 
-    /// Draws the next timestamp.
+    /// Returns the only way to execute a request for the next timestamp.
     pub(super) fn timestamp(&self, id: RpcId, awaited: bool) -> Way {
         let result = KvResult::Timestamp(self.next_timestamp);
         let mut after = self.with_executed(id, result, awaited);
@@ -78,37 +79,37 @@ impl Store {
     }
 
     /// All ways to execute a request that differ in the answer or in the number of changes. The answer is sent only if
-    /// it is `awaited`. `first` is the initial state of the store.
-    pub(super) fn ways(&self, id: RpcId, call: KvCall, awaited: bool, first: &Map) -> Vec<Way> {
+    /// it is `awaited`. `initial` is the initial state of the store.
+    pub(super) fn ways(&self, id: RpcId, call: KvCall, awaited: bool, initial: &Map) -> Vec<Way> {
         let node = usize::from(id.0);
         let key = usize::from(call.key);
         let newest = self.newest();
         let mut ways: Vec<Way> = Vec::new();
         for state in self.seen[node]..=newest {
-            let held = self.map(state, first)[key];
-            let (result, put) = call.execute(held);
-            let (state, result, put) = if put == held {
+            let current = self.values_at(state, initial)[key];
+            let (result, updated) = call.execute(current);
+            let (state, result, updated) = if updated == current {
                 (state, result, None)
             } else {
-                let held = self.map(newest, first)[key];
-                let (result, put) = call.execute(held);
-                let change = if put == held { None } else { put };
+                let current = self.values_at(newest, initial)[key];
+                let (result, updated) = call.execute(current);
+                let change = if updated == current { None } else { updated };
                 (newest, result, change)
             };
 
             let mut after = self.with_executed(id, result, awaited);
-            after.changes.extend(put.map(|to| Change {
+            after.changes.extend(updated.map(|to| Change {
                 by: id.0,
                 key: call.key,
                 to,
             }));
-            after.seen[node] = if put.is_some() { newest + 1 } else { state };
+            after.seen[node] = if updated.is_some() { newest + 1 } else { state };
             let state = after.seen[node];
 
-            let alike = |way: &&mut Way| {
+            let is_equivalent = |way: &&mut Way| {
                 way.result == result && way.after.changes.len() == after.changes.len()
             };
-            match ways.iter_mut().find(alike) {
+            match ways.iter_mut().find(is_equivalent) {
                 Some(way) if way.state <= state => {}
                 Some(way) => {
                     *way = Way {
@@ -127,6 +128,7 @@ impl Store {
         ways
     }
 
+    /// Returns a copy in which the RPC has been executed. Its answer is in flight if the node still waits for it.
     fn with_executed(&self, id: RpcId, result: KvResult, awaited: bool) -> Self {
         let mut after = self.clone();
         after.executed[usize::from(id.0)] |= 1 << id.1;
@@ -136,13 +138,14 @@ impl Store {
         after
     }
 
+    /// The number of the newest state. The initial state is 0.
     pub(super) fn newest(&self) -> u8 {
         u8::try_from(self.changes.len()).expect("a node sends at most 64 RPCs")
     }
 
     /// The values of all keys in a state.
-    fn map(&self, state: u8, first: &Map) -> Map {
-        let mut map = *first;
+    fn values_at(&self, state: u8, initial: &Map) -> Map {
+        let mut map = *initial;
         for change in &self.changes[..usize::from(state)] {
             map[usize::from(change.key)] = Some(change.to);
         }

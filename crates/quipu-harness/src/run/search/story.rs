@@ -6,7 +6,7 @@ use quipu_node::{KvRequest, Service};
 use quipu_sim::{Endpoint, StoreChange};
 
 use super::actors::Rpc;
-use super::definition::{Operation, explanation};
+use super::definition::{Operation, find_order};
 use super::interner::{KvResult, ValueId};
 use super::store::RpcId;
 use super::world::{Global, Step, World};
@@ -19,10 +19,10 @@ pub(super) fn counterexample(
     path: &[Step],
     violation: String,
 ) -> Result<Counterexample, Unsearchable> {
-    let mut states = vec![world.first()?];
+    let mut states = vec![world.initial_state()?];
     for step in path {
         let before = states[states.len() - 1];
-        let next = world.next(&before)?;
+        let next = world.successors(&before)?;
         let after = next
             .into_iter()
             .find(|(possible, _)| possible == step)
@@ -40,18 +40,22 @@ pub(super) fn counterexample(
     let mut story = Vec::new();
     let mut described = Vec::new();
     for (step, pair) in path.iter().zip(states.windows(2)) {
-        story.extend(narrator.sentence(*step, &pair[0], &described));
-        story.extend(narrator.replies(step.node(), &pair[0], &pair[1]));
+        story.extend(narrator.describe_step(*step, &pair[0], &described));
+        story.extend(narrator.describe_replies(step.node(), &pair[0], &pair[1]));
         if let Step::Answer(id, _) = step {
             described.push(*id);
         }
     }
 
-    let operations = world.locals(&end).iter().map(|local| local.invoked).sum();
+    let operations = world
+        .locals(&end)
+        .iter()
+        .map(|local| local.request_count)
+        .sum();
     let order = narrator
         .order
         .iter()
-        .map(|operation| narrator.line(*operation))
+        .map(|operation| narrator.describe_operation(*operation))
         .collect();
     Ok(Counterexample {
         operations,
@@ -67,11 +71,12 @@ fn order(world: &World<'_, '_>, end: &Global) -> Vec<Operation> {
     let locals = world.locals(end);
     let sessions: Vec<&[Rpc]> = locals.iter().map(|local| local.rpcs.as_slice()).collect();
     match world.rule {
-        Rule::Definition => explanation(&sessions, &world.held).unwrap_or_default(),
+        Rule::Definition => find_order(&sessions, &world.initial).unwrap_or_default(),
         Rule::Maelstrom => Vec::new(),
     }
 }
 
+/// Describes the steps of an execution that ends in the state `end`. `order` explains the store's answers in it.
 struct Narrator<'t, 'w, 'a> {
     world: &'t World<'w, 'a>,
     end: Global,
@@ -79,31 +84,32 @@ struct Narrator<'t, 'w, 'a> {
 }
 
 impl Narrator<'_, '_, '_> {
-    /// Describes a step. Returns `None` if another sentence already covers it.
-    fn sentence(&self, step: Step, before: &Global, described: &[RpcId]) -> Option<String> {
+    /// Describes a step. `described` holds the RPCs whose answers have arrived before it. Returns `None` for the
+    /// arrival of an answer that was described when its RPC was executed.
+    fn describe_step(&self, step: Step, before: &Global, described: &[RpcId]) -> Option<String> {
         let node = step.node();
         Some(match step {
             Step::Request(_) => {
-                let index = self.world.locals(before)[usize::from(node)].invoked;
+                let index = self.world.locals(before)[usize::from(node)].request_count;
                 let operation = self.world.program.clients[usize::from(node)][index];
                 format!("c{node} asks n{node}: {}", operation.request())
             }
             Step::Execute(id, result, state) | Step::Serve(id, result, state) => {
                 let (service, _) = self.request_of(id);
-                let from = if service == Service::SeqKv {
-                    self.state_of(before, state)
+                let source = if service == Service::SeqKv {
+                    self.describe_source_state(before, state)
                 } else {
                     String::new()
                 };
                 let is_awaited = self.is_awaited(before, id);
-                self.exchange(id, result, &from, is_awaited)
+                self.describe_exchange(id, result, &source, is_awaited)
             }
             Step::Answer(id, result) => {
                 if self.world.store(before).has_executed(id) {
                     return None;
                 }
-                let from = self.position_in_order(id, described);
-                self.exchange(id, result, &from, true)
+                let source = self.describe_position(id, described);
+                self.describe_exchange(id, result, &source, true)
             }
             Step::GiveUp(id) => {
                 let (service, request) = self.request_of(id);
@@ -119,7 +125,14 @@ impl Narrator<'_, '_, '_> {
         })
     }
 
-    fn exchange(&self, id: RpcId, result: KvResult, from: &str, is_awaited: bool) -> String {
+    /// Describes an RPC with its answer. `source` is a remark on the store's state that the answer comes from.
+    fn describe_exchange(
+        &self,
+        id: RpcId,
+        result: KvResult,
+        source: &str,
+        is_awaited: bool,
+    ) -> String {
         let (service, request) = self.request_of(id);
         let answer = match self.world.actors.interner.answer(result) {
             Ok(answer) => answer.to_string(),
@@ -127,16 +140,16 @@ impl Narrator<'_, '_, '_> {
         };
         let node = id.0;
         if is_awaited {
-            format!("n{node} asks {service}: {request}; the answer is {answer}{from}")
+            format!("n{node} asks {service}: {request}; the answer is {answer}{source}")
         } else {
             format!(
-                "an earlier request of n{node} reaches {service} late: {request}; the answer is {answer}{from}"
+                "an earlier request of n{node} reaches {service} late: {request}; the answer is {answer}{source}"
             )
         }
     }
 
     /// Describes the answers that a node gave to its client in a step.
-    fn replies(&self, node: u8, before: &Global, after: &Global) -> Vec<String> {
+    fn describe_replies(&self, node: u8, before: &Global, after: &Global) -> Vec<String> {
         let before = self.world.locals(before)[usize::from(node)];
         let after = self.world.locals(after)[usize::from(node)];
         let known = |index: usize| before.replies.get(index).is_some_and(Option::is_some);
@@ -167,7 +180,7 @@ impl Narrator<'_, '_, '_> {
     }
 
     /// Names the state of Maelstrom's store that an answer comes from.
-    fn state_of(&self, before: &Global, state: u8) -> String {
+    fn describe_source_state(&self, before: &Global, state: u8) -> String {
         let store = self.world.store(before);
         let newest = store.newest();
         let changes = store
@@ -175,66 +188,73 @@ impl Narrator<'_, '_, '_> {
             .iter()
             .map(|change| (usize::from(change.by), change.key, change.to));
         let missed = self
-            .changes(changes)
+            .to_store_changes(changes)
             .split_off(usize::from(state.min(newest)));
         describe_state(state.into(), newest.max(state).into(), &missed)
     }
 
-    /// Describes the position of an answer in the explaining order, by the changes described so far that it lacks.
-    fn position_in_order(&self, id: RpcId, described: &[RpcId]) -> String {
-        let is_this = |operation: &Operation| same(*operation, id);
+    /// Names the store's state that an answer comes from, under [`Rule::Definition`]. The answer misses the changes
+    /// that the story has already described, but that come after it in the explaining order.
+    fn describe_position(&self, id: RpcId, described: &[RpcId]) -> String {
+        let is_this = |operation: &Operation| is_same_rpc(*operation, id);
         let Some(here) = self.order.iter().position(is_this) else {
             return String::new();
         };
 
-        let mut map = self.world.held;
+        let mut map = self.world.initial;
         let mut changes = Vec::new();
-        let mut behind = Vec::new();
-        let mut picked = 0;
+        let mut is_missed = Vec::new();
+        let mut state_number = 0;
         for (index, operation) in self.order.iter().enumerate() {
             let local = self.world.actors.local(self.end.locals[operation.0]);
             let Some(call) = local.rpcs[operation.1].call else {
                 continue;
             };
-            let held = &mut map[usize::from(call.key)];
-            let (_, put) = call.execute(*held);
-            let Some(to) = put else {
+            let current = &mut map[usize::from(call.key)];
+            let (_, updated) = call.execute(*current);
+            let Some(to) = updated else {
                 continue;
             };
-            if put == *held {
+            if updated == *current {
                 continue;
             }
-            *held = put;
+            *current = updated;
 
             let is_described = index == here
                 || described
                     .iter()
-                    .any(|described| same(*operation, *described));
-            picked += u64::from(is_described && index <= here);
-            behind.push(is_described && index > here);
+                    .any(|described| is_same_rpc(*operation, *described));
+            state_number += u64::from(is_described && index <= here);
+            is_missed.push(is_described && index > here);
             changes.push((operation.0, call.key, to));
         }
 
-        let all = self.changes(changes.into_iter()).into_iter().zip(behind);
+        let all = self
+            .to_store_changes(changes.into_iter())
+            .into_iter()
+            .zip(is_missed);
         let missed: Vec<StoreChange> = all
-            .filter(|(_, behind)| *behind)
+            .filter(|(_, is_missed)| *is_missed)
             .map(|(change, _)| change)
             .collect();
-        let newest = picked + missed.len() as u64;
-        describe_state(picked, newest, &missed)
+        let newest = state_number + missed.len() as u64;
+        describe_state(state_number, newest, &missed)
     }
 
-    /// Converts changes and adds the previous value of each.
-    fn changes(&self, changes: impl Iterator<Item = (usize, u8, ValueId)>) -> Vec<StoreChange> {
+    /// Converts changes, given as node, key and new value, to the simulator's type, which also has the previous value.
+    fn to_store_changes(
+        &self,
+        changes: impl Iterator<Item = (usize, u8, ValueId)>,
+    ) -> Vec<StoreChange> {
         let interner = &self.world.actors.interner;
-        let mut held = self
+        let mut current = self
             .world
-            .held
-            .map(|held| held.map(|held| interner.resolve(held).clone()));
+            .initial
+            .map(|value| value.map(|id| interner.resolve(id).clone()));
         let change = |(state, (by, key, to)): (u64, (usize, u8, ValueId))| {
             let to = interner.resolve(to).clone();
             let by = Endpoint::Node(u16::try_from(by).unwrap_or_default());
-            let from = held[usize::from(key)].replace(to.clone());
+            let from = current[usize::from(key)].replace(to.clone());
             StoreChange {
                 state,
                 by,
@@ -247,7 +267,7 @@ impl Narrator<'_, '_, '_> {
     }
 
     /// Describes an operation of the order in one line.
-    fn line(&self, (node, index): Operation) -> String {
+    fn describe_operation(&self, (node, index): Operation) -> String {
         let id = (
             u8::try_from(node).unwrap_or_default(),
             u8::try_from(index).unwrap_or_default(),
@@ -264,6 +284,6 @@ impl Narrator<'_, '_, '_> {
     }
 }
 
-fn same(operation: Operation, id: RpcId) -> bool {
+fn is_same_rpc(operation: Operation, id: RpcId) -> bool {
     operation == (usize::from(id.0), usize::from(id.1))
 }

@@ -6,7 +6,7 @@ use quipu_node::{Answer, KvError, KvRequest, Rng, Service, Value};
 use quipu_sim::{Endpoint, Intent, SeqKvModel, Services};
 
 use super::actors::{Rpc, RpcState};
-use super::definition::explanation;
+use super::definition::find_order;
 use super::interner::{Interner, KvCall, KvResult, MAX_KEYS, Map};
 use super::program::Program;
 use super::store::Store;
@@ -55,7 +55,7 @@ fn result(
 ) -> KvResult {
     let held = values
         .iter()
-        .filter_map(|other| other.puts())
+        .filter_map(|other| other.written_value())
         .map(Some)
         .chain([None]);
     let mut possible = held.map(|held| call.execute(held).0);
@@ -73,7 +73,7 @@ fn a_request_has_the_same_result_as_in_the_simulated_services() {
         let mut held = BTreeMap::new();
         for _ in 0..20 {
             let request = request(&mut rng);
-            let call = interner.call(&request).expect("few values");
+            let call = interner.intern_request(&request).expect("few values");
             assert_eq!(interner.request(call), request);
             let (result, put) = call.execute(held.get(&call.key).copied());
             assert_eq!(
@@ -101,7 +101,7 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
         for _ in 0..25 {
             let node = rng.index(MAX_NODES);
             let request = request(&mut rng);
-            let call = interner.call(&request).expect("few values");
+            let call = interner.intern_request(&request).expect("few values");
             all.push(call);
             let answer = ask(&mut services, Service::SeqKv, node, &request);
             let result = result(&interner, call, &answer, &all);
@@ -129,7 +129,7 @@ fn sessions(model: SeqKvModel, callers: usize, requests: usize, rng: &mut Rng) -
     for _ in 0..requests {
         let caller = rng.index(callers);
         let request = request(rng);
-        let call = interner.call(&request).expect("few values");
+        let call = interner.intern_request(&request).expect("few values");
         all.push(call);
         let answer = ask(&mut services, Service::SeqKv, caller, &request);
         let state = RpcState::Answered(result(&interner, call, &answer, &all));
@@ -144,13 +144,13 @@ fn slices(sessions: &[Vec<Rpc>]) -> Vec<&[Rpc]> {
 }
 
 #[test]
-fn the_definition_explains_all_that_the_simulated_stores_say() {
+fn the_definition_explains_every_answer_of_the_simulated_stores() {
     let mut rng = Rng::new(3);
     for model in [SeqKvModel::Strict, SeqKvModel::Adversary] {
         for run in 0..300 {
             let sessions = sessions(model, 3, 18, &mut rng);
             assert!(
-                explanation(&slices(&sessions), &EMPTY).is_some(),
+                find_order(&slices(&sessions), &EMPTY).is_some(),
                 "run {run} of {model}: {sessions:?}"
             );
         }
@@ -181,7 +181,7 @@ fn explained_by_some_order(sessions: &[&[Rpc]], placed: &mut Vec<(usize, usize)>
     }
 
     all().into_iter().any(|(session, index)| {
-        let known = (0..64).filter(|bit| sessions[session][index].after >> bit & 1 == 1);
+        let known = (0..64).filter(|bit| sessions[session][index].predecessors >> bit & 1 == 1);
         if is_placed(placed, session, index)
             || !known
                 .clone()
@@ -214,14 +214,14 @@ fn the_definition_agrees_with_trying_every_order() {
         {
             first.state = RpcState::Lost;
             for ask in later {
-                ask.after &= !1;
+                ask.predecessors &= !1;
             }
         }
 
         let sessions = [one.as_slice(), other.as_slice()];
         let expected = explained_by_some_order(&sessions, &mut Vec::new());
         assert_eq!(
-            explanation(&sessions, &EMPTY).is_some(),
+            find_order(&sessions, &EMPTY).is_some(),
             expected,
             "run {run}: {sessions:?}"
         );
@@ -238,7 +238,7 @@ fn the_definition_agrees_with_trying_every_order() {
 }
 
 #[test]
-fn programs_are_all_different_and_read_and_add() {
+fn programs_are_distinct_and_have_the_requested_size() {
     let counts: Vec<_> = (2..6)
         .map(|operations| Program::all(2, operations).len())
         .collect();

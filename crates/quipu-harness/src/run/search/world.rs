@@ -1,12 +1,12 @@
-//! The successors of a global state.
+//! The transitions of the search: all steps that are possible in a global state, and the states that they lead to.
 
 use std::collections::BTreeMap;
 
 use super::actors::{Actors, Input, Local, LocalId, MessageId, RpcState};
-use super::definition::explanation;
+use super::definition::find_order;
 use super::interner::{KvCall, KvResult, Map};
 use super::program::Program;
-use super::property::{Before, Property, acknowledged};
+use super::property::{Before, Property, required_predecessors};
 use super::store::{RpcId, Store, Way};
 use super::{Bounds, MAX_NODES, MAX_OPERATIONS, Rule, Searched, Unsearchable};
 
@@ -15,6 +15,7 @@ use super::{Bounds, MAX_NODES, MAX_OPERATIONS, Rule, Searched, Unsearchable};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Global {
     pub(super) locals: [LocalId; MAX_NODES],
+    /// The index of the services' state in [`World::stores`].
     pub(super) store: u32,
     pub(super) before: Before,
 }
@@ -59,9 +60,10 @@ pub(super) struct World<'w, 'a> {
     pub(super) rule: Rule,
     pub(super) property: Property,
     /// The initial state of the store.
-    pub(super) held: Map,
+    pub(super) initial: Map,
     stores: Vec<Store>,
     store_numbers: BTreeMap<Store, u32>,
+    /// The results of [`World::is_explained`] so far.
     explained: BTreeMap<[LocalId; MAX_NODES], bool>,
 }
 
@@ -72,7 +74,7 @@ impl<'w, 'a> World<'w, 'a> {
         bounds: &'w Bounds,
         searched: &Searched<'_>,
     ) -> Result<Self, Unsearchable> {
-        let held = actors.interner.map_of(searched.held)?;
+        let initial = actors.interner.map_of(searched.held)?;
         let Searched { rule, property, .. } = *searched;
         Ok(Self {
             actors,
@@ -80,7 +82,7 @@ impl<'w, 'a> World<'w, 'a> {
             bounds,
             rule,
             property,
-            held,
+            initial,
             stores: Vec::new(),
             store_numbers: BTreeMap::new(),
             explained: BTreeMap::new(),
@@ -88,12 +90,12 @@ impl<'w, 'a> World<'w, 'a> {
     }
 
     /// The state after all nodes have started.
-    pub(super) fn first(&mut self) -> Result<Global, Unsearchable> {
+    pub(super) fn initial_state(&mut self) -> Result<Global, Unsearchable> {
         let mut locals = [0; MAX_NODES];
         for (node, local) in locals.iter_mut().enumerate().take(self.nodes()) {
             *local = self.actors.start(node)?;
         }
-        let store = self.number(Store::default());
+        let store = self.intern_store(Store::default());
         Ok(Global {
             locals,
             store,
@@ -130,7 +132,10 @@ impl<'w, 'a> World<'w, 'a> {
     }
 
     /// All possible next steps, with the states that they lead to.
-    pub(super) fn next(&mut self, global: &Global) -> Result<Vec<(Step, Global)>, Unsearchable> {
+    pub(super) fn successors(
+        &mut self,
+        global: &Global,
+    ) -> Result<Vec<(Step, Global)>, Unsearchable> {
         let mut next = Vec::new();
         let total = |count: fn(&Local) -> u8| {
             self.locals(global)
@@ -138,11 +143,11 @@ impl<'w, 'a> World<'w, 'a> {
                 .map(|local| u32::from(count(local)))
                 .sum()
         };
-        let lost: u32 = total(|local| local.lost);
-        let fired: u32 = total(|local| local.fired);
+        let lost: u32 = total(|local| local.lost_rpcs);
+        let fired: u32 = total(|local| local.fired_timers);
 
         for node in 0..self.nodes() {
-            next.extend(self.request(global, node)?);
+            next.extend(self.request_step(global, node)?);
 
             let local = self.actors.local(global.locals[node]);
             let open: Vec<u8> = (0..)
@@ -150,18 +155,18 @@ impl<'w, 'a> World<'w, 'a> {
                 .filter(|(_, rpc)| rpc.state == RpcState::Open)
                 .map(|(index, _)| index)
                 .collect();
-            let timer = local.has_timer() && fired < u32::from(self.bounds.timers);
-            self.execute_rpcs(global, node, &mut next)?;
+            let may_fire = local.has_timer() && fired < u32::from(self.bounds.timers);
+            self.add_execution_steps(global, node, &mut next)?;
             for index in open {
-                self.answer(global, (byte(node), index), &mut next)?;
+                self.add_answer_steps(global, (node_byte(node), index), &mut next)?;
                 if lost < u32::from(self.bounds.lose) {
-                    let id = (byte(node), index);
+                    let id = (node_byte(node), index);
                     let after = self.apply_input(global, node, Input::GiveUp(index))?;
                     let store = self.store(global).without_answer(id);
                     next.push((
                         Step::GiveUp(id),
                         Global {
-                            store: self.number(store),
+                            store: self.intern_store(store),
                             ..after
                         },
                     ));
@@ -173,17 +178,20 @@ impl<'w, 'a> World<'w, 'a> {
                 for message in self
                     .actors
                     .local(global.locals[node])
-                    .in_flight(byte(from), sent)
+                    .in_flight(node_byte(from), sent)
                 {
                     let after =
-                        self.apply_input(global, node, Input::Receive(byte(from), message))?;
-                    next.push((Step::Receive(byte(node), byte(from), message), after));
+                        self.apply_input(global, node, Input::Receive(node_byte(from), message))?;
+                    next.push((
+                        Step::Receive(node_byte(node), node_byte(from), message),
+                        after,
+                    ));
                 }
             }
 
-            if timer {
+            if may_fire {
                 next.push((
-                    Step::Timer(byte(node)),
+                    Step::Timer(node_byte(node)),
                     self.apply_input(global, node, Input::Timer)?,
                 ));
             }
@@ -198,13 +206,15 @@ impl<'w, 'a> World<'w, 'a> {
             .all(|local| local.sent.is_empty())
     }
 
-    fn request(
+    /// The step in which a node's client makes its next request. `None` if the client is waiting for a reply or has
+    /// finished.
+    fn request_step(
         &mut self,
         global: &Global,
         node: usize,
     ) -> Result<Option<(Step, Global)>, Unsearchable> {
         let local = self.actors.local(global.locals[node]);
-        let index = local.invoked;
+        let index = local.request_count;
         let Some(&operation) = self.program.clients[node].get(index) else {
             return Ok(None);
         };
@@ -215,13 +225,13 @@ impl<'w, 'a> World<'w, 'a> {
         let mut after = self.apply_input(global, node, Input::Request(operation))?;
         let number = self.program.number(node, index);
         after.before[number] =
-            acknowledged(self.program, &self.locals(global), self.property, operation);
-        Ok(Some((Step::Request(byte(node)), after)))
+            required_predecessors(self.program, &self.locals(global), self.property, operation);
+        Ok(Some((Step::Request(node_byte(node)), after)))
     }
 
     /// Adds the steps in which a service executes an RPC of the node, even if the node no longer waits for the
     /// answer.
-    fn execute_rpcs(
+    fn add_execution_steps(
         &mut self,
         global: &Global,
         node: usize,
@@ -231,14 +241,15 @@ impl<'w, 'a> World<'w, 'a> {
         let local = self.actors.local(global.locals[node]);
         let has_incoming = (0..self.nodes()).any(|from| {
             let sent = &self.actors.local(global.locals[from]).sent;
-            !local.in_flight(byte(from), sent).is_empty()
+            !local.in_flight(node_byte(from), sent).is_empty()
         });
-        let at_once = !has_incoming
+        // If nothing else can happen to the node meanwhile, execution and answer are one step, which saves states.
+        let is_immediate = !has_incoming
             && self.nodes_are_silent(global)
             && local.awaits_one_answer(self.program.clients[node].len());
 
         for (index, rpc) in (0..).zip(local.rpcs.clone()) {
-            let id = (byte(node), index);
+            let id = (node_byte(node), index);
             let awaited = rpc.state == RpcState::Open;
             if matches!(rpc.state, RpcState::Answered(_)) || store.has_executed(id) {
                 continue;
@@ -246,7 +257,7 @@ impl<'w, 'a> World<'w, 'a> {
             let ways = match rpc.call {
                 None => vec![store.timestamp(id, awaited)],
                 Some(_) if self.rule == Rule::Definition => continue,
-                Some(call) => store.ways(id, call, awaited, &self.held),
+                Some(call) => store.ways(id, call, awaited, &self.initial),
             };
             for Way {
                 state,
@@ -254,19 +265,12 @@ impl<'w, 'a> World<'w, 'a> {
                 after,
             } in ways
             {
-                if awaited && at_once {
-                    let apply_input =
-                        self.apply_input(global, node, Input::Answer(index, result))?;
-                    let store = self.number(after.without_answer(id));
-                    next.push((
-                        Step::Serve(id, result, state),
-                        Global {
-                            store,
-                            ..apply_input
-                        },
-                    ));
+                if awaited && is_immediate {
+                    let answered = self.apply_input(global, node, Input::Answer(index, result))?;
+                    let store = self.intern_store(after.without_answer(id));
+                    next.push((Step::Serve(id, result, state), Global { store, ..answered }));
                 } else {
-                    let store = self.number(after);
+                    let store = self.intern_store(after);
                     next.push((
                         Step::Execute(id, result, state),
                         Global { store, ..*global },
@@ -277,7 +281,9 @@ impl<'w, 'a> World<'w, 'a> {
         Ok(())
     }
 
-    fn answer(
+    /// Adds the steps in which the answer to an open RPC arrives: the one in flight or, under [`Rule::Definition`],
+    /// each answer that some order explains.
+    fn add_answer_steps(
         &mut self,
         global: &Global,
         id: RpcId,
@@ -289,7 +295,7 @@ impl<'w, 'a> World<'w, 'a> {
             let after =
                 self.apply_input(global, usize::from(node), Input::Answer(index, result))?;
             let store = self.store(global).without_answer(id);
-            let store = self.number(store);
+            let store = self.intern_store(store);
             next.push((Step::Answer(id, result), Global { store, ..after }));
             return Ok(());
         }
@@ -321,16 +327,17 @@ impl<'w, 'a> World<'w, 'a> {
         let all = locals
             .iter()
             .flat_map(|local| local.rpcs.iter().filter_map(|rpc| rpc.call));
-        let held = all
+        let written = all
             .filter(|other| other.key == call.key)
-            .filter_map(KvCall::puts);
-        let mut result = vec![call.execute(self.held[usize::from(call.key)]).0];
-        result.extend(held.map(|held| call.execute(Some(held)).0));
+            .filter_map(KvCall::written_value);
+        let mut result = vec![call.execute(self.initial[usize::from(call.key)]).0];
+        result.extend(written.map(|value| call.execute(Some(value)).0));
         result.sort_unstable();
         result.dedup();
         result
     }
 
+    /// True if one order of all RPCs explains all answers so far. The result is cached.
     fn is_explained(&mut self, global: &Global) -> bool {
         if let Some(known) = self.explained.get(&global.locals) {
             return *known;
@@ -338,12 +345,13 @@ impl<'w, 'a> World<'w, 'a> {
         let explained = {
             let locals = self.locals(global);
             let sessions: Vec<_> = locals.iter().map(|local| local.rpcs.as_slice()).collect();
-            explanation(&sessions, &self.held).is_some()
+            find_order(&sessions, &self.initial).is_some()
         };
         self.explained.insert(global.locals, explained);
         explained
     }
 
+    /// Returns the global state in which `node` has received `input`. The services are unchanged.
     fn apply_input(
         &mut self,
         global: &Global,
@@ -355,7 +363,8 @@ impl<'w, 'a> World<'w, 'a> {
         Ok(after)
     }
 
-    fn number(&mut self, store: Store) -> u32 {
+    /// Returns the index of a state of the services, and adds the state if it is new.
+    fn intern_store(&mut self, store: Store) -> u32 {
         if let Some(known) = self.store_numbers.get(&store) {
             return *known;
         }
@@ -366,6 +375,6 @@ impl<'w, 'a> World<'w, 'a> {
     }
 }
 
-fn byte(node: usize) -> u8 {
+fn node_byte(node: usize) -> u8 {
     u8::try_from(node).expect("at most three nodes")
 }

@@ -32,7 +32,7 @@ impl RunningSums {
         running
     }
 
-    /// The sums of the adds before `at`, or until `at` if `inclusive`.
+    /// The sums of the positive and of the negative deltas before `at`, including those at `at` if `inclusive`.
     fn before(&self, at: Time, inclusive: bool) -> (i128, i128) {
         let count = self
             .at
@@ -45,8 +45,11 @@ impl RunningSums {
     }
 }
 
-/// The checks of every read of a counter.
+/// Checks every read of a counter: it must be within the bounds of the adds sent so far, and include the adds that its
+/// node has acknowledged. Also checks the final reads against refused adds and against each other.
 pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
+    // The adds of one node or of all. Acknowledged adds count from their completion; otherwise, all adds that were not
+    // refused count from their invocation.
     let adds = |node: Option<u16>, acknowledged: bool| {
         let entries = history
             .iter()
@@ -82,7 +85,7 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
                 format!(
                     "n{} read {value}; with the adds sent by then it must be {}",
                     read.node,
-                    range(min, max)
+                    describe_range(min, max)
                 )
             }),
         );
@@ -99,19 +102,19 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
                 format!(
                     "n{} read {value}; with its own acknowledged adds it must be {}",
                     read.node,
-                    range(low, high)
+                    describe_range(low, high)
                 )
             }),
         );
     }
 
     let mut checks = vec![bounds, own_writes];
-    checks.extend(finals(history));
+    checks.extend(check_finals(history));
     checks
 }
 
 /// `3`, or `between 3 and 5`.
-fn range(low: i128, high: i128) -> String {
+fn describe_range(low: i128, high: i128) -> String {
     if low == high {
         low.to_string()
     } else {
@@ -120,15 +123,15 @@ fn range(low: i128, high: i128) -> String {
 }
 
 /// Checks that no acceptable final read counts a refused add, and that all acceptable final reads agree.
-fn finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
+fn check_finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
     let mut refusals = ReadCheck::new(REFUSALS);
     let adds = Adds::of(history);
     let acceptable = adds.acceptable();
     let without_refused = adds.acceptable_without_refused();
     let all_finals = || counter_reads(history).filter(|(_, op, _)| op.is_final);
-    let finals = || all_finals().filter(|(_, _, value)| acceptable.contains(*value));
+    let acceptable_finals = || all_finals().filter(|(_, _, value)| acceptable.contains(*value));
 
-    for (index, read, value) in finals() {
+    for (index, read, value) in acceptable_finals() {
         let text = || {
             format!(
                 "n{} read {value}, which counts refused adds; without them: {without_refused}",
@@ -140,12 +143,13 @@ fn finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
 
     let all_values: Vec<_> = all_finals().map(|(_, _, value)| value).collect();
     let agreement = agreement(
-        finals().map(|(index, op, value)| (index, op.node, value)),
+        acceptable_finals().map(|(index, op, value)| (index, op.node, value)),
         &all_values,
     );
     [refusals].into_iter().chain(agreement)
 }
 
+/// The successful reads, each with its index in the history and its value.
 fn counter_reads(history: &[Operation]) -> impl Iterator<Item = (usize, &Operation, i128)> {
     history
         .iter()

@@ -9,15 +9,16 @@ use crate::history::Operation;
 use crate::text::counted;
 
 impl Meter<'_> {
-    /// The nodes use `seq-kv`, and no other store. `None` if messages were not recorded.
-    pub(super) fn store(&self) -> Option<Goal> {
+    /// The goal that the nodes use `seq-kv`, and no other store. `None` if messages were not recorded, or if an extra
+    /// run meets it, because the official run already reports it.
+    pub(super) fn store_goal(&self) -> Option<Goal> {
         let requests = |service| {
-            self.sent()
+            self.sent_messages()
                 .filter(|event| event.to == Endpoint::Service(service))
                 .count()
         };
-        let own = requests(Service::SeqKv);
-        let mut measured = vec![format!("{} to seq-kv", counted(own, "request"))];
+        let seq_kv_requests = requests(Service::SeqKv);
+        let mut measured = vec![format!("{} to seq-kv", counted(seq_kv_requests, "request"))];
         // `lin-tso` stores nothing.
         for other in [Service::LinKv, Service::LwwKv] {
             let count = requests(other);
@@ -26,7 +27,7 @@ impl Meter<'_> {
             }
         }
 
-        let validity = Validity::of(own > 0 && measured.len() == 1);
+        let validity = Validity::of(seq_kv_requests > 0 && measured.len() == 1);
         let goal = Goal::new(
             "seq-kv-requests",
             "seq-kv is the only store",
@@ -34,16 +35,16 @@ impl Meter<'_> {
             Some(validity),
         );
         let goal = Goal {
-            value: Some(own as f64),
+            value: Some(seq_kv_requests as f64),
             ..goal
         };
 
-        let is_new = self.options.extra_run.is_none() || validity == Validity::Invalid;
-        (is_new && !self.run.trace.is_empty()).then_some(goal)
+        let is_reported = self.options.extra_run.is_none() || validity == Validity::Invalid;
+        (is_reported && !self.run.trace.is_empty()).then_some(goal)
     }
 
     /// The number of wrong final reads, in words.
-    pub(super) fn wrong_finals(&self) -> String {
+    pub(super) fn describe_wrong_finals(&self) -> String {
         match self.checked.workload() {
             finding if finding.final_reads == 0 => "no final read was answered".into(),
             finding => format!(
@@ -54,7 +55,9 @@ impl Meter<'_> {
         }
     }
 
-    pub(super) fn stateless(&self) -> Goal {
+    /// The goal of the run with restarts: no restart loses an add. If the rounds ended before the first restart, it is
+    /// the ordinary goal of a counter.
+    pub(super) fn restart_goal(&self) -> Goal {
         let restarts = self
             .run
             .faults
@@ -62,7 +65,7 @@ impl Meter<'_> {
             .filter(|(_, fault)| matches!(fault, Fault::Restart(_)))
             .count();
         if restarts == 0 {
-            return self.by_final_reads(
+            return self.goal_from_final_reads(
                 "workload",
                 "reads show the sum of the adds",
                 "before any restart",
@@ -70,7 +73,7 @@ impl Meter<'_> {
         }
 
         let when = format!("after {}", counted(restarts, "restart"));
-        self.by_final_reads(
+        self.goal_from_final_reads(
             "stateless",
             "nodes are stateless: a restart loses no add",
             &when,
@@ -79,7 +82,7 @@ impl Meter<'_> {
 
     /// The goals of the run with stale reads. Its rounds end at the first failure, so the final reads decide the last
     /// goal, and any earlier goal was met.
-    pub(super) fn fresh(&self) -> Vec<Goal> {
+    pub(super) fn stale_read_goals(&self) -> Vec<Goal> {
         const OVERLAP: (&str, &str) = ("overlapping-requests", "overlapping adds each count once");
         // The slow network ends after the load.
         let load_ends = self.run.faults.last().map_or(self.run.began, |(at, _)| *at);
@@ -89,13 +92,14 @@ impl Meter<'_> {
             .iter()
             .filter(|op| op.invoked >= load_ends)
             .collect();
+        // Each round ends its adds with a read.
         let rounds = later
             .array_windows()
             .filter(|[one, next]| one.delta().is_some() && next.delta().is_none());
 
         let when = format!("with {} clients", self.options.concurrency);
         match rounds.count() {
-            0 => vec![self.by_final_reads(OVERLAP.0, OVERLAP.1, &when)],
+            0 => vec![self.goal_from_final_reads(OVERLAP.0, OVERLAP.1, &when)],
             rounds => vec![
                 Goal::new(
                     OVERLAP.0,
@@ -103,7 +107,7 @@ impl Meter<'_> {
                     format!("right {when}"),
                     Some(Validity::Valid),
                 ),
-                self.by_final_reads(
+                self.goal_from_final_reads(
                     "fresh-reads",
                     &format!(
                         "no read is stale after {} quiet seconds",
@@ -116,7 +120,7 @@ impl Meter<'_> {
     }
 
     /// A goal that the final reads decide. `when` describes what came before them.
-    fn by_final_reads(&self, name: &'static str, demand: &str, when: &str) -> Goal {
+    fn goal_from_final_reads(&self, name: &'static str, demand: &str, when: &str) -> Goal {
         let finding = self.checked.workload();
         let is_wrong = |op: &&Operation| op.is_final && finding.wrong_finals.contains(&op.process);
         let wrong = self

@@ -1,7 +1,8 @@
 //! Checks that acknowledged commits of offsets are kept, and that they reach the other nodes.
 //!
 //! The protocol does not say how commits combine. A node may keep the highest offset or the latest one, and may
-//! replicate asynchronously. So a listed offset is wrong only if it is below every commit that could still be in effect.
+//! replicate asynchronously. So a listed offset is wrong only if it is below every commit that could still be in
+//! effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use super::offsets::{self, Offset};
 use crate::check::reads::REPLICATION_LAG;
 use crate::check::{Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
-use crate::workload::with_last_reads;
+use crate::workload::with_client_views;
 
 /// The name of the check that a node lists the commits that it has acknowledged.
 pub(crate) const COMMITS_KEPT: &str = "commits-kept";
@@ -29,7 +30,7 @@ pub(super) struct Commit<'a> {
 /// The commits of each log, in order of invocation.
 pub(super) fn by_log(history: &[Operation]) -> BTreeMap<u64, Vec<Commit<'_>>> {
     let mut commits: BTreeMap<u64, Vec<Commit<'_>>> = BTreeMap::new();
-    for (op, client) in with_last_reads(history) {
+    for (op, client) in with_client_views(history) {
         if op.action == Action::CommitOffsets && !matches!(op.outcome, Outcome::Fail(_)) {
             for (key, offset) in client.consumer.uncommitted {
                 commits.entry(key).or_default().push(Commit { op, offset });
@@ -72,7 +73,7 @@ pub(super) fn check(
                 commits,
             };
 
-            let own = listing.due(list.invoked, true);
+            let own = listing.required_commits(list.invoked, true);
             if !own.is_empty() {
                 kept.record(index, listing.violation(&own));
             }
@@ -80,7 +81,7 @@ pub(super) fn check(
             // Only commits from well before the end of the load must be visible: `seq-kv` may hide the last writes from
             // other nodes forever.
             let foreign = if list.is_final {
-                listing.due(load_ended, false)
+                listing.required_commits(load_ended, false)
             } else {
                 Vec::new()
             };
@@ -95,16 +96,19 @@ pub(super) fn check(
 /// The offset of one log in a reply to `list_committed_offsets`.
 struct Listing<'a> {
     incarnations: &'a Incarnations,
+    /// The operation that listed the offsets.
     list: &'a Operation,
     key: u64,
+    /// The listed offset. `None` if the reply left the log out.
     offset: Option<Offset>,
+    /// All commits of the log.
     commits: &'a [Commit<'a>],
 }
 
 impl Listing<'_> {
     /// The latest commit of each node that the listing must reflect: acknowledged well before `until`, and without a
     /// restart since. `is_own` selects the listing node, or else the other nodes.
-    fn due(&self, until: Time, is_own: bool) -> Vec<&Commit<'_>> {
+    fn required_commits(&self, until: Time, is_own: bool) -> Vec<&Commit<'_>> {
         let mut latest: Vec<&Commit<'_>> = Vec::new();
         for commit in self.commits.iter().rev() {
             let op = commit.op;

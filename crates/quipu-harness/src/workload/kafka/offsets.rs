@@ -21,7 +21,8 @@ pub(super) fn number(name: &str) -> u64 {
     name.parse().unwrap_or(u64::MAX)
 }
 
-/// A request with offsets: [`LogRequest::Poll`] or [`LogRequest::CommitOffsets`].
+/// Builds a request with offsets: [`LogRequest::Poll`] or [`LogRequest::CommitOffsets`]. If an offset does not fit into
+/// a `u64`, the request is a [`Request::Custom`] with the same fields.
 pub(super) fn request(
     make: fn(LogOffsets) -> LogRequest,
     offsets: &BTreeMap<u64, Offset>,
@@ -55,7 +56,7 @@ pub(super) fn polled(reply: &Reply) -> Vec<(u64, Vec<(Offset, &Value)>)> {
     match reply {
         Reply::Log(LogReply::Polled(logs)) => logs
             .iter()
-            .map(|(key, log)| (number(key), log.iter().map(small).collect()))
+            .map(|(key, log)| (number(key), log.iter().map(widen).collect()))
             .collect(),
         Reply::Custom { fields, .. } => {
             let Some(Value::Map(logs)) = fields.get("msgs") else {
@@ -75,10 +76,12 @@ pub(super) fn polled(reply: &Reply) -> Vec<(u64, Vec<(Offset, &Value)>)> {
     }
 }
 
-fn small((offset, message): &(u64, Value)) -> (Offset, &Value) {
+/// Converts the offset of a polled message to an [`Offset`].
+fn widen((offset, message): &(u64, Value)) -> (Offset, &Value) {
     ((*offset).into(), message)
 }
 
+/// Parses `[offset, message]`.
 fn pair(pair: &Value) -> Option<(Offset, &Value)> {
     match pair.as_list()? {
         [offset, message] => Some((offset.as_int()?, message)),
@@ -106,7 +109,8 @@ pub(super) fn committed(reply: &Reply) -> BTreeMap<u64, Offset> {
     }
 }
 
-/// Offsets as the checker reads them: numbers from 0 in the same order.
+/// An order-preserving map from offsets to the `u64` that the checker needs. It holds the sorted offsets, whose indices
+/// are their numbers, or `None` if every offset is its own number.
 #[derive(Debug, Default)]
 pub(super) struct Numbers(Option<Vec<Offset>>);
 

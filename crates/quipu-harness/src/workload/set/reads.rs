@@ -1,7 +1,7 @@
 //! Checks of every read of a set, which Maelstrom lacks.
 //!
-//! Reads show hundreds of elements each, so the elements are numbered once. A read is then a list of flags, one for each
-//! element.
+//! Reads show hundreds of elements each, so the elements are numbered once. A read is then a list of flags, one for
+//! each element.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,20 +27,21 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
 
     // The end of the first read that showed each element, by node.
     let mut seen: BTreeMap<u16, Vec<Time>> = BTreeMap::new();
-    // The indeterminate elements that each final read shows. Reads that lack others are wrong anyway.
+    // The indeterminate elements that each final read shows. A read that lacks an acknowledged element is left out,
+    // because it is wrong anyway.
     let mut finals = Vec::new();
     for read in &reads {
         let Read { index, op, .. } = *read;
-        let is_shown = elements.flags(&read.ids);
-        bounds.record(index, elements.foreign(read));
+        let is_shown = elements.presence_flags(&read.ids);
+        bounds.record(index, elements.describe_unexpected(read));
 
-        let denied = elements
+        let shown_refused = elements
             .refused
             .iter()
             .find(|(position, _)| is_shown[**position]);
         refusals.record(
             index,
-            denied.map(|(position, by)| {
+            shown_refused.map(|(position, by)| {
                 format!(
                     "n{} shows {}, which n{by} had refused",
                     op.node, elements.ids[*position]
@@ -90,14 +91,14 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             *at = op.completed.min(*at);
         }
 
-        let is_whole = || {
+        let has_all_acknowledged = || {
             elements
                 .indeterminate
                 .iter()
                 .zip(&is_shown)
                 .all(|(indeterminate, shown)| *indeterminate || *shown)
         };
-        if op.is_final && is_whole() {
+        if op.is_final && has_all_acknowledged() {
             let indeterminate = (0..is_shown.len())
                 .filter(|position| is_shown[*position] && elements.indeterminate[*position]);
             finals.push((index, op.node, indeterminate.collect::<Vec<_>>()));
@@ -212,7 +213,7 @@ impl Elements {
     }
 
     /// For each element, true if it is among `ids`.
-    fn flags(&self, ids: &[u64]) -> Vec<bool> {
+    fn presence_flags(&self, ids: &[u64]) -> Vec<bool> {
         let mut flags = vec![false; self.ids.len()];
         positions(&self.ids, ids)
             .flatten()
@@ -221,7 +222,7 @@ impl Elements {
     }
 
     /// Finds a value that the read shows twice, or that nobody had added by then.
-    fn foreign(&self, read: &Read<'_>) -> Option<String> {
+    fn describe_unexpected(&self, read: &Read<'_>) -> Option<String> {
         let is_known = |position: usize| self.invoked[position] <= read.op.completed;
         // Nothing was left out of the ids, so every value is an element and is shown once.
         let is_plain = read.ids.len() == read.shown.len();
@@ -248,7 +249,8 @@ impl Elements {
     }
 }
 
-/// The position in `all` of each of `ids`, if it is there. Both must be sorted, so that one pass through `all` is enough.
+/// The position in `all` of each of `ids`, if it is there. Both must be sorted, so that one pass through `all` is
+/// enough.
 fn positions(all: &[u64], ids: &[u64]) -> impl Iterator<Item = Option<usize>> {
     let mut position = 0;
     ids.iter().map(move |id| {

@@ -7,7 +7,7 @@ use quipu_node::{Reply, Time};
 use crate::check::Incarnations;
 use crate::check::finals::Anomaly;
 use crate::history::{Action, Operation, Outcome};
-use crate::workload::with_last_reads;
+use crate::workload::with_client_views;
 
 const LOST: &str = "an acknowledged character is lost";
 const RESURRECTED: &str = "a deleted character came back";
@@ -51,7 +51,7 @@ impl<'a> Chars<'a> {
             indeterminate: Vec::new(),
         };
 
-        for (index, (op, last_read)) in with_last_reads(history).enumerate() {
+        for (index, (op, view)) in with_client_views(history).enumerate() {
             let Some(last) = incarnations.last_effect(op) else {
                 continue;
             };
@@ -68,7 +68,7 @@ impl<'a> Chars<'a> {
                     }
                 }
                 (Action::Delete { at, length }, Outcome::Info(_)) => {
-                    let length = last_read.at_most(last_read.position(*at), *length);
+                    let length = view.clamp_length(view.position(*at), *length);
                     let length = usize::try_from(length).unwrap_or(usize::MAX);
                     chars.indeterminate.push(IndeterminateDeletion {
                         invoked: op.invoked,
@@ -109,7 +109,8 @@ impl<'a> Chars<'a> {
         text.chars().filter_map(|char| self.find(char))
     }
 
-    /// The smallest length at `by` of a text that a node has shown before.
+    /// A lower bound for the length, at the time `by`, of a node's text that was `shown` earlier: its characters, minus
+    /// all that may have been deleted by then.
     pub(super) fn min_length(&self, shown: &str, by: Time) -> usize {
         let is_there = |id: &usize| {
             self.all[*id]
@@ -130,18 +131,18 @@ impl<'a> Chars<'a> {
     }
 
     /// The time at which a character's insertion was invoked.
-    pub(super) fn inserted(&self, inserted_char: &InsertedChar) -> Time {
+    pub(super) fn inserted_at(&self, inserted_char: &InsertedChar) -> Time {
         self.history[inserted_char.op].invoked
     }
 
-    /// The anomalies of a text that was shown at `by`. It must contain all of `expected`, and no character that is
-    /// `gone`.
+    /// The anomalies of a text that was shown at the time `by`. It must contain all of `expected`, which are indices
+    /// into `all`, and no character for which `is_deleted` holds.
     pub(super) fn anomalies<'l>(
         &'l self,
         text: &str,
         by: Time,
         expected: impl Iterator<Item = &'l usize>,
-        gone: impl Fn(&InsertedChar) -> bool,
+        is_deleted: impl Fn(&InsertedChar) -> bool,
     ) -> Vec<Anomaly> {
         let mut anomalies = Vec::new();
         let mut anomaly = |kind, text| anomalies.push(Anomaly { kind, text });
@@ -151,7 +152,7 @@ impl<'a> Chars<'a> {
         for char in text.chars() {
             match self
                 .find(char)
-                .filter(|id| self.inserted(&self.all[*id]) <= by)
+                .filter(|id| self.inserted_at(&self.all[*id]) <= by)
             {
                 None => anomaly(
                     NEVER_INSERTED,
@@ -162,7 +163,7 @@ impl<'a> Chars<'a> {
                 }
                 Some(id) => {
                     is_shown[id] = true;
-                    if gone(&self.all[id]) {
+                    if is_deleted(&self.all[id]) {
                         resurrected.push(char);
                     }
                 }
@@ -174,7 +175,7 @@ impl<'a> Chars<'a> {
             .map(|id| &self.all[*id])
             .collect();
         if let Some(first) = missing.first() {
-            match self.unexplained(missing.clone(), by) {
+            match self.count_unexplained(missing.clone(), by) {
                 0 => {}
                 1 => anomaly(
                     LOST,
@@ -210,22 +211,22 @@ impl<'a> Chars<'a> {
 
     /// The number of missing characters that no indeterminate deletion explains. Such a deletion removes at most the
     /// requested number of characters, and none that was inserted after it.
-    fn unexplained(&self, mut missing: Vec<&InsertedChar>, by: Time) -> usize {
-        missing.sort_by_key(|inserted_char| Reverse(self.inserted(inserted_char)));
+    fn count_unexplained(&self, mut missing: Vec<&InsertedChar>, by: Time) -> usize {
+        missing.sort_by_key(|inserted_char| Reverse(self.inserted_at(inserted_char)));
         let mut indeterminate = self
             .indeterminate
             .iter()
             .filter(|deletion| deletion.invoked <= by)
             .peekable();
-        let mut room = 0_usize;
+        let mut deletable = 0_usize;
         let mut unexplained = 0;
         for (count, inserted_char) in missing.into_iter().enumerate() {
             while let Some(deletion) =
-                indeterminate.next_if(|deletion| self.inserted(inserted_char) <= deletion.last)
+                indeterminate.next_if(|deletion| self.inserted_at(inserted_char) <= deletion.last)
             {
-                room = room.saturating_add(deletion.length);
+                deletable = deletable.saturating_add(deletion.length);
             }
-            unexplained = unexplained.max((count + 1).saturating_sub(room));
+            unexplained = unexplained.max((count + 1).saturating_sub(deletable));
         }
         unexplained
     }

@@ -1,7 +1,7 @@
 //! The order of the characters.
 //!
 //! There must be one order of all characters ever inserted, including deleted ones, that fits every read, insertion and
-//! deletion. It exists if and only if the relation "stands before", as shown by reads and replies, has no cycle.
+//! deletion. It exists if and only if the relation "comes before", as shown by reads and replies, has no cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,40 +50,40 @@ pub(super) fn anomaly(history: &[Operation]) -> Option<Anomaly> {
 
 /// Finds a pair whose second character leads back to the first. `pairs` must be sorted.
 fn find_cycle(pairs: &[(char, char)]) -> Option<(char, char)> {
-    let mut before: BTreeMap<char, usize> = BTreeMap::new();
+    let mut in_degree: BTreeMap<char, usize> = BTreeMap::new();
     for (one, other) in pairs {
-        before.entry(*one).or_default();
-        *before.entry(*other).or_default() += 1;
+        in_degree.entry(*one).or_default();
+        *in_degree.entry(*other).or_default() += 1;
     }
-    let behind = |one: char| {
+    let edges_from = |one: char| {
         let from = pairs.partition_point(|pair| pair.0 < one);
         pairs[from..].iter().take_while(move |pair| pair.0 == one)
     };
 
-    // Repeatedly removes the characters that nothing precedes. The rest are on a cycle or behind one.
-    let mut free: Vec<char> = before
+    // Kahn's algorithm: removes the characters that nothing precedes. The rest are on a cycle or after one.
+    let mut sources: Vec<char> = in_degree
         .iter()
         .filter(|(_, count)| **count == 0)
         .map(|(char, _)| *char)
         .collect();
-    while let Some(first) = free.pop() {
-        before.remove(&first);
-        for (_, next) in behind(first) {
-            let count = before.get_mut(next)?;
+    while let Some(first) = sources.pop() {
+        in_degree.remove(&first);
+        for (_, next) in edges_from(first) {
+            let count = in_degree.get_mut(next)?;
             *count -= 1;
             if *count == 0 {
-                free.push(*next);
+                sources.push(*next);
             }
         }
     }
 
     // Every remaining character has a predecessor, so going back reaches a cycle.
-    let left = pairs
+    let remaining = pairs
         .iter()
-        .filter(|(one, other)| before.contains_key(one) && before.contains_key(other));
-    let previous: BTreeMap<char, char> = left.map(|(one, other)| (*other, *one)).collect();
+        .filter(|(one, other)| in_degree.contains_key(one) && in_degree.contains_key(other));
+    let previous: BTreeMap<char, char> = remaining.map(|(one, other)| (*other, *one)).collect();
     let mut seen = BTreeSet::new();
-    let mut here = *before.keys().next()?;
+    let mut here = *in_degree.keys().next()?;
     loop {
         let earlier = *previous.get(&here)?;
         if !seen.insert(here) {

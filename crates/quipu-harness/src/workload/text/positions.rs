@@ -1,9 +1,9 @@
 //! The positions of edits: each insertion and deletion must be applied where its client asked for it.
 //!
 //! The complete text of a node at the time of an edit is unknown, but much of it can be inferred. A character that the
-//! node had acknowledged or shown before the edit, and that it shows after it, was present all the time. No more of
-//! these characters may stand before the edited position than its position says, and the text must have been long enough
-//! for the position.
+//! node had acknowledged or shown before the edit, and that it shows after it, was present all the time. An edit at
+//! position `n` may have at most `n` such characters before it. With those after it, it must also fit into the longest
+//! text that the node can have had.
 
 use std::collections::BTreeMap;
 
@@ -15,28 +15,28 @@ use crate::check::Incarnations;
 use crate::check::finals::Anomaly;
 use crate::history::{Action, HistoryEvent, Operation, Outcome, events};
 use crate::text::counted;
-use crate::workload::with_last_reads;
+use crate::workload::with_client_views;
 
 const WRONG_POSITION: &str = "an edit was applied at the wrong position";
 const NEIGHBOUR: &str = "the reply to an insertion names the wrong neighbours";
 const AMOUNT: &str = "a deletion removed the wrong characters";
 
 /// For each operation, the position and the length that it asked for.
-fn asked(history: &[Operation]) -> Vec<(usize, usize)> {
+fn requested(history: &[Operation]) -> Vec<(usize, usize)> {
     let count = |number| usize::try_from(number).unwrap_or(usize::MAX);
-    let asked = with_last_reads(history).map(|(op, last_read)| match op.action {
-        Action::Insert { at, .. } => (count(last_read.position(at)), 0),
+    let requested = with_client_views(history).map(|(op, view)| match op.action {
+        Action::Insert { at, .. } => (count(view.position(at)), 0),
         Action::Delete { at, length } => {
-            let position = last_read.position(at);
-            (count(position), count(last_read.at_most(position, length)))
+            let position = view.position(at);
+            (count(position), count(view.clamp_length(position, length)))
         }
         _ => (0, 0),
     });
-    asked.collect()
+    requested.collect()
 }
 
-/// For each operation, true if its position may be beyond the end of its node's text. Others may have deleted characters
-/// since the client's last read.
+/// For each operation, true if its position may be beyond the end of its node's text. Others may have deleted
+/// characters since the client's last read.
 pub(super) fn beyond_end(incarnations: &Incarnations, chars: &Chars<'_>) -> Vec<bool> {
     let history = chars.history;
     let min_length = |op: &Operation, read: Option<usize>| {
@@ -47,7 +47,7 @@ pub(super) fn beyond_end(incarnations: &Incarnations, chars: &Chars<'_>) -> Vec<
         .iter()
         .zip(incarnations.last_reads(history))
         .map(|(op, read)| min_length(op, read));
-    asked(history)
+    requested(history)
         .into_iter()
         .zip(known)
         .map(|((position, length), min_length)| position + length > min_length)
@@ -56,18 +56,18 @@ pub(super) fn beyond_end(incarnations: &Incarnations, chars: &Chars<'_>) -> Vec<
 
 /// The anomalies with the positions of all acknowledged edits.
 pub(super) fn anomalies(incarnations: &Incarnations, chars: &Chars<'_>) -> Vec<Anomaly> {
-    let asked = asked(chars.history);
+    let requested = requested(chars.history);
     let reads = incarnations.last_reads(chars.history);
     let mut nodes: BTreeMap<u16, Node<'_>> = BTreeMap::new();
     for event in events(chars.history) {
         let number = chars.history[event.operation].node;
         let node = nodes
             .entry(number)
-            .or_insert_with(|| Node::new(chars, &asked, &reads));
-        if !incarnations.is_same_incarnation(number, node.latest, event.at) {
-            node.forget(number);
+            .or_insert_with(|| Node::new(chars, &requested, &reads));
+        if !incarnations.is_same_incarnation(number, node.last_event, event.at) {
+            node.restart(number);
         }
-        node.latest = event.at;
+        node.last_event = event.at;
         node.on_event(event);
     }
     nodes
@@ -80,62 +80,70 @@ pub(super) fn anomalies(incarnations: &Incarnations, chars: &Chars<'_>) -> Vec<A
 struct Node<'a> {
     chars: &'a Chars<'a>,
     /// For each operation, the position and the length that it asked for.
-    asked: &'a [(usize, usize)],
+    requested: &'a [(usize, usize)],
     /// For each operation, the last read of its node before it.
     reads: &'a [Option<usize>],
-    latest: Time,
+    /// The time of the node's latest event.
+    last_event: Time,
     /// For each character, the time since which it is known to be present here.
-    here: Vec<Option<Time>>,
+    present_since: Vec<Option<Time>>,
     /// For each character, the time since which it is known to be deleted here; and the number of such characters.
-    gone: Vec<Option<Time>>,
-    gone_count: usize,
+    deleted_since: Vec<Option<Time>>,
+    deleted_count: usize,
     /// For each edit in progress, the number of characters known to be deleted when it began.
-    begun: BTreeMap<usize, usize>,
+    deleted_count_at_start: BTreeMap<usize, usize>,
     /// The edits since the last read, each with the greatest possible length of the text.
     edits: Vec<(usize, usize)>,
     anomalies: Vec<Anomaly>,
 }
 
 impl<'a> Node<'a> {
-    fn new(chars: &'a Chars<'a>, asked: &'a [(usize, usize)], reads: &'a [Option<usize>]) -> Self {
+    fn new(
+        chars: &'a Chars<'a>,
+        requested: &'a [(usize, usize)],
+        reads: &'a [Option<usize>],
+    ) -> Self {
         Self {
             chars,
-            asked,
+            requested,
             reads,
-            latest: Time::ZERO,
-            here: vec![None; chars.all.len()],
-            gone: vec![None; chars.all.len()],
-            gone_count: 0,
-            begun: BTreeMap::new(),
+            last_event: Time::ZERO,
+            present_since: vec![None; chars.all.len()],
+            deleted_since: vec![None; chars.all.len()],
+            deleted_count: 0,
+            deleted_count_at_start: BTreeMap::new(),
             edits: Vec::new(),
             anomalies: Vec::new(),
         }
     }
 
     /// Begins a new incarnation of the node. It may have lost what it received from others, but not its own deletions.
-    fn forget(&mut self, node: u16) {
-        self.here.fill(None);
+    fn restart(&mut self, node: u16) {
+        self.present_since.fill(None);
         let history = self.chars.history;
-        for (gone, inserted_char) in self.gone.iter_mut().zip(&self.chars.all) {
+        for (deleted_since, inserted_char) in self.deleted_since.iter_mut().zip(&self.chars.all) {
             let mut deletions = inserted_char
                 .deleted_by
                 .iter()
                 .map(|deletion| &history[*deletion]);
-            if gone.is_some() && !deletions.any(|op| op.node == node && op.completed <= self.latest)
+            if deleted_since.is_some()
+                && !deletions.any(|op| op.node == node && op.completed <= self.last_event)
             {
-                *gone = None;
+                *deleted_since = None;
             }
         }
-        self.gone_count = self.gone.iter().flatten().count();
+        self.deleted_count = self.deleted_since.iter().flatten().count();
     }
 
+    /// Processes the invocation or the completion of an operation at this node.
     fn on_event(&mut self, event: HistoryEvent) {
         let chars = self.chars;
         let index = event.operation;
         let op = &chars.history[index];
         if !event.is_completion {
             if op.is_ok() && op.action != Action::Read {
-                self.begun.insert(index, self.gone_count);
+                self.deleted_count_at_start
+                    .insert(index, self.deleted_count);
             }
             return;
         }
@@ -144,35 +152,38 @@ impl<'a> Node<'a> {
         // deleted.
         let inserted = chars
             .all
-            .partition_point(|inserted_char| chars.inserted(inserted_char) <= op.completed);
-        let max_length = inserted.saturating_sub(self.begun.remove(&index).unwrap_or(0));
+            .partition_point(|inserted_char| chars.inserted_at(inserted_char) <= op.completed);
+        let max_length =
+            inserted.saturating_sub(self.deleted_count_at_start.remove(&index).unwrap_or(0));
         match (&op.action, &op.outcome) {
             (Action::Insert { text, .. }, Outcome::Ok(Reply::Inserted { .. })) => {
                 self.edits
                     .push((index, max_length.saturating_sub(text.chars().count())));
                 for id in chars.ids(text) {
-                    self.here[id].get_or_insert(op.completed);
+                    self.present_since[id].get_or_insert(op.completed);
                 }
             }
             (_, Outcome::Ok(Reply::Deleted(text))) => {
                 self.edits.push((index, max_length));
                 self.check_amount(index, text);
-                chars.ids(text).for_each(|id| self.lose(id, op.completed));
+                chars
+                    .ids(text)
+                    .for_each(|id| self.mark_deleted(id, op.completed));
             }
-            (_, Outcome::Ok(Reply::Text(text))) => self.read(op, text),
+            (_, Outcome::Ok(Reply::Text(text))) => self.on_read(op, text),
             _ => {}
         }
     }
 
-    fn lose(&mut self, id: usize, at: Time) {
-        self.gone_count += usize::from(self.gone[id].is_none());
-        self.gone[id].get_or_insert(at);
+    fn mark_deleted(&mut self, id: usize, at: Time) {
+        self.deleted_count += usize::from(self.deleted_since[id].is_none());
+        self.deleted_since[id].get_or_insert(at);
     }
 
     /// Checks the edits before a read, and learns from it which characters are present or deleted.
-    fn read(&mut self, read: &Operation, text: &str) {
+    fn on_read(&mut self, read: &Operation, text: &str) {
         let shown: Vec<usize> = self.chars.ids(text).collect();
-        let mut is_shown = vec![false; self.here.len()];
+        let mut is_shown = vec![false; self.present_since.len()];
         for id in &shown {
             is_shown[*id] = true;
         }
@@ -194,24 +205,24 @@ impl<'a> Node<'a> {
 
         for (id, is_shown) in is_shown.into_iter().enumerate() {
             if is_shown {
-                self.here[id].get_or_insert(read.completed);
-            } else if self.here[id].is_some_and(|since| since < read.invoked) {
-                self.lose(id, read.completed);
+                self.present_since[id].get_or_insert(read.completed);
+            } else if self.present_since[id].is_some_and(|since| since < read.invoked) {
+                self.mark_deleted(id, read.completed);
             }
         }
     }
 
     /// True if the character was present before an operation. If it is also shown afterwards, it was present all the
     /// time.
-    fn was_here(&self, id: usize, op: usize) -> bool {
-        self.here[id].is_some_and(|since| since < self.chars.history[op].invoked)
+    fn was_present(&self, id: usize, op: usize) -> bool {
+        self.present_since[id].is_some_and(|since| since < self.chars.history[op].invoked)
     }
 
     /// Compares the position of an insertion with a later read.
     fn check_insertion(&mut self, edit: usize, max_length: usize, shown: &[usize]) {
         let is_own = |id: usize| self.chars.all[id].op == edit;
-        let stood = |id: usize| self.was_here(id, edit);
-        if let Some(margins) = Margins::of(shown, is_own, stood) {
+        let was_there = |id: usize| self.was_present(id, edit);
+        if let Some(margins) = Margins::of(shown, is_own, was_there) {
             self.check_position(edit, max_length, margins);
         }
     }
@@ -235,13 +246,14 @@ impl<'a> Node<'a> {
         }
     }
 
+    /// Reports an edit whose margins contradict its requested position, in a text of at most `max_length` characters.
     fn check_position(
         &mut self,
         edit: usize,
         max_length: usize,
         Margins { before, behind }: Margins,
     ) {
-        let (position, length) = self.asked[edit];
+        let (position, length) = self.requested[edit];
         if before > position {
             let before = counted(before, "character");
             self.report(
@@ -259,15 +271,16 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Checks that an insertion names the characters on both sides of it.
+    /// Checks that the reply to an insertion names its neighbours, given a later read that shows the insertion. `named`
+    /// holds the left and the right neighbour; `None` is the edge of the text.
     fn check_neighbours(&mut self, edit: usize, named: [Option<char>; 2], shown: &[usize]) {
         let is_own = |id: &usize| self.chars.all[*id].op == edit;
-        let (position, _) = self.asked[edit];
+        let (position, _) = self.requested[edit];
         let Some(first) = shown.iter().position(is_own) else {
             return;
         };
         let behind = shown.iter().rposition(is_own).unwrap_or(first) + 1;
-        let stood = |id: &&usize| self.was_here(**id, edit);
+        let was_there = |id: &&usize| self.was_present(**id, edit);
 
         // A side without a named character must be the edge of the text.
         let before = shown[..first]
@@ -277,7 +290,10 @@ impl<'a> Node<'a> {
         let after = shown[behind..]
             .iter()
             .take_while(|id| Some(self.chars.all[**id].char) != named[1]);
-        let between = [before.filter(stood).count(), after.filter(stood).count()];
+        let between = [
+            before.filter(was_there).count(),
+            after.filter(was_there).count(),
+        ];
         let is_there = |side: usize, rest: &[usize]| {
             named[side].is_none_or(|char| rest.iter().any(|id| self.chars.all[*id].char == char))
         };
@@ -289,7 +305,7 @@ impl<'a> Node<'a> {
             named
                 .iter()
                 .flatten()
-                .any(|char| !self.may_be_here(*char, edit)),
+                .any(|char| !self.may_be_present(*char, edit)),
         ];
 
         if wrong.contains(&true) {
@@ -307,7 +323,7 @@ impl<'a> Node<'a> {
 
     /// Checks that a deletion removed as many characters as requested, and none that had been deleted here before.
     fn check_amount(&mut self, edit: usize, text: &str) {
-        let (_, length) = self.asked[edit];
+        let (_, length) = self.requested[edit];
         let count = text.chars().count();
         if count != length {
             return self.report(
@@ -316,7 +332,7 @@ impl<'a> Node<'a> {
                 &format!("removed {count} characters instead of {length}"),
             );
         }
-        if let Some(absent) = text.chars().find(|char| !self.may_be_here(*char, edit)) {
+        if let Some(absent) = text.chars().find(|char| !self.may_be_present(*char, edit)) {
             self.report(
                 AMOUNT,
                 edit,
@@ -326,23 +342,23 @@ impl<'a> Node<'a> {
     }
 
     /// True if the character may have been present during an operation.
-    fn may_be_here(&self, char: char, op: usize) -> bool {
+    fn may_be_present(&self, char: char, op: usize) -> bool {
         let op = &self.chars.history[op];
         self.chars.find(char).is_some_and(|id| {
-            let is_gone = self.gone[id].is_some_and(|since| since < op.invoked);
-            !is_gone && self.chars.inserted(&self.chars.all[id]) <= op.completed
+            let is_deleted = self.deleted_since[id].is_some_and(|since| since < op.invoked);
+            !is_deleted && self.chars.inserted_at(&self.chars.all[id]) <= op.completed
         })
     }
 
     fn report(&mut self, kind: &'static str, edit: usize, what: &str) {
         let op = &self.chars.history[edit];
-        let (position, length) = self.asked[edit];
-        let asked = match &op.action {
+        let (position, length) = self.requested[edit];
+        let requested = match &op.action {
             Action::Insert { text, .. } => format!("insert {text}"),
             _ => format!("delete {length}"),
         };
         let text = format!(
-            "n{} acknowledged \"{asked} at {position}\" but {what}",
+            "n{} acknowledged \"{requested} at {position}\" but {what}",
             op.node
         );
         self.anomalies.push(Anomaly { kind, text });
@@ -357,13 +373,14 @@ struct Margins {
 }
 
 impl Margins {
-    /// The maximum on each side over all edited characters of a text.
+    /// Counts the characters of `text` that were there during the edit, on each side of the edited ones. Returns the
+    /// maximum for each side, or `None` if `text` has no edited character.
     fn of(
         text: &[usize],
         is_edited: impl Fn(usize) -> bool,
-        stood: impl Fn(usize) -> bool,
+        was_there: impl Fn(usize) -> bool,
     ) -> Option<Self> {
-        let all = text.iter().filter(|id| stood(**id)).count();
+        let all = text.iter().filter(|id| was_there(**id)).count();
         let mut passed = 0;
         let mut margins: Option<Self> = None;
         for id in text {
@@ -374,7 +391,7 @@ impl Margins {
                 });
                 margins.before = margins.before.max(passed);
                 margins.behind = margins.behind.max(all - passed);
-            } else if stood(*id) {
+            } else if was_there(*id) {
                 passed += 1;
             }
         }

@@ -6,7 +6,7 @@ use quipu_node::Reply;
 
 use super::{CHARACTERS, character};
 use crate::history::{Action, Outcome, Workload};
-use crate::workload::replicated_tests::{History, lost};
+use crate::workload::replicated_tests::{History, timed_out};
 
 const TEXT: Workload = Workload::Text;
 
@@ -55,51 +55,57 @@ fn typed() -> History {
 #[test]
 fn a_text_has_every_character_once_and_in_one_order() {
     let typed = || typed().inserts(1, 250, "x", (Some('a'), Some('b')));
-    typed().ends(0, shown("axbcd")).assert_valid(TEXT);
+    typed().final_read(0, shown("axbcd")).assert_valid(TEXT);
     typed()
-        .ends(0, shown("abcd"))
+        .final_read(0, shown("abcd"))
         .assert_wrong(TEXT, "character is lost");
     typed()
-        .ends(0, shown("abcdx"))
+        .final_read(0, shown("abcdx"))
         .assert_wrong(TEXT, "different orders");
     typed()
-        .ends(0, shown("axbcdx"))
+        .final_read(0, shown("axbcdx"))
         .assert_wrong(TEXT, "shown twice");
     typed()
-        .ends(0, shown("axbcdy"))
+        .final_read(0, shown("axbcdy"))
         .assert_wrong(TEXT, "never inserted");
     // No two reads disagree about a pair, but the three together do, through a character that is deleted in the end.
-    let circle = typed().reads(0, "dx").reads(1, "xa");
-    circle
-        .ends(0, shown("axbcd"))
+    let cycle = typed().reads(0, "dx").reads(1, "xa");
+    cycle
+        .final_read(0, shown("axbcd"))
         .assert_wrong(TEXT, "different orders");
 }
 
 #[test]
-fn what_was_deleted_is_gone_and_what_may_have_been_is_no_more_than_asked() {
+fn deleted_characters_stay_deleted_and_indeterminate_deletions_are_bounded() {
     let gone = || typed().deletes(1, 250, 2, deleted("bc"));
-    gone().ends(0, shown("ad")).assert_valid(TEXT);
-    gone().ends(0, shown("abd")).assert_wrong(TEXT, "came back");
-    let perhaps = || typed().deletes(1, 250, 2, lost());
+    gone().final_read(0, shown("ad")).assert_valid(TEXT);
+    gone()
+        .final_read(0, shown("abd"))
+        .assert_wrong(TEXT, "came back");
+    let perhaps = || typed().deletes(1, 250, 2, timed_out());
     for text in ["abcd", "ad", "cd"] {
-        perhaps().ends(0, shown(text)).assert_valid(TEXT);
+        perhaps().final_read(0, shown(text)).assert_valid(TEXT);
     }
     perhaps()
-        .ends(0, shown("a"))
+        .final_read(0, shown("a"))
         .assert_wrong(TEXT, "character is lost");
     // The deletion cannot affect what was inserted after its node died.
     let later = perhaps()
-        .dies(1)
+        .restarts(1)
         .reads(0, "abcd")
         .inserts(0, 0, "x", (None, Some('a')));
     later
-        .ends(0, shown("abcd"))
+        .final_read(0, shown("abcd"))
         .assert_wrong(TEXT, "character is lost");
 }
 
 #[test]
-fn an_insertion_stands_where_it_was_asked_for_and_names_what_is_beside_it() {
-    let inserted = |between, text| typed().inserts(1, 250, "x", between).ends(1, shown(text));
+fn an_insertion_must_have_the_requested_position_and_name_its_neighbours() {
+    let inserted = |between, text| {
+        typed()
+            .inserts(1, 250, "x", between)
+            .final_read(1, shown(text))
+    };
     inserted((Some('a'), Some('b')), "axbcd").assert_valid(TEXT);
     inserted((Some('d'), None), "abcdx").assert_wrong(TEXT, "wrong position");
     inserted((None, Some('a')), "xabcd").assert_wrong(TEXT, "wrong position");
@@ -108,7 +114,8 @@ fn an_insertion_stands_where_it_was_asked_for_and_names_what_is_beside_it() {
     // Characters that arrived since the client's read count too.
     let more = |between, text| {
         let more = typed().inserts(0, 0, "yz", (None, Some('a')));
-        more.inserts(1, 250, "x", between).ends(1, shown(text))
+        more.inserts(1, 250, "x", between)
+            .final_read(1, shown(text))
     };
     more((Some('a'), Some('b')), "yzaxbcd").assert_valid(TEXT);
     more((Some('y'), Some('z')), "yxzabcd").assert_valid(TEXT);
@@ -116,11 +123,11 @@ fn an_insertion_stands_where_it_was_asked_for_and_names_what_is_beside_it() {
 }
 
 #[test]
-fn a_deletion_takes_as_many_characters_as_asked_from_where_it_was_asked_to() {
+fn a_deletion_must_have_the_requested_position_and_length() {
     let takes = |text, rest| {
         typed()
             .deletes(1, 250, 2, deleted(text))
-            .ends(1, shown(rest))
+            .final_read(1, shown(rest))
     };
     takes("bc", "ad").assert_valid(TEXT);
     takes("", "abcd").assert_wrong(TEXT, "wrong characters");
@@ -133,12 +140,12 @@ fn a_deletion_takes_as_many_characters_as_asked_from_where_it_was_asked_to() {
         .reads(1, "ad")
         .deletes(1, 500, 1, deleted("b"));
     again
-        .ends(1, shown("ad"))
+        .final_read(1, shown("ad"))
         .assert_wrong(TEXT, "wrong characters");
 }
 
 #[test]
-fn every_character_is_another_one() {
+fn all_characters_are_distinct() {
     let total: u32 = CHARACTERS.iter().map(|(_, count)| count).sum();
     let all: BTreeSet<char> = (0..total.into()).filter_map(character).collect();
     assert_eq!(all.len(), total as usize);

@@ -1,8 +1,8 @@
 //! The verdict of Maelstrom on transactions, where it differs from ours.
 //!
-//! Its checker, Elle, knows three models without forbidding anything for them, and does not report values that nobody
-//! wrote into a register. If no transaction depends on another, it has nothing to check and says so. Maelstrom calls that
-//! unknown for lists, but invalid for registers. We call such a history valid, because any order explains it.
+//! Its checker, Elle, accepts three model names for which it forbids nothing, and does not report register values that
+//! nobody wrote. If no transaction depends on another, Elle has nothing to check. Maelstrom calls that unknown for
+//! lists, but invalid for registers. We call such a history valid, because any order explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,6 +88,7 @@ fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
     struct Key {
         readers: BTreeSet<usize>,
         writers: BTreeSet<usize>,
+        /// True if a read returned a list that is not empty.
         is_shown: bool,
     }
 

@@ -16,7 +16,8 @@ use crate::workload::probe_keys;
 /// The name of the check.
 pub(crate) const REPLICATION: &str = "replication";
 
-/// The transactions that read a sample of the written keys. `change` is the workload's kind of write.
+/// The final transactions of `node`: a write to an unused key, and then reads of a sample of the written keys. `change`
+/// is the workload's kind of write.
 pub(super) fn probes(
     history: &[Operation],
     change: MicroKind,
@@ -28,7 +29,8 @@ pub(super) fn probes(
         return Vec::new();
     };
 
-    // On a sequentially consistent store, a node that only reads may stay behind for good. A write brings it up to date.
+    // On a sequentially consistent store, a node that only reads may stay behind for good. A write brings it up to
+    // date.
     let unused_key = last_key.saturating_add(1 + u64::from(node));
     let write = MicroOperation {
         kind: change,
@@ -52,7 +54,8 @@ pub(super) fn probes(
         .collect()
 }
 
-/// Checks a history. `None` if it gives no evidence, as with a single node.
+/// Checks that some read shows another node's write, and that no final read lacks a write that another final read
+/// shows. `None` if the history gives no evidence, as with a single node.
 pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Option<ReadCheck> {
     let writes = Writes::of(history);
     let reads: Vec<_> = history
@@ -62,14 +65,14 @@ pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Optio
         .collect();
 
     let mut check = ReadCheck::new(REPLICATION);
-    let chances: Vec<_> = reads
+    let opportunities: Vec<_> = reads
         .iter()
-        .filter(|read| writes.could_be_foreign(incarnations, read))
+        .filter(|read| writes.could_see_remote_write(incarnations, read))
         .collect();
-    if let Some(first) = chances.first()
-        && chances.len() >= MIN_ANSWERS as usize
+    if let Some(first) = opportunities.first()
+        && opportunities.len() >= MIN_ANSWERS as usize
     {
-        let is_foreign = |read: &Read<'_>| {
+        let shows_remote_write = |read: &Read<'_>| {
             writes
                 .shown(read)
                 .any(|write| write.op.node != read.op.node)
@@ -77,10 +80,13 @@ pub(super) fn check(incarnations: &Incarnations, history: &[Operation]) -> Optio
         let text = || {
             format!(
                 "no node saw another's write, although {} reads followed one",
-                chances.len()
+                opportunities.len()
             )
         };
-        check.record(first.index, (!reads.iter().any(is_foreign)).then(text));
+        check.record(
+            first.index,
+            (!reads.iter().any(shows_remote_write)).then(text),
+        );
     }
 
     let mut finals: BTreeMap<u64, Vec<&Read<'_>>> = BTreeMap::new();
@@ -178,7 +184,7 @@ impl<'a> Writes<'a> {
     }
 
     /// True if the last write before a read was at another node, and the network has been intact for a while.
-    fn could_be_foreign(&self, incarnations: &Incarnations, read: &Read<'_>) -> bool {
+    fn could_see_remote_write(&self, incarnations: &Incarnations, read: &Read<'_>) -> bool {
         let at = read.op.invoked;
         let last = self
             .to(read.key)
@@ -188,7 +194,7 @@ impl<'a> Writes<'a> {
             && incarnations.connected_since(at) + REPLICATION_LAG < at
     }
 
-    /// Finds a write that the final read `other` shows, and that cannot have reached the node of the final `read`.
+    /// Finds a write that the final read `other` shows, and that provably has not reached the node of the final `read`.
     fn missed(&self, read: &Read<'_>, other: &Read<'_>) -> Option<Violation> {
         let node = read.op.node;
         // In a register, a later write can hide the missing one. The write is provably missing only if the read shows a
