@@ -36,7 +36,7 @@ struct Service {
 }
 
 impl Service {
-    /// Joins all deltas of the log.
+    /// Opens or creates the log of the service `name`, and joins all deltas in it.
     fn open(name: &str) -> io::Result<Self> {
         let mut log = OpenOptions::new()
             .read(true)
@@ -45,15 +45,15 @@ impl Service {
             .open(format!("{name}.log"))?;
         let mut text = String::new();
         log.read_to_string(&mut text)?;
-        // A last line without an end means that the process was killed while it wrote. Nobody has received a
-        // reply to that change.
+        // A last line without a newline means that the process was killed during a write. That change was never
+        // acknowledged, so it is cut off.
         let complete_len = text.rfind('\n').map_or(0, |end| end + 1);
         log.set_len(complete_len as u64)?;
         let mut counter = PnCounter::default();
         for line in text[..complete_len].lines() {
             counter.join(&serde_json::from_str(line)?);
         }
-        // Nothing that was sent can be lost, so the id stays the same.
+        // Each change is durable before it is sent, so a restart needs no new incarnation.
         Ok(Self {
             id: ReplicaId::new(NodeName::new(name), 1),
             counter,
@@ -63,12 +63,13 @@ impl Service {
 
     /// Changes the counter and returns its value.
     fn add(&mut self, change: i64) -> Result<i128, Box<dyn Error>> {
+        // The delta is computed on a copy, so that the counter changes only after the delta is durable.
         let delta = self.counter.clone().add(self.id, change)?;
         self.persist_and_join(&delta);
         Ok(self.counter.value())
     }
 
-    /// Writes a delta to the disk, and only then joins it.
+    /// Writes the new part of a delta to the log, and only then joins it. Exits the process if the write fails.
     fn persist_and_join(&mut self, delta: &PnCounter) {
         let missing = delta.difference(&self.counter);
         if missing.is_bottom() {

@@ -40,7 +40,7 @@ impl Editor {
         })
     }
 
-    /// Places the cursor after a word.
+    /// Places the cursor after a word, or at the start if the word is not on the screen.
     fn click(&mut self, word: &str) -> Result<(), TextError> {
         let at = self.screen.find(word).map_or(0, |start| start + word.len());
         self.cursor = self.text.anchor(Offset::Bytes(at), Bias::Left)?;
@@ -58,7 +58,7 @@ impl Editor {
         Ok(wire::encode(&delta))
     }
 
-    /// Makes the other editor's change on the screen. The cursor stays at its word.
+    /// Joins the other editor's delta and applies its edits to the screen. The cursor stays at its word.
     fn receive(&mut self, message: &[u8]) -> Result<(), wire::DecodeError> {
         for edit in self.text.apply(&wire::decode(message)?, Unit::Bytes) {
             match edit {
@@ -69,6 +69,7 @@ impl Editor {
         Ok(())
     }
 
+    /// The current byte offset of the cursor.
     fn cursor(&self) -> usize {
         self.text
             .resolve(self.cursor, Unit::Bytes)

@@ -53,7 +53,7 @@ impl<'a> Phone<'a> {
         )?)
     }
 
-    /// Joins all files that are there. Files that are old, or known already, change nothing.
+    /// Joins all files in the shared directory. Joining an old or already known file changes nothing.
     fn load(&mut self) -> Result<(), Box<dyn Error>> {
         for file in fs::read_dir(self.directory)? {
             self.cart.join(&wire::decode(&fs::read(file?.path())?)?);

@@ -36,8 +36,8 @@ use crate::{Lattice, Overflow, ReplicaId};
 
 /// A counter that never goes below zero, such as a stock (bounded counter, escrow counter).
 ///
-/// A replica may take something away only if it holds the **right** to do so. An increment creates rights for
-/// the replica that makes it. A decrement uses up the replica's own rights. A transfer gives some of them to
+/// A replica may decrement the counter only if it holds the **rights** to do so. An increment creates rights
+/// for the replica that makes it. A decrement uses up the replica's own rights. A transfer gives some of them to
 /// another replica. So each replica decides alone and at once, even while it is offline, and no two replicas
 /// can take the same last piece.
 ///
@@ -93,6 +93,7 @@ use crate::{Lattice, Overflow, ReplicaId};
 pub struct BoundedCounter {
     /// No row is empty.
     rows: BTreeMap<ReplicaId, Row>,
+    /// The transfers in `rows`, by receiver.
     gifts: Gifts,
 }
 
@@ -212,8 +213,8 @@ impl BoundedCounter {
         holders
     }
 
-    /// The replicas that have a row here, in id order. These are all that added, took away or gave anything,
-    /// as far as known.
+    /// The replicas that have a row here, in id order: those that are known to have incremented, decremented or
+    /// transferred anything.
     pub fn replicas(&self) -> impl ExactSizeIterator<Item = ReplicaId> + '_ {
         self.rows.keys().copied()
     }
@@ -269,7 +270,7 @@ impl BoundedCounter {
         Ok(self.rows_with_dependencies([replica]))
     }
 
-    /// Joins a row.
+    /// Joins `row` into the row of `replica`, and updates the index of transfers.
     fn join_row(&mut self, replica: ReplicaId, row: Row) {
         self.gifts.update(replica, self.rows.get(&replica), &row);
         match self.rows.get_mut(&replica) {
@@ -346,7 +347,7 @@ impl Lattice for BoundedCounter {
     /// The rows that `known` lacks, and those on which they depend. So the difference is also a state without
     /// negative rights, for every receiver.
     fn difference(&self, known: &Self) -> Self {
-        let known = |replica, row| {
+        let is_known = |replica, row| {
             known
                 .rows
                 .get(replica)
@@ -355,7 +356,7 @@ impl Lattice for BoundedCounter {
         let lacking = self
             .rows
             .iter()
-            .filter(|(replica, row)| !known(*replica, row));
+            .filter(|(replica, row)| !is_known(*replica, row));
         self.rows_with_dependencies(lacking.map(|(replica, _)| *replica))
     }
 

@@ -11,7 +11,7 @@ use crate::{
     ResettableCounter, Writer,
 };
 
-/// The quantities that were added, the quantities that were set, and the notes.
+/// The state of one product: the added quantities, the quantities that were set (*settings*), and the notes.
 type Line = (ResettableCounter, MvRegister<u32>, MvRegister<String>);
 
 /// A shopping cart: quantities that add up, notes, and orders. The state is `Causal<Cart<K>>`, where `K`
@@ -515,6 +515,7 @@ mod wire {
         }
     }
 
+    /// True if the line has no decrement, no setting to 0, and no dot in two of its parts.
     fn is_valid_line(line: &Line) -> bool {
         let (added, set, notes) = line;
         !added.has_decrements()
@@ -523,6 +524,7 @@ mod wire {
             && notes.dots_within(&quantity_dots(line)).is_empty()
     }
 
+    /// True if the order has lines, no quantity is 0, and its products and notes ascend without duplicates.
     fn is_valid_order<K: Ord>(order: &Order<K>) -> bool {
         let is_valid_line =
             |line: &OrderLine<K>| line.quantity > 0 && line.notes.is_sorted_by(|a, b| a < b);

@@ -1,5 +1,8 @@
 //! The state of all causal types, and the writer that changes it.
 //!
+//! A *causal* type stores each value under the [`Dot`] of the change that wrote it. A dot is *live*, or *alive*, while
+//! its value is in the store. It is *seen* once it is in the causal context, and stays seen after its removal.
+//!
 //! *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018; Bieniusa et al., *An
 //! optimized conflict-free replicated set*, 2012.
 
@@ -64,8 +67,8 @@ pub trait DotStore: Clone + Default + PartialEq {
 pub struct Writer<'a> {
     context: &'a mut CausalContext,
     replica: ReplicaId,
-    /// The first and last of a range of the writer's own dots; zeros if there is none. The delta's context
-    /// rarely holds more.
+    /// The first and last counter of a range of the writer's own dots in the delta's context; `(0, 0)` if there is
+    /// none. Most deltas need no other dots.
     own: (u64, u64),
     /// The dots of the delta's context outside that range.
     others: CausalContext,
@@ -96,7 +99,7 @@ impl<'a> Writer<'a> {
     /// anything.
     #[expect(
         clippy::inline_always,
-        reason = "a dot or context handed over in memory takes longer than all else here"
+        reason = "passing a dot or context in memory costs more than the rest of the function"
     )]
     #[inline(always)]
     pub fn dot(&mut self) -> Result<Dot, Overflow> {
@@ -121,7 +124,7 @@ impl<'a> Writer<'a> {
     /// here yet.
     #[expect(
         clippy::inline_always,
-        reason = "a dot or context handed over in memory takes longer than all else here"
+        reason = "passing a dot or context in memory costs more than the rest of the function"
     )]
     #[inline(always)]
     pub fn forget(&mut self, dot: Dot) {
@@ -134,7 +137,7 @@ impl<'a> Writer<'a> {
     /// Adds a dot to the context of the delta. It extends the range `own` if it can.
     #[expect(
         clippy::inline_always,
-        reason = "a dot or context handed over in memory takes longer than all else here"
+        reason = "passing a dot or context in memory costs more than the rest of the function"
     )]
     #[inline(always)]
     fn record(&mut self, dot: Dot) {
@@ -173,8 +176,8 @@ impl<'a> Writer<'a> {
         self.others.join(dots);
     }
 
-    /// Checks that `changes` more dots can be created. Call it before a change that needs several and must
-    /// not fail half-way.
+    /// Checks that `changes` more dots can be created, without creating any. Call it before a change that needs several
+    /// and must not fail half-way.
     ///
     /// # Errors
     /// [`Overflow`] if the replica would exceed 2^64 - 1 changes.
@@ -202,10 +205,10 @@ impl<'a> Writer<'a> {
         self.take_context()
     }
 
-    /// Like [`Writer::finish`], but does not move the writer.
+    /// Like [`Writer::finish`], but does not move the writer. The writer must not be used afterwards.
     #[expect(
         clippy::inline_always,
-        reason = "a dot or context handed over in memory takes longer than all else here"
+        reason = "passing a dot or context in memory costs more than the rest of the function"
     )]
     #[inline(always)]
     fn take_context(&mut self) -> CausalContext {
@@ -262,7 +265,7 @@ impl<'a> Writer<'a> {
 /// So a removal affects only what its author had seen. In the example, Alice removes the dot alice:1. Bob's
 /// `milk` has the new dot bob:1 and stays.
 ///
-/// # Deltas that are missing
+/// # Missing deltas
 /// Deltas may arrive in any order, more than once, or never. While one is missing, values that it removed may
 /// still be visible.
 ///
@@ -345,7 +348,7 @@ impl<S: DotStore> Causal<S> {
         }
     }
 
-    /// Like [`Causal::change`], for changes that cannot fail.
+    /// Like [`Causal::change`], for local changes that cannot fail. To apply a delta, use [`Lattice::join`].
     #[inline]
     pub fn apply(
         &mut self,

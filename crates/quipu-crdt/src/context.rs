@@ -55,6 +55,7 @@ pub struct CausalContext {
     hint: usize,
 }
 
+/// The seen counters of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Row {
     replica: ReplicaId,
@@ -75,7 +76,7 @@ impl CausalContext {
         }
     }
 
-    /// The dots of one replica from `first` to `last`; none if both are 0.
+    /// Creates a context with the dots `first..=last` of one replica. It is empty if `last` is 0.
     #[inline]
     pub(crate) fn span(replica: ReplicaId, first: u64, last: u64) -> Self {
         if last == 0 {
@@ -151,6 +152,7 @@ impl CausalContext {
         }
     }
 
+    /// The slow path of [`CausalContext::insert`]: inserts a new row with one dot at the index `at`.
     #[inline(never)]
     fn insert_row(&mut self, at: usize, name: u128, incarnation: u64, number: NonZeroU64) {
         let replica = ReplicaId::new(NodeName::from_word(name), incarnation);
@@ -327,6 +329,7 @@ impl CausalContext {
         }
     }
 
+    /// Like [`CausalContext::search`], but tries the row that was used last first.
     #[inline]
     fn find(&self, replica: ReplicaId) -> Result<usize, usize> {
         match self.rows.get(self.hint) {
@@ -565,7 +568,8 @@ mod wire {
         }
     }
 
-    /// Converts the length of a gap, and the length of a range minus one, to the first and last number.
+    /// Decodes a compact range to its first and last number, or returns `None` on overflow. `end` is the last number of
+    /// the previous range, and `skipped` the length of the gap after it.
     fn absolute(end: u64, skipped: u64, len_minus_one: u64) -> Option<(u64, u64)> {
         let first = end.checked_add(1)?.checked_add(skipped)?;
         Some((first, first.checked_add(len_minus_one)?))

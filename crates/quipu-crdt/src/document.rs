@@ -250,7 +250,7 @@ impl Document {
         self.fields.get(*key)?.find(rest)
     }
 
-    /// Makes a change at the end of the path and returns the delta. The last step may create a field if
+    /// Applies `change` to the node at the end of the path, and returns the delta. The last step may create a field if
     /// `may_create` is true.
     #[inline]
     fn update_at(
@@ -279,7 +279,8 @@ fn check_writable(writer: &Writer<'_>, depth: usize, value: &Json) -> Result<(),
     Ok(writer.reserve(changes)?)
 }
 
-/// The number of dots that a value takes: one for each value in it, and one for the first step of a counter.
+/// The number of dots needed to write `value` at `depth`: one for each nested value, and one more for the first
+/// increment of a counter. Fails if the value is too deep or not writable.
 #[inline]
 fn dots_needed(depth: usize, value: &Json) -> Result<u64, DocumentError> {
     if depth > Document::MAX_DEPTH {

@@ -123,7 +123,7 @@ fn with_replica<'a, V: 'a>(
     runs.map(move |(first, last, value)| ((replica, first, last), value))
 }
 
-/// The numbers from `first` to `last` that a replica's runs lack, if it has any.
+/// The ranges within `first..=last` that are in none of the runs. Without runs, this is the whole range.
 fn gaps_in<V>(runs: Option<&Runs<V>>, first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> {
     let all = runs.is_none().then_some((first, last));
     runs.into_iter()

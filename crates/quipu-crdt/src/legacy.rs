@@ -1,14 +1,14 @@
 //! Readers for legacy formats, which only earlier releases write. Each converts to the format that replaced
 //! it, so the other modules know only the current one.
 //!
-//! | written by | differs |
+//! | release (commit) | difference from the current format |
 //! |---|---|
 //! | c777c60 | [`Kind::Document`](crate::wire::Kind) is 14. A list item has its whole path: see [`Positions`] |
 //! | c777c60 | an anchor has no field `before`: see [`anchor`] |
-//! | c777c60 | binary formats that show lists have live dots as a list of replicas with their entries: see [`DotOrRow`] |
+//! | c777c60 | self-describing binary formats list live dots as replicas with their entries: see [`DotOrRow`] |
 //!
-//! A reader must tell the formats apart by the bytes themselves, because postcard has no names and a state can
-//! be in a file of the user's own.
+//! A reader must tell the formats apart by the bytes themselves, because postcard has no field names, and users may
+//! store a state without the header of `wire::encode`.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -43,6 +43,7 @@ pub(crate) const fn kind_number(kind: crate::wire::Kind) -> Option<u8> {
 pub(crate) struct Positions {
     /// The segments of the previous position, if the list is in the legacy format.
     before: Option<Vec<WrittenSegment>>,
+    /// True once the first position of the list was read.
     has_begun: bool,
 }
 
@@ -239,7 +240,7 @@ impl Segment {
     }
 }
 
-/// The run of segments that only hold the digits of a rank.
+/// The name of the run in segments that only hold digits of a legacy rank. No item belongs to it.
 fn placeholder_run() -> Dot {
     Dot::new(ReplicaId::new(NodeName::new(""), 0), NonZeroU64::MIN)
 }
@@ -247,7 +248,8 @@ fn placeholder_run() -> Dot {
 /// The first part of an entry in a list of live dots: today's dot, as in `["n0@1f", 3]`, or a replica of c777c60, as in
 /// `["n0", 31]`, whose entries follow.
 ///
-/// Formats such as `rmp-serde` show the list. `ciborium` does if serde buffers it, as for `#[serde(untagged)]`.
+/// The legacy list reaches this reader from formats such as `rmp-serde`, and from `ciborium` if serde buffers the
+/// input, as for `#[serde(untagged)]`.
 pub(crate) enum DotOrRow {
     Dot(Dot),
     Row(ReplicaId),
@@ -285,7 +287,7 @@ fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anch
     }
 }
 
-/// The field `before`, where there is one.
+/// The value of the field `before`. Wrapping it distinguishes a missing field from a field that is `None`.
 #[derive(Clone, Copy, Deserialize)]
 struct Neighbour(Option<Dot>);
 
@@ -323,6 +325,7 @@ struct AnchorFields {
     before: Option<Neighbour>,
 }
 
+/// Wraps a field that is present in `Some`, even if its value is `None`.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Neighbour>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }

@@ -189,7 +189,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         }
     }
 
-    /// The last key up to `key`, and the first key from `key` on.
+    /// The largest key that is at most `key`, and the smallest key that is at least `key`.
     pub(crate) fn neighbours(&self, key: &K) -> [Option<&K>; 2] {
         // `SmallMap::range` needs bounds in order.
         let range = |from: Option<&K>, to: Option<&K>| {
@@ -203,7 +203,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         [before, after]
     }
 
-    /// Inserts a value, unless it is empty.
+    /// Inserts a value under a key that is not in the map, and indexes its dots. Does nothing if the value is empty.
     pub(crate) fn insert_new(&mut self, key: K, value: S) {
         if !value.is_empty() {
             value

@@ -61,7 +61,7 @@ use index::{Index, hash_of};
 #[derive(Clone)]
 pub struct OrSet<T> {
     elements: DotFun<T>,
-    /// An index from elements to their dots. It exists exactly if `elements` has rows.
+    /// An index from elements to their dots. It exists if and only if `elements` is stored in pages, not as a list.
     index: Option<Box<Index>>,
 }
 
@@ -187,8 +187,8 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
             .map(|(dot, _)| dot)
     }
 
-    /// Removes an element from the store and the index. The caller must then insert an element or call
-    /// [`OrSet::update_repr`].
+    /// Removes an element's dots from the store and the index, and records their removal in `writer`. The caller must
+    /// then insert an element or call [`OrSet::update_repr`].
     #[inline]
     fn remove_dots_of<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
     where

@@ -13,7 +13,7 @@ pub(crate) fn pad(f: &mut fmt::Formatter<'_>, text: fmt::Arguments<'_>) -> fmt::
     }
 }
 
-/// `write!`, for implementations of `Display`.
+/// Like `write!`, but honours the formatter's width, precision and alignment for the text as a whole.
 macro_rules! padded {
     ($f:expr, $($text:tt)+) => { $crate::padded::pad($f, format_args!($($text)+)) };
 }

@@ -117,7 +117,7 @@ impl PnCounter {
         self.slots.total()
     }
 
-    /// The sums that `replica` has added and taken away, as far as known here.
+    /// The sum of the increments and the sum of the decrements of `replica`, as far as known here.
     #[inline]
     pub fn of(&self, replica: ReplicaId) -> (u64, u64) {
         let tally = self.slots.get(replica);

@@ -73,7 +73,7 @@ struct Total {
 }
 
 impl Total {
-    /// The total of a run. Its sum is below 2^127 for any step.
+    /// The total of a run in which each dot has the value `step`. The sum always fits into an `i128`.
     fn of((_, first, last): Span, step: i64) -> Self {
         let steps = (last - first).saturating_add(1);
         Self {
@@ -132,7 +132,7 @@ impl ResettableCounter {
         self.steps.rows().map(|(_, runs)| runs.count()).sum()
     }
 
-    /// True if some live step goes down.
+    /// True if some live step is negative.
     #[cfg(feature = "serde")]
     pub(crate) fn has_decrements(&self) -> bool {
         self.steps.iter().any(|(_, step)| *step < 0)
@@ -149,7 +149,7 @@ impl ResettableCounter {
         all().map(|sum| sum.min(0)).fold(up, i128::saturating_add)
     }
 
-    /// Adds new steps.
+    /// Stores `step` under each dot of `span`, and updates the total. The dots must be new.
     fn insert_steps(&mut self, span: Span, step: i64) {
         let Total { sum, steps } = Total::of(span, step);
         self.total.sum = self.total.sum.wrapping_add(sum);
@@ -157,7 +157,7 @@ impl ResettableCounter {
         self.steps.insert(span, step);
     }
 
-    /// Removes live steps.
+    /// Removes the dots of `span`, and updates the total. They must be live and have the value `step`.
     fn remove_steps(&mut self, span: Span, step: i64) {
         let Total { sum, steps } = Total::of(span, step);
         self.total.sum = self.total.sum.wrapping_sub(sum);
@@ -375,7 +375,8 @@ mod wire {
         }
     }
 
-    /// Converts the length of a gap, and the length of a run minus one, to the first and last number.
+    /// Decodes a compact run to its first and last number, or returns `None` on overflow. `end` is the last number of
+    /// the previous run, and `skipped` the length of the gap after it.
     fn absolute(end: u64, skipped: u64, len_minus_one: u64) -> Option<(u64, u64)> {
         let first = end.checked_add(1)?.checked_add(skipped)?;
         Some((first, first.checked_add(len_minus_one)?))

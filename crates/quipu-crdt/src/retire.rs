@@ -12,10 +12,10 @@ impl<S: DotStore> Causal<S> {
     /// True if no member has seen a change of `ended` that this state lacks.
     ///
     /// The holder of this state may then write under that id, so that its numbers continue where they ended.
-    /// Three more things must be true, which no state can tell:
+    /// The caller must ensure three more conditions, which this method cannot check:
     /// - the replica has ended, and no message that it sent is still in flight;
     /// - `members` has the version of every member, taken after it ended;
-    /// - nobody else continues under the id. A node that takes back an id of its own is safe from that.
+    /// - nobody else continues under the id. This holds if nodes only resume their own earlier ids.
     ///
     /// If any of these conditions is false, two changes may get the same dot. Some members then silently lose one of
     /// the two changes.

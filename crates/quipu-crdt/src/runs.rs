@@ -151,7 +151,7 @@ impl<V> Runs<V> {
         by_run.chain(ranges.flat_map(|(first, last)| self.clipped_to(first, last)))
     }
 
-    /// The ranges from `first` to `last` that are in no run.
+    /// The ranges within `first..=last` that are in no run.
     pub(crate) fn gaps(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> {
         // The first number that has not been looked at; `None` after the last one.
         let mut next = Some(first);
@@ -232,7 +232,7 @@ impl<V: Clone + PartialEq> Runs<V> {
         }
     }
 
-    /// Puts back the parts of a run that are outside of a range.
+    /// Inserts the parts of the removed run `from..=to` that are outside of `first..=last`.
     fn reinsert_outside(&mut self, (from, to): (u64, u64), (first, last): (u64, u64), value: V) {
         if from < first {
             self.insert_disjoint(from, to.min(first - 1), value.clone());

@@ -1,7 +1,8 @@
 //! A map from replicas to slots: the base of the counters and the version vector.
 //!
-//! Only the owner of a slot changes it, and a slot only grows. Slots at bottom are never stored. So each
-//! state has one representation, and states that know the same changes are equal.
+//! A *slot* is one replica's part of a state, such as its count. Only its owner changes it, and it only grows. Empty
+//! (bottom) slots are never stored. So each state has one representation, and states that know the same changes are
+//! equal.
 //!
 //! Two sorted vectors hold the ids and the values. Replicas that have exchanged states hold the same ids, and
 //! joining them is one pass over the values. A delta is a single slot, which is stored inline and allocates
@@ -49,6 +50,7 @@ impl<V: Slot> Slots<V> {
         Self::one(replica, value)
     }
 
+    /// Like [`Slots::of`], for a value that is known not to be bottom.
     #[inline]
     fn one(replica: ReplicaId, value: V) -> Self {
         Self {
@@ -86,8 +88,11 @@ impl<V: Slot> Slots<V> {
         })
     }
 
-    /// The slow path of [`Slots::grow`], which searches for the slot. The id is split into integers so that it is
-    /// passed in registers. Otherwise the inlined fast path would have to store the id to memory each time.
+    /// The slow path of [`Slots::grow`], which searches for the slot or inserts it. Returns the values before and
+    /// after.
+    ///
+    /// The id is split into integers so that it is passed in registers. Otherwise the inlined fast path would have to
+    /// store the id to memory each time.
     #[inline(never)]
     fn grow_slow(
         &mut self,
@@ -110,6 +115,7 @@ impl<V: Slot> Slots<V> {
         Ok((V::default(), first))
     }
 
+    /// The slot of a replica; bottom if it has none.
     #[inline]
     pub(crate) fn get(&self, replica: ReplicaId) -> V {
         self.find(replica)
@@ -170,8 +176,8 @@ impl<V: Slot> Slots<V> {
         }
     }
 
-    /// Joins slots in place up to the first one that is missing here. Returns the index at which it belongs
-    /// here, and its index in `other`.
+    /// Joins the slots of `other` in place, up to the first one that is missing here. Returns the index at which that
+    /// slot belongs here and its index in `other`, or `None` if all slots were joined.
     fn join_common(&mut self, other: &Self) -> Option<(usize, usize)> {
         let sparse = self.is_much_larger_than(other);
         let lists = self.lists.make_many();
@@ -186,7 +192,8 @@ impl<V: Slot> Slots<V> {
         None
     }
 
-    /// Merges the slots from the given indexes on into new vectors, in one pass.
+    /// Joins the slots of `other` from the index `from` on, by merging them with the slots here from the index `at` on.
+    /// Builds new vectors in one pass.
     fn merge(&mut self, other: &Self, mut at: usize, from: usize) {
         let ours = self.lists.make_many();
         let hinted = ours.ids.get(ours.hint).copied();
@@ -236,7 +243,7 @@ impl<V: Slot> Slots<V> {
         other.len().saturating_mul(2 * steps) < self.len()
     }
 
-    /// The values here for the replicas of `other`, in the same order.
+    /// The values here for the replicas of `other`, in the same order; bottom for a replica without a slot.
     fn values_for<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = V> + 'a {
         let sparse = self.is_much_larger_than(other);
         let ids = self.lists.ids();
@@ -285,7 +292,7 @@ fn search(ids: &[ReplicaId], replica: ReplicaId) -> Result<usize, usize> {
     }
 }
 
-/// The number of `ids` before `replica`. Searches if the replicas are `sparse`, otherwise scans.
+/// The number of `ids` that sort before `replica`. Uses a binary search if `sparse` is true, and a scan otherwise.
 #[inline]
 fn count_before(ids: &[ReplicaId], replica: ReplicaId, sparse: bool) -> usize {
     if sparse {

@@ -174,6 +174,7 @@ fn insert_at<T>(few: &mut Vec<T>, at: usize, entry: T) {
 
 type Both<K, V> = fn(&(K, V)) -> (&K, &V);
 
+/// Converts a reference to a pair into a pair of references, as the iterators of a `BTreeMap` yield them.
 fn both<K, V>((key, value): &(K, V)) -> (&K, &V) {
     (key, value)
 }

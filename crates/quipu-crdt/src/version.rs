@@ -122,8 +122,8 @@ pub struct Version {
     alive: Blocks,
 }
 
-/// For each replica, the blocks in which runs of live changes begin, ascending, each with a hash of these
-/// runs.
+/// For each replica, the blocks in which runs of live dots begin, ascending. Each entry is the number of a block and a
+/// hash of the runs that begin in it.
 type Blocks = BTreeMap<ReplicaId, Vec<(u64, [u8; 8])>>;
 
 impl Version {
@@ -153,7 +153,7 @@ impl Version {
     }
 }
 
-/// The hashes of the runs in `alive`.
+/// Groups the runs of `alive` by the block in which they begin, and hashes the runs of each block.
 fn blocks(alive: &CausalContext) -> Blocks {
     let mut blocks = Blocks::new();
     for (replica, first, last) in alive.ranges() {
@@ -171,9 +171,9 @@ fn blocks(alive: &CausalContext) -> Blocks {
     blocks
 }
 
-/// The ranges of numbers in which the live runs of two replicas may differ.
+/// The ranges of counters in which the live dots of one replica may differ between two states, given their blocks.
 ///
-/// A run that begins in a block may end in a later one, but not after the next run that both replicas have.
+/// A run that begins in a block may end in a later one, but not after the next run that both states have.
 /// So a range begins with a block that differs and ends with the next one that does not.
 fn differing_ranges(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(u64, u64)> {
     let mut all: Vec<&(u64, [u8; 8])> = ours.iter().chain(theirs).collect();

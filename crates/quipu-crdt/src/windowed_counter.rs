@@ -193,6 +193,7 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
             .map(|(number, count)| (number * WIDTH, count.value()))
     }
 
+    /// The number of the newest bucket that has an event.
     fn newest(&self) -> Option<u64> {
         self.buckets.last_key_value().map(|(number, _)| *number)
     }

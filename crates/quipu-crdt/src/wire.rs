@@ -130,8 +130,8 @@ pub trait Encoded: Serialize + DeserializeOwned {
     /// Appends the kind of this type, then those of the types nested in it.
     fn kinds(kinds: &mut Vec<Kind>);
 
-    /// The bytes with which every state of this type begins, if the type has parameters such as a precision
-    /// or a unit.
+    /// The encoded parameters of the type, such as a precision or a unit; empty if it has none. Every encoded state
+    /// of the type has these bytes after its kinds.
     fn parameters() -> Vec<u8> {
         Vec::new()
     }
@@ -413,6 +413,7 @@ impl<U: Unit> Encoded for AmountCounter<U> {
     }
 }
 
+/// Encodes a value with postcard, without a version or kinds in front.
 pub(crate) fn bytes_of(parameters: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(parameters).expect("numbers and text are always written")
 }

@@ -78,8 +78,9 @@ pub trait Unit: 'static {
 /// the signs changed.
 ///
 /// # Text
-/// An amount is written with all its decimals and its code: `12.34 EUR`. When it is read, decimals and code
-/// may be missing. Binary formats hold code, scale and minor units. Decoding rejects another unit.
+/// An amount is written with all its decimals and its code: `12.34 EUR`. [`str::parse`] also accepts
+/// fewer decimals and no code; deserializing does not. Binary formats hold code, scale and minor units. Decoding
+/// rejects another unit.
 ///
 /// # Limits
 /// An amount has 128 bits: ±1.7 · 10^38 minor units. Conversion between units, rounding modes and thousands

@@ -72,7 +72,7 @@ impl<U: Unit> Amount<U> {
             .collect())
     }
 
-    /// Creates an amount with the magnitude `magnitude` and the sign of `self`.
+    /// Creates an amount with the sign of `self`. `magnitude` must not exceed that of `self`.
     fn with_magnitude(self, magnitude: u128) -> Self {
         let minor = if self.minor < 0 {
             0_i128.checked_sub_unsigned(magnitude)

@@ -11,6 +11,7 @@ use crate::slots::Count;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gifts(BTreeMap<ReplicaId, ReceivedGifts>);
 
+/// The transfers to one replica.
 #[derive(Clone, Debug, Default)]
 struct ReceivedGifts {
     total: u128,
@@ -22,8 +23,7 @@ struct ReceivedGifts {
 pub(super) type Gift = (u64, ReplicaId);
 
 impl Gifts {
-    /// Records all gifts in `after`, the new row of `giver`. `before` is the row that it will be joined with
-    /// or replace.
+    /// Records the gifts of `giver` that are larger in its new row, `after`, than in its known row, `before`.
     pub(super) fn update(&mut self, giver: ReplicaId, before: Option<&Row>, after: &Row) {
         for (to, Count(amount)) in after.given.iter() {
             let known = before.map_or(0, |row| row.given.get(to).0);

@@ -1,9 +1,9 @@
 //! The node at one location of a document: everything that was written there and not yet replaced.
 //!
-//! A node holds values of all kinds side by side, because replicas may write different kinds at the same
-//! time. The marks say which kinds were written. Fields, items and steps are the contents of the containers.
-//! A container exists while its mark or anything in it is alive. So an edit inside a container survives a
-//! replacement that had not seen the edit.
+//! A node holds values of all kinds side by side, because replicas may write different kinds concurrently. Each
+//! assignment leaves a *mark*: a scalar, or the kind of a container (object, list or counter). The contents of the
+//! containers are fields, items and *steps*, the increments of a counter. A container exists while its mark or anything
+//! in it is alive. So an edit inside a container survives a replacement that had not seen the edit.
 //!
 //! Invariant: `inner` is `None` or not empty.
 
@@ -22,7 +22,8 @@ pub(super) type Inner = (
     ResettableCounter,
 );
 
-/// Positions up to this depth do not share memory, because sharing would not pay off.
+/// A join makes received positions share their prefixes with known ones only if one of them has more segments than
+/// this. For shorter positions, sharing would not pay off.
 const MAX_UNSHARED_DEPTH: u32 = 4;
 
 /// The values at one location.
@@ -53,7 +54,8 @@ pub(super) type Change<'a> =
     dyn FnMut(&mut Node, &mut Writer<'_>) -> Result<Node, DocumentError> + 'a;
 
 impl Node {
-    /// Replaces everything here by a value. The caller has checked that the writer has enough dots left.
+    /// Replaces everything in this node by `value`, and returns the delta. The caller has checked that the writer has
+    /// enough dots left.
     #[inline]
     pub(super) fn assign(
         &mut self,
@@ -73,13 +75,13 @@ impl Node {
     fn build(&mut self, writer: &mut Writer<'_>, value: &Json) -> Result<(), DocumentError> {
         self.marks = DotFun::of(writer.dot()?, Mark::of(value)?);
 
-        let mut inner = Inner::default();
+        let (mut field_nodes, mut item_nodes, mut steps) = Inner::default();
         match value {
             Json::Object(fields) => {
                 for (key, value) in fields {
                     let mut node = Self::default();
                     node.build(writer, value)?;
-                    inner.0.insert_new(key.clone(), node);
+                    field_nodes.insert_new(key.clone(), node);
                 }
             }
             Json::List(items) => {
@@ -89,23 +91,23 @@ impl Node {
                     let position = position.ok_or(DocumentError::Overflow)?;
                     let mut node = Self::default();
                     node.build(writer, value)?;
-                    inner.1.insert_new(position.clone(), node);
+                    item_nodes.insert_new(position.clone(), node);
                     last = Some(position);
                 }
             }
             Json::Counter(first) => {
                 let step = i64::try_from(*first).map_err(|_| DocumentError::NotWritable)?;
-                inner.2.add(writer, step)?;
+                steps.add(writer, step)?;
             }
             _ => {}
         }
 
-        self.set_inner(inner);
+        self.set_inner((field_nodes, item_nodes, steps));
         Ok(())
     }
 
-    /// Makes a change at the end of the path and returns the delta for this node. The last step may create a
-    /// field if `may_create` is true.
+    /// Applies `change` to the node at the end of the path, and returns the delta for this node. The last step may
+    /// create a field if `may_create` is true.
     #[inline]
     pub(super) fn update_at(
         &mut self,
@@ -119,15 +121,16 @@ impl Node {
         };
 
         let mut inner = self.take_inner();
+        let (fields, items, _) = &mut inner;
         let delta = match step {
-            Step::Key(key) if self.has_container(&Mark::Object, !inner.0.is_empty()) => {
-                let fields = update_field(&mut inner.0, writer, key, rest, may_create, change);
+            Step::Key(key) if self.has_container(&Mark::Object, !fields.is_empty()) => {
+                let fields = update_field(fields, writer, key, rest, may_create, change);
                 fields.map(|fields| {
                     Self::from_inner((fields, OrMap::default(), ResettableCounter::default()))
                 })
             }
-            Step::At(index) if self.has_container(&Mark::List, !inner.1.is_empty()) => {
-                let items = update_item(&mut inner.1, writer, *index, rest, may_create, change);
+            Step::At(index) if self.has_container(&Mark::List, !items.is_empty()) => {
+                let items = update_item(items, writer, *index, rest, may_create, change);
                 items.map(|items| {
                     Self::from_inner((OrMap::default(), items, ResettableCounter::default()))
                 })
@@ -148,12 +151,13 @@ impl Node {
         value: &Json,
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
-        let delta = if !self.has_container(&Mark::List, !inner.1.is_empty()) {
+        let (_, items, _) = &mut inner;
+        let delta = if !self.has_container(&Mark::List, !items.is_empty()) {
             Err(DocumentError::NotAList)
-        } else if index > inner.1.len() {
+        } else if index > items.len() {
             Err(DocumentError::NoSuchPlace)
         } else {
-            insert_item(&mut inner.1, writer, index, value)
+            insert_item(items, writer, index, value)
         };
         self.set_inner(inner);
         delta.map(|items| Self::from_inner((OrMap::default(), items, ResettableCounter::default())))
@@ -167,15 +171,16 @@ impl Node {
         step: Step<'_>,
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
+        let (fields, items, _) = &mut inner;
         let found = match step {
-            Step::Key(key) if inner.0.contains_key(key) => {
-                inner.0.remove(writer, key);
+            Step::Key(key) if fields.contains_key(key) => {
+                fields.remove(writer, key);
                 true
             }
             Step::Key(_) => false,
-            Step::At(index) => match positions_around(&inner.1, index)[1].cloned() {
+            Step::At(index) => match positions_around(items, index)[1].cloned() {
                 Some(position) => {
-                    inner.1.remove(writer, &position);
+                    items.remove(writer, &position);
                     true
                 }
                 None => false,
@@ -198,8 +203,9 @@ impl Node {
         step: i64,
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
-        let delta = if self.has_container(&Mark::Counter, !inner.2.is_empty()) {
-            inner.2.add(writer, step).map_err(DocumentError::from)
+        let (_, _, steps) = &mut inner;
+        let delta = if self.has_container(&Mark::Counter, !steps.is_empty()) {
+            steps.add(writer, step).map_err(DocumentError::from)
         } else {
             Err(DocumentError::NotACounter)
         };
@@ -263,6 +269,7 @@ impl Node {
         }
     }
 
+    /// Creates a node with these contents and no marks.
     #[inline]
     fn from_inner(inner: Inner) -> Self {
         let mut node = Self::default();
@@ -276,6 +283,7 @@ impl Node {
         has_content || self.marks.iter().any(|(_, alive)| alive == mark)
     }
 
+    /// Moves the contents out, so that they can be changed. [`Node::set_inner`] puts them back.
     #[inline]
     fn take_inner(&mut self) -> Inner {
         self.inner.take().map(|inner| *inner).unwrap_or_default()
@@ -301,7 +309,7 @@ pub(super) fn object(fields: &OrMap<String, Node>) -> Json {
     Json::Object(values)
 }
 
-/// Makes a change at a field or below it.
+/// Applies `change` to the field `key`, or to the node at the path `rest` below it. Returns the delta of the fields.
 #[inline]
 pub(super) fn update_field(
     fields: &mut OrMap<String, Node>,
@@ -320,7 +328,7 @@ pub(super) fn update_field(
     })
 }
 
-/// Makes a change at an item or below it.
+/// Applies `change` to the item at `index`, or to the node at the path `rest` below it. Returns the delta of the items.
 #[inline]
 fn update_item(
     items: &mut OrMap<Position, Node>,
@@ -352,7 +360,7 @@ fn insert_item(
     items.update(writer, position, |node, writer| node.assign(writer, value))
 }
 
-/// The positions before and at an index, searched from the nearer end.
+/// The positions of the items at `index - 1` and at `index`, searched from the nearer end of the list.
 #[inline]
 fn positions_around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2] {
     let mut keys = items.keys();

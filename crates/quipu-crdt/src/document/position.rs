@@ -46,7 +46,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::Dot;
 
-/// The maximum number of steps in a run. It leaves room for two bits beside the number.
+/// The maximum number of steps of a [`Way`]. The steps and two bits for the sides are encoded in one `u64`.
 const MAX_STEPS: u64 = (1 << 62) - 1;
 
 /// The largest rank. All ranks are far from the limits of their type, so that distances between them fit.
@@ -71,7 +71,9 @@ struct Path {
 /// One step of a path: a run among its neighbours, and an offset in the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Segment {
+    /// Orders the run among the runs with the same prefix. Runs of equal rank are ordered by `run`.
     rank: i64,
+    /// The name of the run: the dot of its first item.
     run: Dot,
     way: Way,
     /// The item's dot counter, relative to the dot that names the run. It distinguishes a new item from a removed item
@@ -117,9 +119,9 @@ impl Position {
             .or_else(|| Self::new_run(left, right, dot))
     }
 
-    /// True if this item is a run by itself, and another replica inserted its neighbour `other` later. The next item
-    /// then starts a new run. If it continued this run, a third replica that inserts between the two items would have
-    /// to go a segment deeper.
+    /// True if this item is the first of its run, and the neighbour `other` is in a run at the same depth that another
+    /// replica started later. The next item then starts a new run. If it continued this run, a third replica that
+    /// inserts between the two items would have to go a segment deeper.
     fn has_newer_neighbour_run(&self, other: Option<&Self>) -> bool {
         let last = self.0.last;
         let depth = self.0.depth - 1;
@@ -130,7 +132,8 @@ impl Position {
         })
     }
 
-    /// The position next to this one in its last run, if the run belongs to the same replica.
+    /// The position on this `side` of `self` within its last run. Returns `None` if the run belongs to another replica,
+    /// if `dot` is not newer than the run, or if the step does not follow the pattern of its [`Way`].
     fn next_in_run(&self, dot: Dot, side: Side) -> Option<Self> {
         let last = self.0.last;
         let number = dot.counter.get().checked_sub(last.run.counter.get())?;
@@ -155,7 +158,7 @@ impl Position {
             .map_or(0, |(left, right)| left.common_prefix_len(right));
         let segment_in = |path: Option<&Self>, depth| path?.segment(depth).copied();
 
-        // The first depth, from this one on, at which there is room after everything that hangs below `left`.
+        // Finds the first depth, from this one on, that has a free rank after the segment of `left`.
         let after = |depth: u32| {
             (depth..).find_map(|depth| {
                 let found = match segment_in(left, depth) {
@@ -196,7 +199,7 @@ impl Position {
     fn new(rest: Option<Self>, last: Segment) -> Self {
         let depth = |path: Option<&Self>| path.map_or(0, |path| path.0.depth);
 
-        // Two consecutive leaps of equal length combine into one, so `prefix` takes O(log d) steps.
+        // Two consecutive jumps of equal length combine into one, so `prefix` takes O(log d) steps.
         let jump = rest.as_ref().and_then(|rest| {
             let far = rest.0.jump.as_ref();
             let farther = far.and_then(|far| far.0.jump.as_ref());
@@ -228,7 +231,7 @@ impl Position {
         path
     }
 
-    /// The segment after the first `depth` ones.
+    /// The segment with the index `depth`, counted from 0, or `None` if the path is too short.
     fn segment(&self, depth: u32) -> Option<&Segment> {
         (depth < self.0.depth).then(|| &self.prefix(depth + 1).0.last)
     }
@@ -298,7 +301,7 @@ impl Segment {
 }
 
 impl Way {
-    /// The way with one more step, if the step follows the pattern.
+    /// The way with one more step, or `None` if the step breaks the pattern or exceeds [`MAX_STEPS`].
     fn with_step(self, side: Side) -> Option<Self> {
         let steps = self.steps + 1;
         match self.steps {
@@ -317,13 +320,15 @@ impl Way {
         }
     }
 
+    /// The side of the step with this number, counted from 1.
     fn side(self, step: u64) -> Side {
         if step % 2 == 1 { self.odd } else { self.even }
     }
 }
 
 impl Ord for Way {
-    /// Items that hang to the left of an item come before it, and those to the right come after it.
+    /// Orders ways like an in-order traversal: a way comes after its extensions to the left, and before those to the
+    /// right.
     fn cmp(&self, other: &Self) -> Ordering {
         let common = self.steps.min(other.steps);
         let beyond = |way: &Self| (way.steps > common).then(|| way.side(common + 1));
@@ -406,8 +411,11 @@ pub(super) mod wire {
     #[cfg_attr(test, derive(serde::Deserialize))]
     pub(crate) struct Written(pub(crate) u32, pub(crate) Vec<WrittenSegment>);
 
-    /// An encoded segment: the run's rank and name (`None` if the previous position has the same run), the way (four
-    /// times its steps, plus a bit for each side), and the number.
+    /// An encoded segment, as three fields:
+    /// - The rank and name of the run. The first encoded segment has `None` if the previous position has the same run
+    ///   at that depth.
+    /// - The way: four times its steps, plus a bit for each side.
+    /// - The segment's `number`.
     pub(crate) type WrittenSegment = (Option<(i64, Dot)>, u64, u64);
 
     /// The reason why an encoded position is invalid.

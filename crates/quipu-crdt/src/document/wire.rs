@@ -15,7 +15,7 @@ use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
 use crate::{CausalContext, DotStore, Lattice, OrMap};
 
-/// The parts of a node that are not empty, by name.
+/// The keys of an encoded node. `Is` holds the marks. Empty parts are left out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Part {
@@ -45,6 +45,7 @@ impl<'de> Deserialize<'de> for Document {
     }
 }
 
+/// Serializes the items of a list, each position relative to the one before it.
 struct Items<'a>(&'a OrMap<Position, Node>);
 
 impl Serialize for Items<'_> {

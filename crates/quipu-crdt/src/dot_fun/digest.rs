@@ -4,8 +4,8 @@
 //! updates it in constant time, in any order. Two different sets that were not chosen to collide have equal
 //! digests with probability 2^-128. A bit flip in memory is more likely.
 //!
-//! The hashes are fixed, so somebody can choose sets that collide. Nothing is gained by it: digests are
-//! compared only between states with equal contexts, and a sender who wants two replicas to differ can simply
+//! The hashes are fixed, so somebody can choose sets that collide. An attacker gains nothing: digests
+//! count only between states with equal contexts, and a sender who wants two replicas to differ can simply
 //! send them different states.
 
 use core::num::NonZeroU64;
@@ -39,6 +39,7 @@ fn hashes(counter: NonZeroU64) -> (u64, u64) {
     )
 }
 
+/// The XOR of the two halves of the 128-bit product.
 #[inline]
 #[expect(clippy::cast_possible_truncation, reason = "the halves")]
 const fn folded(a: u64, b: u64) -> u64 {

@@ -73,6 +73,7 @@ impl<V> Few<V> {
         self.words_where(|dot| !context.contains(dot), visit);
     }
 
+    /// Calls `visit` with one word for each wanted dot. The `row` of the word is the index of the entry.
     fn words_where(&self, is_wanted: impl Fn(Dot) -> bool, visit: &mut dyn FnMut(Word)) {
         for (row, (dot, _)) in (0..).zip(&self.0) {
             if is_wanted(*dot) {

@@ -3,14 +3,15 @@
 //! *Two representations.* Up to 32 values are a sorted list of dots and values. The first one is stored
 //! inline, so that the delta of one change allocates nothing. More values are stored by replica in **pages**
 //! of 64 consecutive counters each: a word with a bit for each live dot, and the values without gaps.
-//! Comparisons ignore the representation.
+//! The pages of one replica are a **row**. Comparisons ignore the representation.
 //!
 //! ```text
 //! alice   page 0: 0111…11   63 values (there is no counter 0)
 //!         page 1: 1101…00   counters 64, 65 and 67: 3 values; 66 was removed
 //! ```
 //!
-//! *Joins.* With a page of each side and the two contexts as bits, the rule of [`Causal`](crate::Causal) is two words:
+//! *Joins.* With a page of each side and the two contexts as bits, the rule of [`Causal`](crate::Causal) takes two
+//! bitwise expressions:
 //!
 //! ```text
 //! gone = ours & seen by them & !theirs          new = theirs & !seen by us
@@ -119,7 +120,7 @@ pub(crate) struct Leaving<'a, V> {
     words: &'a [Word],
 }
 
-/// A live dot, its value, and the number of its row; 0 if the store has no rows.
+/// A live dot, its value, and the number of its row. `row` has no meaning if the store is a list.
 #[derive(Debug)]
 pub(crate) struct Entry<'a, V> {
     pub(crate) dot: Dot,
@@ -136,7 +137,7 @@ impl<V> DotFun<V> {
         }
     }
 
-    /// Inserts a value under a new dot.
+    /// Inserts a value under a new dot. If the dot is already live, its value is replaced.
     #[inline]
     pub fn insert(&mut self, dot: Dot, value: V) {
         self.insert_with_row(dot, value);
@@ -289,7 +290,7 @@ impl<V> DotFun<V> {
         context_of(|visit| self.words_outside(&CausalContext::default(), visit))
     }
 
-    /// The pages, if there are any.
+    /// Access to the values by row and counter, or `None` if the store is a list.
     pub(crate) fn rows(&self) -> Option<Rows<'_, V>> {
         match &self.repr {
             Repr::Few(_) => None,
@@ -305,7 +306,7 @@ impl<V> DotFun<V> {
         }
     }
 
-    /// Calls `visit` with the live dots that are in `context`, ascending.
+    /// Calls `visit` with the live dots that are in `context`, ascending, as bit sets.
     fn words_within(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
         match &self.repr {
             Repr::Few(few) => few.words_within(context, visit),
@@ -313,7 +314,7 @@ impl<V> DotFun<V> {
         }
     }
 
-    /// Calls `visit` with the live dots that are not in `context`, ascending.
+    /// Calls `visit` with the live dots that are not in `context`, ascending, as bit sets.
     fn words_outside(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
         match &self.repr {
             Repr::Few(few) => few.words_outside(context, visit),
@@ -329,7 +330,7 @@ impl<V> DotFun<V> {
         }
     }
 
-    /// True only if the same dots are alive. Compares at most one digest for each replica.
+    /// True if both stores have pages, and their digests show the same live dots. Always false if either is a list.
     fn has_same_dots(&self, other: &Self) -> bool {
         match (&self.repr, &other.repr) {
             (Repr::Many(pages), Repr::Many(others)) => pages.has_same_dots(others),
@@ -455,7 +456,7 @@ impl<'a, V> Rows<'a, V> {
     }
 }
 
-/// The dots of these words.
+/// Collects the dots of all words that `words` passes to its callback.
 fn context_of(words: impl Fn(&mut dyn FnMut(Word))) -> CausalContext {
     let mut context = CausalContext::default();
     words(&mut |word| {

@@ -47,7 +47,7 @@ impl<V> Pages<V> {
             .is_some_and(|row| row.replica == replica)
     }
 
-    /// Like [`Pages::insert`], for the row that was written last.
+    /// Like [`Pages::insert`], for the row that was written last. [`Pages::is_hinted`] must be true for its replica.
     #[inline]
     pub(super) fn insert_hinted(&mut self, counter: NonZeroU64, value: V) -> u32 {
         self.len += usize::from(self.rows[self.hint as usize].insert(counter, value));
@@ -76,7 +76,7 @@ impl<V> Pages<V> {
         self.rows.get(row as usize).map(|row| row.replica)
     }
 
-    /// The rows with live dots and their numbers, in the order of their replicas.
+    /// The non-empty rows, each with its row number, in the order of their replicas.
     pub(super) fn rows(&self) -> impl Iterator<Item = (u32, &Row<V>)> + Clone + '_ {
         let rows = self
             .sorted
@@ -163,6 +163,7 @@ impl<V> Pages<V> {
         found.map(|at| self.sorted[at])
     }
 
+    /// Adds an empty row and returns its number. `at` is its index in `sorted`.
     #[inline(never)]
     fn new_row(&mut self, at: usize, replica: ReplicaId) -> u32 {
         let number = u32::try_from(self.rows.len()).expect("2^32 rows do not fit into memory");

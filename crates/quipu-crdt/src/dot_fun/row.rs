@@ -1,8 +1,8 @@
 //! The live dots of one replica and their values, in pages of 64 counters.
 //!
 //! Invariant: pages ascend, and each holds as many values as it has bits, in the same order. A page without
-//! live dots allocates nothing. It stays at first, so that the pages of a replica remain dense and can be
-//! found by their index. When more than half of the pages are vacant, the vacant ones are removed.
+//! live dots is *vacant* and allocates nothing. It is not removed at once, so that the pages remain dense and can
+//! be found by their index. When more than half of the pages are vacant, the vacant ones are removed.
 
 use core::num::NonZeroU64;
 
@@ -130,7 +130,8 @@ impl<V> Row<V> {
         })
     }
 
-    /// Calls `visit` with the live dots that are in `seen`, page by page. A page may be visited in parts.
+    /// Calls `visit(page, bits)` with the live dots that are in `seen`. A page may be visited in parts, and `bits` may
+    /// be 0.
     #[inline]
     pub(super) fn within(&self, seen: &Ranges, mut visit: impl FnMut(u64, u64)) {
         // Iterate over the pages or the ranges, whichever are fewer.
@@ -154,7 +155,7 @@ impl<V> Row<V> {
         }
     }
 
-    /// Calls `visit` with the live dots that are not in `seen`, page by page.
+    /// Calls `visit(page, bits)` with the live dots that are not in `seen`, page by page. `bits` may be 0.
     #[inline]
     pub(super) fn outside(&self, seen: &Ranges, mut visit: impl FnMut(u64, u64)) {
         self.for_each_page_with_mask(seen, |page, mask| visit(page.number, page.live & !mask));
@@ -186,6 +187,7 @@ impl<V> Row<V> {
         }
     }
 
+    /// The slow path of [`Row::find`]: a binary search among the first `limit` pages.
     #[inline(never)]
     fn search(&self, number: u64, limit: usize) -> Result<usize, usize> {
         let within = &self.pages[..limit.min(self.pages.len())];
@@ -222,6 +224,7 @@ impl<V> Page<V> {
         rank as usize
     }
 
+    /// Inserts the value of a dot that is not live yet.
     #[inline]
     fn insert(&mut self, bit: u64, value: V) {
         if self.values.len() == self.values.capacity() {

@@ -134,7 +134,8 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for ValuesVisitor<V> {
     }
 }
 
-/// Decodes a dot and its value, or a replica and its entries, which must come after `last`. Returns the last dot.
+/// Decodes a dot and its value or, in the legacy format, a replica and its entries. They must come after `last`.
+/// Returns the dot that the next entry must exceed.
 struct EntrySeed<'a, V> {
     values: &'a mut DotFun<V>,
     last: Option<Dot>,
@@ -158,6 +159,7 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for EntrySeed<'_, V> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Dot, A::Error> {
         let Self { values, last } = self;
         let missing = |at| A::Error::invalid_length(at, &"a dot and its value");
+        // A legacy row stands for all counters of its replica, so `first` and `dot` differ only for a row.
         let (first, dot) = match seq.next_element()?.ok_or_else(|| missing(0))? {
             DotOrRow::Dot(dot) => (dot, dot),
             DotOrRow::Row(replica) => (

@@ -60,7 +60,7 @@ fn model_of<'a>(parts: impl IntoIterator<Item = (Span, &'a u8)>) -> Model {
     model
 }
 
-/// Makes the same random changes to both. `insert_new` only accepts dots without a key.
+/// Makes the same random changes to runs and to their model, and compares the two after each change.
 fn random_runs_and_model(rng: &mut Rng) -> (DotRuns<u8>, Model) {
     let mut index = DotRuns::default();
     let mut model = Model::new();

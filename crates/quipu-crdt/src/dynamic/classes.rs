@@ -1,4 +1,5 @@
-//! The classes of the npm package: their types in this crate, and their plain values.
+//! The types that an [`AnyState`](super::AnyState) can hold. Each is a *class* of the npm package: a name, a type of
+//! this crate, and a conversion of its state to a plain JSON value.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -14,7 +15,7 @@ use crate::{
     RwSet, Text, VersionVector, Versioned, WindowedCounter,
 };
 
-/// Returns `None` for bytes of another class.
+/// Decodes a state of one class. Returns `None` for bytes of another class.
 type Decoder = fn(&[u8]) -> Option<Result<Box<dyn Erased>, DecodeError>>;
 
 /// Builds a [`Decoder`] for each line `name: type => its plain value`.
@@ -24,7 +25,7 @@ macro_rules! decoders {
     };
 }
 
-/// `Text` comes first, because only it reads the short form, which has no kind.
+/// The decoders of all classes. `Text` comes first, because only it reads the short encoding, which has no kind.
 const DECODERS: &[Decoder] = decoders! {
     "Text": Text => |text, _| text.to_string().into();
     "Cart": Causal<Cart<String>> => |state, _| cart(state);
@@ -64,10 +65,11 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
     Ok(decoded?)
 }
 
-/// A class that is one type of this crate.
+/// A class whose parameters are all known at compile time, unlike the unit of an [`AmountClass`].
 #[derive(Clone)]
 struct StaticClass<T> {
     name: &'static str,
+    /// Converts a state to its plain value. The second argument is the current time in milliseconds.
     value: fn(&T, u64) -> Json,
 }
 
@@ -122,6 +124,7 @@ impl AmountClass {
         Some(Self::read(bytes).map(|(unit, minor)| Typed::erased(Self(unit), minor)))
     }
 
+    /// Decodes the unit and the counter of minor units.
     fn read(bytes: &[u8]) -> Result<(Currency, PnCounter), DecodeError> {
         let body = bytes
             .strip_prefix(&Self::HEAD)

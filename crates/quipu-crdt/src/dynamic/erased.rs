@@ -16,29 +16,34 @@ pub(super) struct Class<'a> {
     pub(super) unit: Option<&'a Currency>,
 }
 
-/// The code and the number of decimals of a sum's unit.
+/// The code and the number of decimals of the unit of an `AmountCounter`.
 pub(super) type Currency = (String, u8);
 
 /// A state of one type. Methods with two states require equal classes, and otherwise treat `other` as empty.
 pub(super) trait Erased: Any + Send + Sync {
     fn class(&self) -> Class<'_>;
     fn clone_box(&self) -> Box<dyn Erased>;
+    /// Returns the empty state of the same class.
     fn empty(&self) -> Box<dyn Erased>;
     fn equals(&self, other: &dyn Erased) -> bool;
     fn is_bottom(&self) -> bool;
     fn has_gaps(&self) -> bool;
-    /// Returns whether `other` had changes that this state lacked.
+    /// Joins `other`, and returns whether this state changed.
     fn join(&mut self, other: &dyn Erased) -> bool;
     fn difference(&self, other: &dyn Erased) -> Box<dyn Erased>;
     fn encode(&self) -> Vec<u8>;
+    /// The encoded version of this state.
     fn version(&self) -> Vec<u8>;
+    /// The changes that a peer with this encoded version lacks.
     fn since(&self, version: &[u8]) -> Result<Box<dyn Erased>, DecodeError>;
+    /// The plain value. Only windowed counters use `now_ms`.
     fn value(&self, now_ms: u64) -> Json;
+    /// Drops the content of deleted characters. Does nothing unless the state is a text.
     fn drop_deleted_text(&mut self);
     fn as_text(&self) -> Option<&crate::Text>;
 }
 
-/// The parts of a class that its lattice does not provide.
+/// The operations of a class beyond those of its lattice: its name, its encoding and its plain value.
 pub(super) trait Codec: Clone + Send + Sync + 'static {
     type State: Versioned + Send + Sync;
 
@@ -63,6 +68,7 @@ impl<C: Codec> Typed<C> {
         Box::new(Self { codec, state })
     }
 
+    /// Wraps another state of the same class.
     fn with_state(&self, state: C::State) -> Box<dyn Erased> {
         Self::erased(self.codec.clone(), state)
     }

@@ -1,7 +1,7 @@
 //! States whose type is known only at run time, for servers that keep the states of their clients.
 //!
 //! [`AnyState`] holds any class of the npm package, or [named parts](Named) of them. Elements, keys and values
-//! are strings, and types with parameters have those of the classes.
+//! are strings. Generic types are supported only with the parameters that these classes use.
 //!
 //! ```
 //! use quipu_crdt::dynamic::AnyState;
@@ -305,7 +305,8 @@ impl AnyState {
         }
     }
 
-    /// Transforms each part, and leaves out those that become empty.
+    /// Transforms each named part, and leaves out those that become empty. A single state is transformed as a part with
+    /// an empty name.
     fn map_parts(
         &self,
         transform: impl Fn(&str, &dyn Erased) -> Result<Box<dyn Erased>, DecodeError>,
@@ -325,6 +326,7 @@ impl AnyState {
         Ok(Self(Shape::Named(results)))
     }
 
+    /// Encodes a single state with `encode`, or named parts with `encode` applied to each.
     fn encode_parts(&self, encode: fn(&dyn Erased) -> Vec<u8>) -> Vec<u8> {
         match &self.0 {
             Shape::Single(state) => encode(&**state),

@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer};
 pub(crate) struct Key<K>(PhantomData<K>);
 
 impl<K> Key<K> {
+    /// The seed for `MapAccess::next_key_seed`.
     pub(crate) const NEXT: Self = Self(PhantomData);
 }
 

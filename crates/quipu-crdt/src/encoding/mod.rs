@@ -3,7 +3,7 @@
 //! A type may have a *readable* encoding, for JSON and other text, and a *compact* one, for binary formats.
 //! The writer chooses by `is_human_readable`. The reader cannot: for tagged and untagged enums and for
 //! `#[serde(flatten)]`, serde buffers the input, and its buffer claims to be human-readable for every format.
-//! So the two encodings of a type differ in shape, and a reader accepts both if the format shows the shape:
+//! So the two encodings of a type differ in shape, and a reader accepts both if the format is self-describing:
 //!
 //! | | readable | compact |
 //! |---|---|---|
@@ -111,7 +111,7 @@ impl<'de> Visitor<'de> for ReplicaVisitor {
     }
 }
 
-/// The name of a node, in the only spelling that is written.
+/// A decoded node name. Decoding rejects text that [`NodeName::new`] would replace by its hash.
 struct Name(NodeName);
 
 impl<'de> Deserialize<'de> for Name {

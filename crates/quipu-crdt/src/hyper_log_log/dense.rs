@@ -15,7 +15,9 @@ use super::Registers;
 use super::estimate::Harmonic;
 use super::sparse::{Entry, Sparse};
 
+/// The number of registers in a block. A register's index in its block is its *lane*.
 const LANES: u32 = 32;
+/// The number of registers whose lower bits share a word.
 const HALF: u32 = 16;
 
 /// Masks of these bits in every group of four.
@@ -191,6 +193,7 @@ fn registers_as_bytes([first, second, upper]: &Block) -> [u64; 4] {
     ]
 }
 
+/// The sum of [`Harmonic::TERMS`] over eight registers, one in each byte.
 #[inline]
 fn sum_of_terms<const PRECISION: u8>(word: u64) -> u64 {
     word.to_le_bytes()
@@ -226,13 +229,15 @@ fn read(block: &Block, lane: u32) -> u8 {
     six_bits(block[half] >> lower, block[2] >> upper)
 }
 
+/// Combines the lowest 4 bits of `lower` and the lowest 2 bits of `upper` to the value of a register.
 #[expect(clippy::cast_possible_truncation, reason = "six bits")]
 #[inline]
 fn six_bits(lower: u64, upper: u64) -> u8 {
     (lower & 0xf | (upper & 0x3) << 4) as u8
 }
 
-/// A mask with all four bits of every group whose register in this half is higher in `a` than in `b`.
+/// Compares the 16 registers of one half of two blocks. Nibble i of the result is all ones if register i of that half
+/// is higher in `a` than in `b`, and zero otherwise.
 #[inline]
 fn higher(a: &Block, b: &Block, half: usize) -> u64 {
     let upper = |block: &Block| block[2] >> (2 * half) & LOWEST_TWO;

@@ -14,8 +14,9 @@
 //!
 //! *Source:* Ertl, *New cardinality estimation algorithms for `HyperLogLog` sketches*, 2017, algorithm 6.
 
-/// The input of the estimate. It is computed exactly from the registers, in integers. So it can be updated
-/// while registers change one by one, and does not depend on the order of the changes.
+/// The input of the estimator: the sum for the harmonic mean, and the numbers of empty and full registers. All are
+/// exact integers. So they can be updated while registers change one by one, and do not depend on the order of the
+/// changes.
 #[derive(Clone, Copy)]
 pub(super) struct Harmonic<const PRECISION: u8> {
     /// The sum of 2^-register over the registers that are neither empty nor full, in units of

@@ -1,10 +1,13 @@
-//! A sketch that counts different elements (`HyperLogLog`).
+//! A sketch that estimates the number of distinct elements (`HyperLogLog`).
+//!
+//! The hash of an element selects a register and has a *rank*: the position of the first 1 in its other bits. To
+//! *raise* a register is to set it to the maximum of its value and a rank.
 //!
 //! *Two representations.* While few registers are above zero, only these are listed. They take about 2 bytes
 //! each on the wire. In memory, up to 8 are stored within the struct, up to 128 in a table of 1 KB, and more
 //! in 8 to 32 bytes each. When the list exceeds a sixteenth of the registers, or 1,024 entries, all registers
-//! are stored, with 6 bits each. The representation depends only on the registers, so sketches that know the
-//! same are equal.
+//! are stored, with 6 bits each. The representation depends only on the registers, so sketches with the
+//! same registers are equal.
 //!
 //! *Left out:* a list with finer entries while it is short, as in HLL++. Joining such a list with registers
 //! would lose the additional precision.

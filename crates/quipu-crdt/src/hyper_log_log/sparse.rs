@@ -105,7 +105,7 @@ impl<const PRECISION: u8> Sparse<PRECISION> {
         }
     }
 
-    /// Raises one register. Returns true if it was lower.
+    /// Raises one register. Returns true if it was lower, and [`Full`] if it needs an entry and the list has no room.
     pub(super) fn raise(&mut self, entry: Entry) -> Result<bool, Full> {
         let few = match self {
             Self::Few(few) => few,

@@ -44,7 +44,7 @@ impl<const PRECISION: u8> Table<PRECISION> {
         table
     }
 
-    /// Adds an entry if its home is free and the table need not grow. Returns true if it was added.
+    /// Adds an entry if its home slot is free and the table need not grow. Returns true if it was added.
     #[inline]
     pub(super) fn try_add_fast(&mut self, entry: Entry) -> bool {
         let home = self.home(entry.index());
@@ -55,7 +55,7 @@ impl<const PRECISION: u8> Table<PRECISION> {
         is_free
     }
 
-    /// Raises one register. Returns true if it was lower.
+    /// Raises one register. Returns true if it was lower, and [`Full`] if it needs an entry and the list has no room.
     pub(super) fn raise(&mut self, entry: Entry) -> Result<bool, Full> {
         let slot = self.slot(entry.index());
         let own = self.slots[slot];

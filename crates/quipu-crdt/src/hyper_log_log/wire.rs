@@ -19,6 +19,7 @@ use super::sparse::{Entry, Full, Sparse};
 use super::{HyperLogLog, Registers};
 use crate::encoding::{self, Number};
 
+/// The number of bits of a rank.
 const BITS: usize = 6;
 
 #[derive(Serialize)]
@@ -45,7 +46,9 @@ enum EncodedRegisters<const PRECISION: u8> {
     All(All<PRECISION>),
 }
 
+/// Decodes a precision, and rejects any but `PRECISION`.
 struct Precision<const PRECISION: u8>;
+/// Decodes a key, and rejects any but `KEY`.
 struct Key<const KEY: u64>;
 struct Listed<const PRECISION: u8>(Sparse<PRECISION>);
 struct All<const PRECISION: u8>(Dense<PRECISION>);
@@ -127,6 +130,7 @@ impl<const PRECISION: u8> Serialize for Sparse<PRECISION> {
     }
 }
 
+/// Serializes every register, including those at zero.
 struct AllRegisters<'a, const PRECISION: u8>(&'a Registers<PRECISION>);
 
 impl<const PRECISION: u8> Serialize for AllRegisters<'_, PRECISION> {

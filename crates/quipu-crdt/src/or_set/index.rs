@@ -39,7 +39,7 @@ pub(super) fn hash_of<T: Hash + ?Sized>(element: &T) -> u32 {
 }
 
 impl Index {
-    /// Builds the index of these entries.
+    /// Builds the index of these entries. `len` is their number.
     pub(super) fn of<'a, T: Eq + Hash + 'a>(
         rows: &Rows<'_, T>,
         len: usize,
@@ -208,6 +208,7 @@ impl Index {
             .is_some_and(|element| self.contains(rows, location.hash, element))
     }
 
+    /// Shrinks the table if it is less than an eighth full.
     fn shrink(&mut self) {
         // Memory follows the number of elements, with enough spare room that alternating adds and removes do
         // not resize the table.
@@ -228,6 +229,7 @@ impl Location {
         }
     }
 
+    /// True if `element`, whose hash is `hash`, is stored at this location.
     #[inline]
     fn refers_to<T: Borrow<Q>, Q: Eq + ?Sized>(
         &self,

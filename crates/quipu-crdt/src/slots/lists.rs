@@ -13,7 +13,7 @@ use crate::ReplicaId;
 pub(super) enum Lists<V: Slot> {
     Empty,
     One(ReplicaId, V),
-    /// At least two.
+    /// At least two entries, except right after [`Lists::make_many`].
     Any(Many<V>),
 }
 

@@ -72,7 +72,7 @@ impl Sequence {
         })
     }
 
-    /// The visible character with this number, counted from 1.
+    /// The id of the visible character with this number, counted from 1; `None` for 0 or beyond the end.
     fn visible_char(&self, number: usize) -> Option<Dot> {
         let (gap, _) = self.gap_at(Offset::Chars(number)).ok()?;
         if number == 0 {
@@ -106,7 +106,8 @@ impl Sequence {
         Some(position.in_unit(unit))
     }
 
-    /// The size of the visible text before a character, and the character's own size if it is visible.
+    /// The size of the visible text before a character, and the character's own size, which is `None` if it is deleted.
+    /// Returns `None` if the character is not placed.
     fn start_and_size(&self, character: Dot) -> Option<(Measure, Option<Measure>)> {
         let id = Id {
             replica: character.replica,

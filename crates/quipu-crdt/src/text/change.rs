@@ -1,4 +1,5 @@
-//! A small part of a text with global ids, such as the delta of one edit.
+//! Runs and deletions with global ids, which mean the same in every copy of a text. [`Change`] combines them into the
+//! delta of one edit. Inside a document, characters have shorter local ids: see [`super::span`].
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -35,8 +36,9 @@ pub(super) struct IdRange {
 /// built for every keystroke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// The edge of the document.
+    /// The edge of the document: its start for a left origin, and its end for a right origin.
     Edge,
+    /// The character of the run's own replica with this sequence number.
     Own(u32),
     Other(ReplicaId, u32),
 }
@@ -77,19 +79,23 @@ impl Run {
         runs.sort_unstable_by_key(|run| run.id);
     }
 
+    /// The left origin of the first character; `None` for the start of the document.
     pub(super) fn left(&self) -> Option<Id> {
         self.origins[0].id(self.id.replica)
     }
 
+    /// The right origin of all characters; `None` for the end of the document.
     pub(super) fn right(&self) -> Option<Id> {
         self.origins[1].id(self.id.replica)
     }
 
+    /// One more than the sequence number of the last character.
     pub(super) fn end(&self) -> u32 {
         self.id.seq + self.chars
     }
 
-    /// Appends `next` if it continues this run. Otherwise returns false and changes nothing.
+    /// Appends `next` and returns true, if `next` continues this run and the result fits into a span. Both must have
+    /// their text, or both must have dropped it. Otherwise returns false and changes nothing.
     pub(super) fn try_append(&mut self, next: &Self) -> bool {
         let follows = next.id == self.id.plus(self.chars)
             && next.origins == [Origin::Own(self.end() - 1), self.origins[1]];
@@ -110,6 +116,7 @@ impl Run {
         true
     }
 
+    /// Borrows the whole run as a [`Part`].
     pub(super) fn part(&self) -> Part<'_> {
         let text = self.text.as_ref().map(Snippet::as_str);
         Part {
@@ -121,7 +128,7 @@ impl Run {
         }
     }
 
-    /// The characters `from..to` alone.
+    /// Copies the characters at the offsets `from..to` into a new run.
     pub(super) fn slice(&self, from: u32, to: u32) -> Self {
         let (_, rest) = self.part().split(from);
         let (slice, _) = rest.split(to - from);
@@ -140,6 +147,7 @@ pub(super) struct Part<'a> {
 }
 
 impl Part<'_> {
+    /// One more than the sequence number of the last character.
     pub(super) fn end(&self) -> u32 {
         self.id.seq + self.chars
     }
@@ -312,7 +320,7 @@ const _: () = assert!(
     "a larger delta is moved with a call"
 );
 
-/// The bytes of a text, and their number at the end. They are copied word by word.
+/// The bytes of a short text, with its length in the last byte. The alignment lets it be copied word by word.
 #[derive(Clone, Copy, Debug)]
 #[repr(align(8))]
 pub(super) struct Inline([u8; INLINE + 1]);

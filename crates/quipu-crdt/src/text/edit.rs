@@ -1,4 +1,6 @@
-//! Local edits, and the splitting and merging of spans that all edits share.
+//! Local edits, and the splitting and merging of spans that local and remote edits share.
+//!
+//! A deletion only marks its spans as deleted. They stay in the tree as tombstones, with a visible size of zero.
 
 use core::ops::Range;
 
@@ -14,10 +16,10 @@ use crate::ReplicaId;
 /// Consecutive characters of one replica: the first one, and their number.
 type LocalRange = (Local, u32);
 
-/// The parts of a deletion.
+/// The characters that a deletion removed.
 pub(super) type Deleted = SmallVec<[LocalRange; 4]>;
 
-/// Adds a part. Merges it with the last one if they touch, because sorting many parts is slow.
+/// Appends a range. Merges it with the last one if they touch, because sorting many ranges is slow.
 #[inline]
 fn push_merged(parts: &mut SmallVec<impl Array<Item = LocalRange>>, part: LocalRange) {
     if !parts.last_mut().is_some_and(|last| try_merge(last, part)) {
@@ -25,7 +27,7 @@ fn push_merged(parts: &mut SmallVec<impl Array<Item = LocalRange>>, part: LocalR
     }
 }
 
-/// Sorts parts by their ids, and merges those that touch.
+/// Sorts ranges by their ids, and merges those that touch.
 fn sort_and_merge(parts: &mut SmallVec<impl Array<Item = LocalRange>>) {
     // The key is a function, so all sizes of vector share one copy of the sort.
     fn id((first, _): &LocalRange) -> u64 {
@@ -35,7 +37,7 @@ fn sort_and_merge(parts: &mut SmallVec<impl Array<Item = LocalRange>>) {
     parts.dedup_by(|next, last| try_merge(last, *next));
 }
 
-/// Merges `next` into `last` if they touch, and returns whether they do.
+/// Merges `next` into `last` if it starts right after `last`, and returns whether it does.
 #[inline]
 fn try_merge((last, whole): &mut LocalRange, (next, count): LocalRange) -> bool {
     let touch = last.replica == next.replica && last.seq + *whole == next.seq;
@@ -45,7 +47,7 @@ fn try_merge((last, whole): &mut LocalRange, (next, count): LocalRange) -> bool 
     touch
 }
 
-/// An insertion that was made, without its text.
+/// The ids and origins of a local insertion. [`Sequence::insertion_delta`] builds the delta from them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Inserted {
     /// Its first character.
@@ -56,7 +58,7 @@ pub(super) struct Inserted {
 }
 
 impl Sequence {
-    /// Inserts a text. `None` if it is empty.
+    /// Inserts `text` for `replica`. Returns `None` if the text is empty.
     pub(super) fn insert(
         &mut self,
         replica: ReplicaId,
@@ -198,7 +200,7 @@ impl Sequence {
         }))
     }
 
-    /// Deletes the text between two offsets, and returns the first character and the length of each part.
+    /// Marks the visible text between two offsets as deleted, and returns its ids.
     pub(super) fn delete(&mut self, range: Range<Offset>) -> Result<Deleted, TextError> {
         let chars = |this: &Self, at: Offset| -> Result<usize, TextError> {
             if let Offset::Chars(count) = at
@@ -218,19 +220,20 @@ impl Sequence {
             });
         }
 
-        let rest = self.tree.total().chars - (end - start);
+        let final_len = self.tree.total().chars - (end - start);
         let mut deleted = Deleted::new();
-        while let left @ 1.. = self.tree.total().chars - rest {
+        while let remaining @ 1.. = self.tree.total().chars - final_len {
             let cursor = self.find(Unit::Chars, start + 1);
             let span = self.tree.span(cursor.leaf, cursor.index);
             let from = narrow(start - cursor.start.chars);
             // Whole spans are deleted together. A part of a span needs a split.
-            if from == 0 && span.chars as usize <= left {
-                let index = self.delete_whole_spans(cursor.leaf, cursor.index, left, &mut deleted);
+            if from == 0 && span.chars as usize <= remaining {
+                let index =
+                    self.delete_whole_spans(cursor.leaf, cursor.index, remaining, &mut deleted);
                 self.cursor = Cursor { index, ..cursor };
                 continue;
             }
-            let count = (span.chars - from).min(narrow(left.min(span.chars as usize)));
+            let count = (span.chars - from).min(narrow(remaining.min(span.chars as usize)));
             push_merged(&mut deleted, (span.at(from), count));
             self.delete_in_span(cursor, from, from + count);
         }
@@ -246,6 +249,7 @@ impl Sequence {
         self.deletion_delta_slow(deleted)
     }
 
+    /// The slow path of [`Sequence::deletion_delta`], for any number of ranges but one.
     #[inline(never)]
     fn deletion_delta_slow(&self, mut deleted: Deleted) -> Change {
         // Comparing global ids is slow, and usually all are of one replica.
@@ -271,7 +275,8 @@ impl Sequence {
         }
     }
 
-    /// Appends a text to the buffer of its replica and returns a visible span for it.
+    /// Appends a text to the buffer of its replica, marks its sequence numbers as used, and returns a visible span for
+    /// it. The span is not in the tree yet.
     #[inline]
     pub(super) fn store_text(
         &mut self,
@@ -297,7 +302,8 @@ impl Sequence {
         }
     }
 
-    /// Inserts a new span into a gap. `start` is the visible size of the text before the gap's span.
+    /// Inserts a new span into a gap, and moves the cursor there. The gap's span is split if the gap is inside it, and
+    /// extended if the new span continues it. `start` is the visible size of the text before the gap's span.
     #[inline]
     pub(super) fn insert_span_at(&mut self, gap: Gap, start: Measure, span: Span) {
         let Gap {
@@ -342,7 +348,8 @@ impl Sequence {
         self.cursor = Cursor { leaf, index, start };
     }
 
-    /// Deletes the characters `from..to` of a visible span, and returns their size.
+    /// Marks the characters `from..to` of the visible span at `cursor` as deleted, and moves the cursor there. Returns
+    /// their size.
     #[inline]
     pub(super) fn delete_in_span(&mut self, cursor: Cursor, from: u32, to: u32) -> Measure {
         let Cursor { leaf, index, start } = cursor;
@@ -360,7 +367,7 @@ impl Sequence {
             (false, false) => self.delete_middle(leaf, index, before, after),
         };
 
-        // The characters before `from` are in front of any other span.
+        // If the cursor moves to a later span, its start includes the characters before `from`.
         let start = if at == (leaf, index) {
             start
         } else {
@@ -417,9 +424,10 @@ impl Sequence {
         last
     }
 
-    // The three `hide_*` functions return the leaf and index of one of these spans: the span right after the deleted
+    // The next three functions return the leaf and index of the span for the cursor: the span right after the deleted
     // characters, the span that contains them, or the span that was passed in.
 
+    /// Deletes the first characters of a span. `gone` is their size.
     fn delete_prefix(&mut self, leaf: u32, index: usize, gone: Measure) -> (u32, usize) {
         let spans = self.tree.spans_mut(leaf);
         let tail = spans[index].split_off(gone);
@@ -434,6 +442,7 @@ impl Sequence {
         self.insert_span(leaf, index + 1, tail, leaf)
     }
 
+    /// Deletes the last characters of a span. `before` is the size of the characters that stay.
     fn delete_suffix(&mut self, leaf: u32, index: usize, before: Measure) -> (u32, usize) {
         let spans = self.tree.spans_mut(leaf);
         let mut tail = spans[index].split_off(before);
@@ -449,6 +458,7 @@ impl Sequence {
         self.insert_span(leaf, index + 1, tail, leaf)
     }
 
+    /// Deletes the characters between the offsets `before` and `after` of a span, which becomes three spans.
     fn delete_middle(
         &mut self,
         leaf: u32,
@@ -470,8 +480,8 @@ impl Sequence {
         self.tree.resize(leaf, Measure::default().minus(by));
     }
 
-    /// Inserts a span before the one at `index` and returns its location. `was_in` is the leaf in which its
-    /// characters are recorded, if any.
+    /// Inserts a span before the one at `index`, and returns its leaf and index, which differ if the leaf was split.
+    /// `was_in` is the leaf that the index of ids has for its characters, or [`NONE`] if they are new.
     fn insert_span(&mut self, leaf: u32, index: usize, span: Span, was_in: u32) -> (u32, usize) {
         let (leaf, index) = self.make_room(leaf, index, 1);
         self.tree.insert(leaf, index, span);
@@ -481,8 +491,8 @@ impl Sequence {
         (leaf, index)
     }
 
-    /// Inserts two spans, like [`Sequence::insert_span`], and returns the location of the first. The characters of the second
-    /// span are already recorded as being in `leaf`.
+    /// Inserts two spans, like [`Sequence::insert_span`], and returns the leaf and index of the first. The characters
+    /// of the second span are already recorded as being in `leaf`.
     fn insert_two_spans(
         &mut self,
         leaf: u32,
@@ -520,6 +530,7 @@ impl Sequence {
         }
     }
 
+    /// Splits a leaf with `count` spans, and updates the index of ids. Returns the new leaf and index of `index`.
     #[inline(never)]
     fn split_leaf(&mut self, leaf: u32, index: usize, count: usize) -> (u32, usize) {
         // Typing continues after the new span. So few spans move, and the leaves before it stay full.

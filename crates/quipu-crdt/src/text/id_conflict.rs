@@ -20,8 +20,8 @@ use super::sequence::{Log, Sequence};
 use super::span::Local;
 
 impl Part<'_> {
-    /// True if this content of a character wins over the other. The text of a deleted character does not
-    /// count.
+    /// True if this character wins over `other`, which has the same id. Their text is not compared if the character is
+    /// deleted or if either text was dropped.
     fn wins(&self, other: &Self, is_deleted: bool) -> bool {
         let (our_text, their_text) = match (self.text, other.text) {
             (Some(ours), Some(theirs)) if !is_deleted => (Some(ours), Some(theirs)),
@@ -32,8 +32,8 @@ impl Part<'_> {
 }
 
 impl Sequence {
-    /// Calls `visit` with the parts of a run that would change this document: with `false` for unknown parts,
-    /// and with `true` for those that win over known content under the same ids.
+    /// Calls `visit(part, is_conflict)` with each part of a run that would change this document. `is_conflict` is false
+    /// for unknown characters, and true for those that win over known characters with the same ids.
     pub(super) fn for_each_new_part(&self, run: Part<'_>, visit: &mut dyn FnMut(Part<'_>, bool)) {
         let mut rest = run;
         while rest.chars > 0 {
@@ -52,8 +52,8 @@ impl Sequence {
         }
     }
 
-    /// Returns the known characters from `id` on, ending at the sequence number `end` or earlier, and whether they are
-    /// deleted.
+    /// Returns a part of placed or pending characters that starts at `id` and ends at the sequence number `end` or
+    /// earlier, and whether they are deleted. Returns `None` if `id` is unknown.
     fn known_part(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
@@ -77,7 +77,8 @@ impl Sequence {
         Some((part, is_deleted))
     }
 
-    /// Replaces known contents by those of `winners`.
+    /// Rebuilds the document with `winners` in place of the known characters with the same ids. Does nothing if there
+    /// are no winners.
     pub(super) fn replace_conflicting(&mut self, winners: &[Run], log: &mut Log) {
         if winners.is_empty() {
             return;

@@ -9,7 +9,7 @@ use super::span::{Local, Measure, Span};
 use super::tree::Cursor;
 
 impl Sequence {
-    /// Joins deleted characters, known or not.
+    /// Joins a deletion. Placed characters are marked as deleted; the deletion of all others stays pending.
     pub(super) fn join_deleted(&mut self, range: IdRange, log: &mut Log) {
         let IdRange {
             replica,
@@ -55,15 +55,15 @@ impl Sequence {
         }
     }
 
-    /// Joins a run, parts of which may be known. Its deletions must have been joined before.
+    /// Joins a run, parts of which may be known. The caller must first join the deletions that came with it.
     pub(super) fn join_run(&mut self, run: &Run, log: &mut Log) {
         let mut winners = Vec::new();
         self.join_new_parts(run, log, &mut winners);
         self.replace_conflicting(&winners, log);
     }
 
-    /// Joins the unknown parts of a run, and collects those that must replace known content under the same
-    /// ids.
+    /// Joins the unknown parts of a run. Parts that win an id conflict are only appended to `winners`, for
+    /// [`Sequence::replace_conflicting`].
     pub(super) fn join_new_parts(&mut self, run: &Run, log: &mut Log, winners: &mut Vec<Run>) {
         let number = self.replicas.number_or_new(run.id.replica);
         // A run beyond all known numbers of its replica is entirely new, which is the usual case.
@@ -84,7 +84,8 @@ impl Sequence {
         }
     }
 
-    /// Joins an unknown run, and all runs that waited for it.
+    /// Joins a run none of whose characters is known. If an origin is missing, the run becomes pending. Otherwise it is
+    /// placed, and so are the pending runs that waited for it.
     pub(super) fn join_unknown(&mut self, run: &Run, log: &mut Log) {
         match self.origins(run) {
             Ok(origins) if self.pending.is_empty() && run.chars <= MAX_CHARS => {
@@ -150,7 +151,8 @@ impl Sequence {
         Ok(Origins { left, right, gap })
     }
 
-    /// Inserts a run whose origins have positions, in pieces that are completely deleted or not at all.
+    /// Places a run whose origins are placed. Splits it into pieces that are either all deleted or all visible, and
+    /// consumes their pending deletions.
     fn integrate_run(&mut self, run: &Run, log: &mut Log) {
         let mut from = 0;
         while from < run.chars {

@@ -1,4 +1,5 @@
-//! Comparing and joining the changes that two documents know.
+//! Operations on all the changes that a document knows, placed or pending: join, inclusion, difference, version and
+//! equality. [`Text`](super::Text) implements [`Lattice`] with them.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
@@ -65,7 +66,7 @@ impl Parts {
 }
 
 impl Sequence {
-    /// Joins a small part, and logs the resulting edits.
+    /// Joins a small delta, and logs the resulting edits.
     pub(super) fn join_change(&mut self, change: &Change, log: &mut Log) {
         for range in change.deleted() {
             self.join_deleted(*range, log);
@@ -191,7 +192,7 @@ impl Sequence {
         count
     }
 
-    /// The document as one run and its deletions, if it has no more than one run.
+    /// The document as one run and its deletions, or `None` if it has more than one run.
     #[cfg(feature = "serde")]
     pub(super) fn as_change(&self) -> Option<Change> {
         let mut whole: Option<Run> = None;
@@ -265,7 +266,7 @@ impl Sequence {
         })
     }
 
-    /// All deleted ranges, in arbitrary order.
+    /// All deleted ranges, placed or pending, in arbitrary order.
     pub(super) fn deleted(&self) -> impl Iterator<Item = IdRange> {
         let spans = self.tree.iter().filter(|span| span.deleted).map(|span| {
             let Id { replica, seq } = self.id_of(span);
@@ -278,6 +279,7 @@ impl Sequence {
         spans.chain(self.pending.deleted())
     }
 
+    /// The global id of the first character of a span.
     pub(super) fn id_of(&self, span: &Span) -> Id {
         Id {
             replica: self.replicas.get(span.id.replica).id,
@@ -285,7 +287,7 @@ impl Sequence {
         }
     }
 
-    /// All characters with global ids: spans by id, then the waiting runs.
+    /// All characters with global ids: spans by id, then the pending runs.
     pub(super) fn parts(&self) -> impl Iterator<Item = Part<'_>> {
         self.by_id()
             .map(|span| self.part(span, 0))

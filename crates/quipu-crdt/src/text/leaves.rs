@@ -1,4 +1,8 @@
-//! An index from the characters of one replica to their leaves: ranges of numbers in order, in chunks.
+//! An index from the sequence numbers of one replica's characters to the leaves of the [tree](super::tree) that hold
+//! them. It finds a character by id.
+//!
+//! Each entry covers a range of numbers. The sorted entries are stored in chunks, so that an insertion moves few of
+//! them.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -15,7 +19,8 @@ struct Entry {
     leaf: u32,
 }
 
-/// Neighbouring entries have different leaves. A chunk is empty only if it is the only one.
+/// The index of one replica. Invariants: neighbouring entries have different leaves, and a chunk is empty only if it is
+/// the only one.
 #[derive(Clone, Debug)]
 pub(super) struct Leaves {
     chunks: Vec<Vec<Entry>>,
@@ -39,6 +44,7 @@ impl Default for Leaves {
 }
 
 impl Leaves {
+    /// The leaf of a character, or `None` if it is not placed.
     #[inline]
     pub(super) fn get(&self, seq: u32) -> Option<u32> {
         if seq >= self.end {
@@ -81,7 +87,7 @@ impl Leaves {
         }
     }
 
-    /// Sets the leaf of characters after all that have one.
+    /// Sets the leaf of characters that begin at or after the end of the index.
     fn append(&mut self, start: u32, end: u32, leaf: u32) {
         if start > self.end && self.last != NONE {
             self.push(Entry {

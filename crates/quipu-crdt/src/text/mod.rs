@@ -4,6 +4,10 @@
 //! and *right origin*: its two neighbours at the time of insertion, which may be deleted characters. The origins
 //! determine the order of all characters (`FugueMax`), so replicas that know the same characters show the same text.
 //!
+//! A character's id is its replica and a sequence number. A *run* is a sequence of characters that one replica typed
+//! one after another. A character is *placed* once its origins have arrived and it has a position in the document.
+//! Until then it is *pending*.
+//!
 //! *Two replicas under one id* give the same number to two characters. Only one of the two is kept, by a rule
 //! that compares their content and position. So all replicas still end with one text, which can be encoded and
 //! decoded. But the other characters are lost, and if both replicas typed at one position, their characters are
@@ -55,8 +59,8 @@ use knowledge::Parts;
 use sequence::{Log, Sequence};
 use whole::Whole;
 
-/// A text that many people edit at once. What one person types at one position is never mixed with what another
-/// types there.
+/// A text that many people edit at once. Text that two people type concurrently at one position is never
+/// interleaved.
 ///
 /// ```
 /// use quipu_crdt::text::{Edit, Offset, Unit};
@@ -212,8 +216,8 @@ impl Text {
         self.to_sequence().version()
     }
 
-    /// Returns the parts that a text whose [`Text::version`] is at least `version` may lack: the characters
-    /// beyond the version, and all deletions.
+    /// Returns the changes that a text whose [`Text::version`] is at least `version` may lack: the characters beyond
+    /// the version, and all deletions.
     pub fn since(&self, version: &VersionVector) -> Self {
         Self::from_parts(self.to_sequence().since(version))
     }
@@ -282,7 +286,7 @@ impl Text {
         }
     }
 
-    /// Joins `delta`, and logs the resulting edits.
+    /// Joins `delta`, and records the resulting edits in `log`.
     fn join_logged(&mut self, delta: &Self, log: &mut Log) {
         match &delta.repr {
             Repr::Delta(change) => self.sequence_mut().join_change(change, log),
@@ -312,7 +316,7 @@ impl Text {
         self.repr = Repr::Full(sequence.into());
     }
 
-    /// Returns the full data structure for reading. For a small delta, it builds a temporary copy.
+    /// Returns the full data structure for reading. For a small delta, each call builds a temporary one.
     fn to_sequence(&self) -> Cow<'_, Sequence> {
         match &self.repr {
             Repr::Full(sequence) => Cow::Borrowed(sequence),

@@ -10,9 +10,10 @@
 //! child searches for its position from the right. Otherwise, everybody who writes at the top of a text would have to
 //! scan, line by line, everything that others have written there.
 //!
-//! *Odd texts.* Two replicas under one id can leave characters with inconsistent origins (see [`super::id_conflict`]).
-//! The tree is then defined as above, with one more rule that makes the traversal unique: a right origin that is not
-//! beyond the right subtree of the left origin counts as the nearest. This is checked only in such texts.
+//! *Inconsistent origins.* Two replicas under one id can leave characters with origins that no single author could have
+//! given them (see [`super::id_conflict`]). The tree is then defined as above, with one more rule that makes the
+//! traversal unique: a right origin that is not beyond the right subtree of the left origin counts as the nearest. This
+//! is checked only in such texts.
 
 use core::cmp::Ordering;
 
@@ -30,10 +31,13 @@ impl Sequence {
         self.place_right_child(left, right, id, gap)
     }
 
-    /// The position for a run that is a right child of `left`. `gap` is right after `left`.
+    /// The position for a run that is a right child of `left`. Scans to the right from `gap`, which is right after
+    /// `left`.
     fn place_right_child(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
         let mut here = gap;
+        // The position of the run if the scan stops now.
         let mut best = gap;
+        // True while the scan is in the left subtree of a later sibling, which the run must not split.
         let mut passing = false;
         loop {
             if !passing {
@@ -65,7 +69,8 @@ impl Sequence {
         }
     }
 
-    /// The position for a run that is a left child of `right`. `left` is the left origin of both.
+    /// The position for a run that is a left child of `right`. `left` is the left origin of both. Scans to the left
+    /// from `right`.
     fn place_left_child(&mut self, right: Local, left: Local, id: Id) -> Gap {
         let Some(mut best) = self.gap_before(right) else {
             return Gap {
@@ -88,17 +93,18 @@ impl Sequence {
                 self.runs_scanned += 1;
                 top = origin;
             }
-            let (Some(beside), Some(gap)) = (self.right_origin(top), self.gap_before(top)) else {
+            let (Some(top_right), Some(gap)) = (self.right_origin(top), self.gap_before(top))
+            else {
                 return best;
             };
 
-            let hangs_left = self.left_origin(beside) == Some(left);
-            let goes_first = match self.compare(beside, right, Ordering::Greater) {
+            let is_left_child = self.left_origin(top_right) == Some(left);
+            let precedes_new_run = match self.compare(top_right, right, Ordering::Greater) {
                 Ordering::Less => false,
                 Ordering::Equal => self.replicas.global_id(top).is_some_and(|top| top < id),
                 Ordering::Greater => true,
             };
-            if !hangs_left || goes_first {
+            if !is_left_child || precedes_new_run {
                 return best;
             }
 
@@ -109,8 +115,7 @@ impl Sequence {
         best
     }
 
-    /// True if the first of two right children of `left`, each with its right origin, comes before the
-    /// second.
+    /// True if `one` comes before `other`. Both are right children of `left`, given as their right origin and their id.
     fn comes_first(&self, left: Local, one: (Local, Id), other: (Local, Local)) -> bool {
         let is_beyond = |right| !self.has_inconsistent_origins || self.is_beyond(left, right);
         let order = match (is_beyond(one.0), is_beyond(other.0)) {
@@ -138,7 +143,7 @@ impl Sequence {
         })
     }
 
-    /// The same gap as a position in the span after it, which must exist.
+    /// Expresses a gap at the end of a span as offset 0 of the next span. Other gaps are returned unchanged.
     fn gap_in_next_span(&self, gap: Gap) -> Gap {
         match self.tree.leaf(gap.leaf).spans.get(gap.index) {
             Some(span) if gap.offset >= span.chars => self
@@ -153,7 +158,7 @@ impl Sequence {
         }
     }
 
-    /// The left origin of a character that has a position.
+    /// The left origin of a character, or `None` if `id` is the edge or is not placed.
     fn left_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(
@@ -163,13 +168,14 @@ impl Sequence {
         )
     }
 
-    /// The right origin of a character that has a position.
+    /// The right origin of a character, or `None` if `id` is the edge or is not placed.
     fn right_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(self.tree.span(gap.leaf, gap.index).right)
     }
 
-    /// Compares the positions of two characters. `edge` says on which side an edge of the document is.
+    /// Compares the positions of two characters. `edge` is the order of [`Local::EDGE`] relative to any character:
+    /// `Less` for left origins, and `Greater` for right origins.
     fn compare(&self, one: Local, other: Local, edge: Ordering) -> Ordering {
         match (self.gap_before(one), self.gap_before(other)) {
             (Some(one), Some(other)) => self

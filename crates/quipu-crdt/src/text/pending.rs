@@ -92,7 +92,7 @@ impl Pending {
             .filter(|run| run.id.replica == id.replica)
     }
 
-    /// Stores a run, none of whose characters is known, until `missing` arrives.
+    /// Buffers a run, none of whose characters is known, until its origin `missing` is placed.
     pub(super) fn insert_run(&mut self, mut run: Run, missing: Id) {
         // Merge the run with the next buffered run, if the next run continues it.
         let end = run.id.plus(run.chars);
@@ -116,7 +116,7 @@ impl Pending {
         self.runs.insert(run.id, run);
     }
 
-    /// Removes and returns the runs that waited for one of these characters.
+    /// Removes and returns the runs that waited for one of the characters `start..end` of `replica`.
     pub(super) fn release(&mut self, replica: ReplicaId, start: u32, end: u32) -> Vec<Run> {
         let min_id = Id {
             replica: ReplicaId::new(NodeName::new(""), 0),

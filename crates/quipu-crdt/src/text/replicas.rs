@@ -52,7 +52,7 @@ impl Replicas {
         Some(number)
     }
 
-    /// The number of a replica that may be unknown.
+    /// The number of a replica, or `None` if it has none.
     #[inline]
     pub(super) fn find(&self, id: ReplicaId) -> Option<u32> {
         match self.all.get(self.recent) {
@@ -96,6 +96,7 @@ impl Replicas {
             .map(|number| (*number, self.get(*number)))
     }
 
+    /// The text of a span; empty if it was dropped.
     #[inline]
     pub(super) fn text(&self, span: &Span) -> &str {
         if span.text == Span::DROPPED {
@@ -104,7 +105,7 @@ impl Replicas {
         &self.get(span.id.replica).text[span.text..span.text + span.bytes as usize]
     }
 
-    /// The same replicas without any text.
+    /// Copies the replicas with their numbers and `next`, but with empty buffers and empty indexes of leaves.
     pub(super) fn without_text(&self) -> Self {
         let empty = |replica: &Replica| Replica {
             id: replica.id,
@@ -129,7 +130,7 @@ impl Replicas {
         replicas
     }
 
-    /// The index of each replica, by number, in a sorted list that contains them all.
+    /// Maps the number of each replica to its index in `ids`, which must be sorted and contain them all.
     #[cfg(feature = "serde")]
     pub(super) fn indexes_in(&self, ids: &[ReplicaId]) -> Vec<u32> {
         let index = |replica: &Replica| {
@@ -170,7 +171,7 @@ impl Replicas {
         })
     }
 
-    /// The origin of a run by the replica with the number `own`.
+    /// Converts a local id to an [`Origin`] of a run that belongs to the replica with the number `own`.
     #[inline]
     pub(super) fn origin(&self, id: Local, own: u32) -> Origin {
         if id.replica == own {

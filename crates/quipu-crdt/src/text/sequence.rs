@@ -13,6 +13,7 @@ use super::tree::{Builder, Cursor, Tree};
 /// An offset within this distance of the last edit, in any unit, is searched from the cursor and not from the root.
 const NEAR: usize = 128;
 
+/// A whole document: all placed characters in order, and the pending changes.
 #[derive(Clone, Debug)]
 pub(super) struct Sequence {
     pub(super) tree: Tree,
@@ -27,7 +28,8 @@ pub(super) struct Sequence {
     pub(super) runs_scanned: u64,
 }
 
-/// A gap between two characters: before the one at `offset` of a span, or after its last.
+/// A position between two characters: before the character at `offset` of the span at `index` of `leaf`. If `offset` is
+/// the length of the span, the gap is after its last character.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Gap {
     pub(super) leaf: u32,
@@ -38,6 +40,7 @@ pub(super) struct Gap {
 /// Collects the edits for an editor, if one requested them.
 #[derive(Debug, Default)]
 pub(super) struct Log {
+    /// The unit of the offsets in `edits`. Nothing is recorded if it is `None`.
     pub(super) unit: Option<Unit>,
     pub(super) edits: Vec<Edit>,
 }
@@ -52,6 +55,7 @@ impl Log {
         });
     }
 
+    /// Records the deletion of text of the size `gone`. Merges it with a preceding deletion at the same offset.
     pub(super) fn record_delete(&mut self, at: Measure, gone: Measure) {
         let Some(unit) = self.unit else { return };
         let at = at.in_unit(unit);
@@ -97,7 +101,7 @@ impl Default for Sequence {
 }
 
 impl Sequence {
-    /// Creates a document from a finished tree, whose leaves are recorded.
+    /// Creates a document from a finished tree. `replicas` must already have the leaf of each character.
     pub(super) fn from_tree(tree: Tree, replicas: Replicas) -> Self {
         let cursor = Cursor {
             leaf: 0,
@@ -118,7 +122,7 @@ impl Sequence {
         self.tree.leaf(0).spans.is_empty() && self.pending.is_empty()
     }
 
-    /// The gap at an offset, right after the visible character before it, and the start of its span.
+    /// Returns the gap right after the visible character before an offset, and a cursor at the span of that gap.
     #[inline]
     pub(super) fn gap_at(&self, at: Offset) -> Result<(Gap, Cursor), TextError> {
         let unit = at.unit();
@@ -170,8 +174,8 @@ impl Sequence {
         near.unwrap_or_else(|| self.tree.find(unit, offset))
     }
 
-    /// The span with the visible character before `offset`, if it is in the leaf of the last edit. `count`
-    /// takes the unit of the offset from a size.
+    /// The fast path of [`Sequence::find`]. Returns `None` unless the span is in the leaf of the last edit and within
+    /// [`NEAR`] units of it. `count` selects the unit of `offset` from a size.
     #[inline]
     fn find_near_cursor(&self, offset: usize, count: impl Fn(Measure) -> usize) -> Option<Cursor> {
         let Cursor {
@@ -268,7 +272,7 @@ impl Sequence {
         (size.utf16, size.bytes)
     }
 
-    /// The span and offset of a character; `None` if the character is not in the tree.
+    /// The gap right before a character; `None` if `id` is the edge or is not placed.
     pub(super) fn gap_before(&self, id: Local) -> Option<Gap> {
         // The character is often in the span of the last edit.
         let cursor = self.cursor;
@@ -315,7 +319,7 @@ impl Sequence {
         }
     }
 
-    /// The character right after a gap, visible or not.
+    /// The character right after a gap, visible or not; [`Local::EDGE`] at the end of the document.
     #[inline]
     pub(super) fn char_after(&self, gap: Gap) -> Local {
         let spans = &self.tree.leaf(gap.leaf).spans;
@@ -328,7 +332,7 @@ impl Sequence {
         }
     }
 
-    /// The character right before a gap, visible or not.
+    /// The character right before a gap, visible or not; [`Local::EDGE`] at the start of the document.
     #[inline]
     pub(super) fn char_before(&self, gap: Gap) -> Local {
         if gap.offset > 0 {
@@ -379,7 +383,7 @@ impl Sequence {
             ..Self::from_tree(tree, replicas)
         };
 
-        // A delta consists mostly of runs that wait for the receiver's text.
+        // Pending runs lose their deleted text too. A delta consists mostly of such runs.
         for range in waiting.deleted() {
             self.pending.insert_deleted(range);
         }

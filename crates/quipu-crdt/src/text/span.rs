@@ -1,4 +1,7 @@
-//! The basic types: local ids, runs of characters, and their sizes.
+//! The elements of a document's tree: spans of characters, their local ids, and their sizes.
+//!
+//! A *span* is a stretch of a run that is contiguous in the document. Insertions into a run, and deletions of a part of
+//! it, split the run into several spans.
 
 use super::Unit;
 
@@ -128,6 +131,7 @@ impl Span {
     /// The maximum number of bytes in a span, so that its sizes fit.
     pub(super) const MAX_BYTES: usize = 1 << 28;
 
+    /// The size of the span, or zero if it is deleted.
     #[inline]
     pub(super) fn visible_size(&self) -> Measure {
         // Deleted and visible spans alternate without a pattern, so a branch would be slow.
@@ -144,6 +148,7 @@ impl Span {
         }
     }
 
+    /// The size of the span, whether it is visible or deleted.
     #[inline]
     pub(super) fn measure(&self) -> Measure {
         Measure {
@@ -187,6 +192,7 @@ impl Span {
         }
     }
 
+    /// True if the text is ASCII. False if it was dropped.
     #[inline]
     pub(super) fn is_ascii(&self) -> bool {
         self.bytes == self.chars

@@ -29,6 +29,7 @@ pub(super) struct Leaf {
 #[derive(Clone, Debug)]
 struct Inner {
     children: Vec<u32>,
+    /// The visible size of each child, except for [`Path::pending`].
     sizes: Vec<Measure>,
     parent: u32,
 }
@@ -152,7 +153,7 @@ impl Tree {
         })
     }
 
-    /// The first span after a position, which may be in the next leaf.
+    /// The leaf and index of the span after the given one, or `None` at the end of the document.
     #[inline]
     pub(super) fn next_span(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index + 1 < self.leaf(leaf).spans.len() {
@@ -163,7 +164,7 @@ impl Tree {
         (next != NONE).then_some((next, 0))
     }
 
-    /// The last span before a position, which may be in the leaf before.
+    /// The leaf and index of the span before the given one, or `None` at the start of the document.
     pub(super) fn previous_span(&self, leaf: u32, index: usize) -> Option<(u32, usize)> {
         if index > 0 {
             return Some((leaf, index - 1));
@@ -509,7 +510,7 @@ impl Builder {
         index(last)
     }
 
-    /// The last span.
+    /// The last span. The caller must not change its visible size.
     pub(super) fn last_mut(&mut self) -> Option<&mut Span> {
         self.tree.leaves.last_mut()?.spans.last_mut()
     }

@@ -5,6 +5,9 @@
 //! item between the last two, and insertions in the middle of the list. The more predictions are right, the less it
 //! leaves on the other side, as in arithmetic coding. So n insertions at one index, by any replicas, use about log n
 //! bits of the gap if they follow a pattern, and one or two bits each otherwise.
+//!
+//! The functions return the `rank` and the `number` of the new run's [`Segment`]. The number holds an encoded
+//! [`InsertionPattern`].
 
 use super::{MAX_RANK, Segment, Side};
 
@@ -18,7 +21,7 @@ const NESTED_STEP: i64 = 1 << 24;
 /// The largest [`InsertionPattern::confidence`].
 const MAX_CONFIDENCE: u64 = 15;
 
-/// The largest [`InsertionPattern::age`] that can be stored.
+/// The largest [`InsertionPattern::age`] that can be stored. The other fields take the lowest 12 bits.
 const MAX_AGE: u64 = u64::MAX >> 12;
 
 /// The pattern of the insertions that led to a run. It is stored in the `number` field of the run's first item, which
@@ -74,12 +77,13 @@ fn beyond(rank: i64, depth: u32) -> Option<i64> {
     Some(rank + step.min(room - room / 2))
 }
 
-/// True if the stored ages show that `one` was inserted after `other`. `other` must be the only item of its run.
+/// True if `other` is the first item of its run, and the stored ages show that `one` was inserted after it.
 pub(super) fn is_newer(one: &Segment, other: &Segment) -> bool {
     other.way.steps == 0 && InsertionPattern::of(one).age > InsertionPattern::of(other).age
 }
 
 impl InsertionPattern {
+    /// The pattern of a run that is inserted between runs with these patterns.
     fn between(left: Self, right: Self) -> Self {
         let (newer, side) = if left.age >= right.age {
             (left, Side::Right)
@@ -88,10 +92,10 @@ impl InsertionPattern {
         };
         let age = (newer.age + 1).min(MAX_AGE);
 
-        // Trust grows by 1 when the number of right guesses has doubled.
-        let is_double = age & ((1 << newer.confidence) - 1) == 0;
+        // A correct prediction raises the confidence only at every 2^`confidence`-th age. A wrong one resets it.
+        let may_grow = age & ((1 << newer.confidence) - 1) == 0;
         let confidence = if newer.predicted_side() == side {
-            newer.confidence + u64::from(is_double)
+            newer.confidence + u64::from(may_grow)
         } else {
             0
         };
@@ -103,7 +107,7 @@ impl InsertionPattern {
         }
     }
 
-    /// The habit of a run at an end of the list, next to a run with the habit `self`. The age does not increase.
+    /// The pattern of a run at an end of the list, next to a run with the pattern `self`. The age does not increase.
     fn at_the_end(self) -> Self {
         Self {
             age: self.age,
@@ -126,6 +130,7 @@ impl InsertionPattern {
         }
     }
 
+    /// Decodes the pattern of a segment. Only the first item of a run stores one; other items have the default.
     fn of(segment: &Segment) -> Self {
         let number = if segment.way.steps == 0 {
             segment.number
@@ -139,6 +144,7 @@ impl InsertionPattern {
         }
     }
 
+    /// Encodes the pattern for the `number` field of a segment.
     fn to_number(self) -> u64 {
         self.age << 12 | self.confidence << 8 | u64::from(self.sides)
     }

@@ -32,7 +32,8 @@ pub(super) struct Reversal {
     pub(super) renames: Renames,
 }
 
-/// Deleted characters, ascending, each range with the id of its first restored character.
+/// A map from the ids of deleted characters to the new ids under which an undo restored them. Each entry is a range of
+/// old ids and the first new id. The entries ascend.
 pub(super) struct Renames(Vec<(IdRange, Id)>);
 
 impl UndoStep {
@@ -44,7 +45,7 @@ impl UndoStep {
         }
     }
 
-    /// Adds an edit that was just made, so that `text` still has the content of what it deleted.
+    /// Adds an edit to this step. The edit must just have been made, so that `text` still has the deleted content.
     pub(super) fn record(&mut self, replica: ReplicaId, text: &Text, delta: &Text) {
         let sequence = text.to_sequence();
         match &delta.repr {
@@ -115,7 +116,7 @@ impl UndoStep {
             || trial.to_string() != text.to_string()
     }
 
-    /// Deletes what the step inserted, and restores what it deleted.
+    /// Deletes the characters that the step inserted, and inserts the text that it deleted as new characters.
     pub(super) fn revert(
         &self,
         replica: ReplicaId,
@@ -153,6 +154,7 @@ impl UndoStep {
         })
     }
 
+    /// Records inserted characters. Ignores those of other replicas than `replica`.
     fn add_inserted(&mut self, replica: ReplicaId, part: Part<'_>) {
         let range = id_range(part);
         match self.inserted.last_mut() {
@@ -171,7 +173,7 @@ impl UndoStep {
         }
     }
 
-    /// Stores deleted characters, except those that this step inserted.
+    /// Stores deleted characters, except those that this step inserted and those whose text was dropped.
     fn store_deleted(&mut self, mut part: Part<'_>) {
         while part.chars > 0 && part.text.is_some() {
             let (inserted, count) = lookup(&self.inserted, |range| *range, id_range(part));
@@ -232,7 +234,7 @@ impl Reversal {
 }
 
 impl Renames {
-    /// The current ids of these characters.
+    /// The current ids of these characters, as ranges. Characters that were not restored keep their ids.
     fn of_range(&self, mut rest: IdRange) -> impl Iterator<Item = IdRange> {
         core::iter::from_fn(move || {
             if rest.start >= rest.end {
@@ -271,7 +273,7 @@ impl Renames {
 
 /// Builds the runs that insert deleted text again, with the mapping from its old ids to the new ones.
 ///
-/// Each run goes right after its deleted characters. A visible offset would not do: it cannot tell on which side
+/// Each run goes right after its deleted characters. A visible offset is not enough: it cannot tell on which side
 /// of other deleted text the run belongs, and a later undo may restore that text. Adjacent characters make up one
 /// run, so that two replicas that restore the same word do not interleave its characters.
 fn restore(

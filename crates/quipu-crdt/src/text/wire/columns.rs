@@ -36,7 +36,7 @@ pub(super) fn write(column: &[u8], max_ratio: usize, to: &mut Vec<u8>) {
     }
 }
 
-/// Writes twice the length, then the bytes.
+/// Writes twice the length, then the bytes. It has the signature of [`write()`], so that callers can pass either.
 pub(super) fn write_plain(column: &[u8], _max_ratio: usize, to: &mut Vec<u8>) {
     write_number((column.len() as u64) << 1, to);
     to.extend_from_slice(column);

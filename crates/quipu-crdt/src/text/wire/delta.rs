@@ -14,12 +14,17 @@ use crate::text::span::{Measure, narrow};
 
 /// Set in the first byte of the full encoding.
 pub(super) const FULL: u8 = 1;
+/// The change has a run.
 const RUN: u8 = 2;
+/// The left origin is stored by id. Without this flag or `LEFT_OWN`, it is the start of the document.
 const LEFT: u8 = 4;
 /// The left origin is the same replica's character with the previous sequence number.
 const LEFT_OWN: u8 = 8;
+/// The right origin is stored by id. Without this flag or `RIGHT_NEXT`, it is the end of the document.
 const RIGHT: u8 = 16;
+/// The run's text was dropped. Only its number of characters is stored.
 const DROPPED: u8 = 32;
+/// The change has deletions.
 const DELETED: u8 = 64;
 /// The right origin is the character whose id follows the id of the left origin.
 const RIGHT_NEXT: u8 = 128;
@@ -150,7 +155,7 @@ pub(super) fn read_rest(
         };
     }
 
-    let is_text_lost = run
+    let lacks_visible_text = run
         .as_ref()
         .is_some_and(|run| run.text.is_none() && !deleted.covers(run));
     let change = Change::new(run, deleted);
@@ -159,7 +164,7 @@ pub(super) fn read_rest(
     if !names_all && *self::replicas(&change) != *replicas {
         return Err(Malformed::BadReplica);
     }
-    if is_text_lost {
+    if lacks_visible_text {
         Err(Malformed::TextLost)
     } else {
         Ok(change)
@@ -232,7 +237,8 @@ fn next_id(id: Option<Id>) -> Option<Id> {
     })
 }
 
-/// Validates a run on its own, without looking at the document.
+/// Converts a decoded part to a run. Rejects an empty run, numbers that overflow, and origins that are equal or inside
+/// the run.
 #[inline]
 pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
     if run.chars == 0 || run.id.seq.checked_add(run.chars).is_none() {
@@ -250,6 +256,7 @@ pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
     Ok(run.to_run())
 }
 
+/// Reads an id whose sequence number is stored as its distance from `base`.
 fn read_id(replicas: &[ReplicaId], base: u32, input: &mut Input<'_>) -> Result<Id, Malformed> {
     let index = if replicas.len() > 1 {
         input.number_usize()?

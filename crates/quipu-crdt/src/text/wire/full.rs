@@ -30,20 +30,23 @@ struct Columns {
     kinds: Vec<u8>,
     /// The number of pieces to pop from the stack, if that number does not fit into the kind.
     pops: Vec<u8>,
+    /// The number of characters of each piece.
     lengths: Vec<u8>,
-    /// For new pieces: the first number, as a distance from the end of the left origin's piece.
+    /// For pieces that start a run: the first sequence number, as a distance from the end of the parent.
     numbers: Vec<u8>,
-    /// For new pieces: the distance of the right origin, down the stack or ahead.
+    /// For pieces that start a run: the distance of the right origin, down the stack or ahead.
     rights: Vec<u8>,
     /// Replicas, and origins by id, that do not follow from the pieces before.
     named: Vec<u8>,
-    /// The numbers of characters that are visible, then deleted, then visible, ...
+    /// Alternating counts of visible and deleted characters. Empty if all are visible.
     visible: Vec<u8>,
-    /// For deleted characters: the numbers of those with text, then without, ... Empty if all have text.
+    /// For deleted characters: alternating counts of those with text and those whose text was dropped. Empty if all
+    /// have text.
     kept: Vec<u8>,
+    /// The visible text.
     text: Vec<u8>,
     deleted_text: Vec<u8>,
-    /// Changes without a position.
+    /// Pending deletions and runs. A text with inconsistent origins has all its changes here.
     pending: Vec<u8>,
 }
 
@@ -77,9 +80,11 @@ mod kind {
     pub(super) const REPLICA: u8 = 1;
     /// The left origin is not on the stack, and is stored by id.
     pub(super) const LEFT_NAMED: u8 = 2;
-    /// Both flags together: the piece continues an interrupted run on the stack. Nothing else is stored.
+    /// Both flags together: the piece continues the parent's run. No id or origin is stored.
     pub(super) const CONTINUES: u8 = 3;
+    /// The mask of the flags and the right origin.
     pub(super) const LOWER_HALF: u8 = 0x0f;
+    /// The mask of the `RIGHT_*` values.
     pub(super) const RIGHT: u8 = 0x0c;
     /// The right origin is the same as the parent's right origin.
     pub(super) const RIGHT_SAME: u8 = 0;
@@ -111,6 +116,7 @@ impl Piece {
         right: Local::EDGE,
     };
 
+    /// The id of the last character.
     fn last(&self) -> Local {
         Local {
             seq: self.id.seq + (self.chars - 1),

@@ -8,14 +8,14 @@
 //!   position.
 //! - The *saved* encoding has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.
 //!
-//! The *short* encoding is the delta encoding without an envelope. Only [`Text::encode_short`] writes it.
+//! The *short* encoding is the delta encoding without version, kind and length. Only [`Text::encode_short`] writes it.
 //!
 //! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which
 //! may have been dropped).
 //!
 //! Decoding validates its input. Memory grows only as data arrives. A compressed column may expand only by a limited
-//! factor ([`columns::NUMBERS`], [`columns::TEXT`]), which the encoder observes. Each id may be used only once, and
-//! every character must be between its origins. One thing is *not* checked in the full encoding: that concurrent
+//! factor ([`columns::NUMBERS`], [`columns::TEXT`]), and the encoder stays within it. Each id may be used only once,
+//! and every character must be between its origins. One thing is *not* checked in the full encoding: that concurrent
 //! insertions between the same origins are in `FugueMax` order. If a sender orders them differently, the text differs
 //! from everybody else's until it is rebuilt from deltas.
 
@@ -120,6 +120,7 @@ impl<'de> Visitor<'de> for TextVisitor {
     }
 }
 
+/// Decodes a compact text in the encoding that its first byte selects.
 fn read(bytes: &[u8]) -> Result<Text, Malformed> {
     let mut input = number::Input::new(bytes);
     let first = input.byte()?;
@@ -187,7 +188,7 @@ impl fmt::Display for Malformed {
     }
 }
 
-/// Checks that deletions are in order and do not touch, as they must be written.
+/// Sorts decoded deletions, and rejects ranges that overlap or touch. Their order is not checked.
 fn disjoint_ranges(ranges: Vec<super::change::IdRange>) -> Result<Ranges, Malformed> {
     let count = ranges.len();
     let ranges = Ranges::of(ranges);

@@ -1,4 +1,4 @@
-//! The encoding of numbers and ids.
+//! The primitives of the compact text encodings: variable-length integers (LEB128) and lists of replicas.
 
 use alloc::vec::Vec;
 
@@ -37,7 +37,7 @@ impl<'a> Input<'a> {
         Ok(*first)
     }
 
-    /// Reads a number with 7 bits in each byte, the lowest first.
+    /// Reads a LEB128 number. Rejects one that exceeds 64 bits or has more bytes than it needs.
     #[inline]
     pub(super) fn number(&mut self) -> Result<u64, Malformed> {
         let first = self.byte()?;
@@ -99,6 +99,7 @@ impl<'a> Input<'a> {
         Ok(taken)
     }
 
+    /// Checks that all bytes were read.
     pub(super) fn finish(&self) -> Result<(), Malformed> {
         if self.is_empty() {
             Ok(())
@@ -131,7 +132,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Reads a replica whose name has `len` bytes. It must come after those before it.
+    /// Reads a replica whose name has `len` bytes, and appends it to `replicas`. It must sort after those.
     fn read_replica(&mut self, len: usize, replicas: &mut Ids) -> Result<(), Malformed> {
         let name = core::str::from_utf8(self.take(len)?).map_err(|_| Malformed::BadReplica)?;
         let node = NodeName::new(name);
@@ -144,6 +145,7 @@ impl<'a> Input<'a> {
     }
 }
 
+/// Writes a LEB128 number: 7 bits in each byte, the lowest first.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the lowest 7 bits are meant"
@@ -168,6 +170,7 @@ pub(super) fn write_near(value: u32, base: u32, to: &mut Vec<u8>) {
     write(folded, to);
 }
 
+/// Writes the number of replicas, then the length of the name, the name and the incarnation of each.
 pub(super) fn write_replicas(replicas: &[ReplicaId], to: &mut Vec<u8>) {
     write(replicas.len() as u64, to);
     for replica in replicas {

@@ -1,4 +1,4 @@
-//! The saved encoding: a digest, then the full encoding with plain columns.
+//! The saved encoding: a digest, then the full encoding with uncompressed columns.
 //!
 //! A saved text opens without its history. The digest shows that the bytes are those that were saved. The
 //! visible text is one of the columns. Everything else is read when it is first needed, with all checks.
@@ -29,7 +29,7 @@ use crate::{NodeName, ReplicaId};
 /// The first byte.
 pub(super) const TAG: u8 = 3;
 
-/// The first byte and the digest.
+/// The length of the first byte and the digest.
 const HEAD: usize = 9;
 
 /// The number of columns before that of the visible text.
@@ -110,7 +110,7 @@ impl Text {
         }
     }
 
-    /// The saved encoding, if the text was loaded from it and not changed or compared since.
+    /// The saved encoding, if the text was loaded lazily and has not been edited or joined since.
     pub(in super::super) fn saved(&self) -> Option<&Saved> {
         match &self.repr {
             Repr::Full(Whole::Saved(saved)) => Some(saved),
@@ -119,7 +119,7 @@ impl Text {
     }
 }
 
-/// Returns the saved encoding inside an envelope, or `None` if it holds another encoding.
+/// Strips the version, kind and length from `bytes`. Returns `None` unless the rest is a saved encoding.
 fn saved_encoding(bytes: &[u8]) -> Option<&[u8]> {
     let mut input = Input::new(bytes.strip_prefix(&[VERSION, Kind::Text as u8])?);
     let size = input.number_usize().ok()?;
@@ -137,7 +137,7 @@ fn verify_digest(encoded: &[u8]) -> Result<&[u8], Malformed> {
     }
 }
 
-/// Reads everything.
+/// Checks the digest and decodes the whole history.
 pub(super) fn read(encoded: &[u8]) -> Result<Sequence, Malformed> {
     let mut input = Input::new(verify_digest(encoded)?);
     let first = input.byte()?;
@@ -146,7 +146,8 @@ pub(super) fn read(encoded: &[u8]) -> Result<Sequence, Malformed> {
     Ok(sequence)
 }
 
-/// Finds the visible text, and leaves the rest for later.
+/// Checks the digest and finds the visible text. The history is decoded later, unless it has pending changes or the
+/// text is longer than a span.
 fn open(encoded: &[u8]) -> Result<Whole, Malformed> {
     let mut input = Input::new(verify_digest(encoded)?);
     if input.byte()? != delta::FULL {
@@ -199,7 +200,7 @@ impl Saved {
         self.sequence.get_or_init(|| self.build().into())
     }
 
-    /// Returns the full data structure by value, so that it can be changed.
+    /// Returns an owned copy of the full data structure, so that it can be changed.
     pub(in super::super) fn to_sequence(&self) -> Sequence {
         self.sequence.get().cloned().unwrap_or_else(|| self.build())
     }

@@ -17,6 +17,7 @@ struct Entry {
     number: u32,
 }
 
+/// An index of the decoded pieces, sorted by id. The *number* of a piece is its index in document order.
 pub(super) struct ById {
     entries: Vec<Entry>,
     /// For each piece, the number of the piece that continues its ids; 0 if there is none.
@@ -48,7 +49,7 @@ impl ById {
         Ok(by_id)
     }
 
-    /// Checks that every piece is between its origins, and returns the pieces alone.
+    /// Checks that every piece is between its origins, and returns the pieces without the data for this check.
     pub(super) fn check_order(&self, pieces: Pieces) -> Result<Vec<Piece>, Malformed> {
         for number in &pieces.left_named {
             let left = pieces.all[*number as usize].left;
@@ -93,7 +94,8 @@ impl ById {
         }
     }
 
-    /// Records the leaf of every character. `leaves` has the leaf in which each piece begins.
+    /// Records the leaf of every character, and sets each replica's next sequence number. `leaves` has the leaf in
+    /// which each piece begins.
     pub(super) fn record_leaves(
         &self,
         pieces: &[Piece],

@@ -66,13 +66,13 @@ fn utf8(column: &[u8]) -> Result<&str, Malformed> {
 /// The pieces in the order of the document, after [`Piece::START`].
 pub(super) struct Pieces {
     pub(super) all: Vec<Piece>,
-    /// The holder of each right origin.
+    /// For each piece, the piece that contains its right origin.
     pub(super) rights: Vec<Holder>,
     /// The pieces whose left origin is stored by id. The left origin of any other piece is in an earlier piece.
     pub(super) left_named: Vec<u32>,
 }
 
-/// The piece that contains a certain character.
+/// A reference to the piece that contains a right origin. [`ById::check_order`] resolves it.
 #[derive(Clone, Copy)]
 pub(super) enum Holder {
     /// None: the character is the edge of the document.
@@ -81,7 +81,7 @@ pub(super) enum Holder {
     Ahead(u32),
     /// The piece that continues the ids of the piece with this number.
     Next(u32),
-    /// Any piece.
+    /// Not known yet: the origin is stored by id, and its piece must be looked up.
     Any,
 }
 
@@ -136,12 +136,14 @@ fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<
     Ok(pieces)
 }
 
+/// The columns that describe pieces, and the pieces that were read so far.
 struct Reader<'a> {
     pops: Input<'a>,
     lengths: Input<'a>,
     numbers: Input<'a>,
     rights: Input<'a>,
     named: Input<'a>,
+    /// The number of replicas in the encoded list.
     replicas: usize,
     /// The numbers of the pieces that later pieces may still refer to.
     stack: Vec<u32>,
@@ -149,7 +151,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads the piece number `here`.
+    /// Reads the piece with the number `here`, and pushes it onto the stack.
     fn read_piece(&mut self, kind: u8, here: u32) -> Result<(), Malformed> {
         let chars = self.lengths.number_u32()?;
         let continues = kind & kind::LOWER_HALF == kind::CONTINUES;
@@ -216,7 +218,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Reads a right origin, which is not known yet if it is ahead, and its holder.
+    /// Reads a right origin and a reference to its piece. An origin that lies ahead is returned as the edge;
+    /// [`read_pieces`] fills it in at the end.
     fn read_right_origin(&mut self, kind: u8, here: u32) -> Result<(Local, Holder), Malformed> {
         match kind & kind::RIGHT {
             kind::RIGHT_BELOW => {
@@ -257,6 +260,7 @@ impl Reader<'_> {
         }
     }
 
+    /// Returns `number` if it is an index into the list of replicas.
     fn check_replica(&self, number: u32) -> Result<u32, Malformed> {
         if (number as usize) < self.replicas {
             Ok(number)
@@ -370,6 +374,7 @@ const MAX_CHARS: u32 = 1 << 26;
 struct Alternating<'a> {
     input: Input<'a>,
     value: bool,
+    /// The number of characters for which `value` still holds.
     remaining: u64,
     is_all_true: bool,
 }
@@ -384,7 +389,7 @@ impl<'a> Alternating<'a> {
         }
     }
 
-    /// Returns whether the next characters have the property, and their number, at most `max_count`.
+    /// Consumes up to `max_count` characters that have the same value. Returns the value and their number.
     fn take(&mut self, max_count: u32) -> Result<(bool, u32), Malformed> {
         if self.is_all_true {
             return Ok((true, max_count));
@@ -400,8 +405,8 @@ impl<'a> Alternating<'a> {
         Ok((self.value, count))
     }
 
-    /// Like [`Alternating::take`], for characters that `other` has returned. Those that are not taken are
-    /// given back to it.
+    /// Like [`Alternating::take`], for `max_count` characters that were just taken from `other`. Those that are not
+    /// consumed here are given back to `other`.
     fn take_within(&mut self, other: &mut Self, max_count: u32) -> Result<(bool, u32), Malformed> {
         let (value, count) = self.take(max_count)?;
         other.remaining += u64::from(max_count - count);

@@ -13,10 +13,10 @@ use crate::text::sequence::Sequence;
 use crate::text::span::{Local, Span};
 use crate::text::tree::LEAF;
 
-/// The number of pieces of the stack that are searched. Origins further down are stored by id.
+/// The search depth in the stack, in pieces. Origins further down are stored by id.
 const REACH: usize = 200;
 
-/// The number of pieces that are searched one by one for the beginning of another run.
+/// The number of following pieces that are scanned for a right origin before the index of leaves is used.
 const NEAR: usize = 16;
 
 /// Writes the full encoding. `write_column` writes a column with its largest compression factor.
@@ -75,7 +75,7 @@ struct Pieces<'a> {
     all: Vec<Piece>,
     /// The number of pieces that begin before each leaf.
     before_leaf: Vec<usize>,
-    /// The document's numbers of the listed replicas.
+    /// The document's number for each replica, by its index in the encoded list.
     numbers: Vec<u32>,
 }
 
@@ -129,7 +129,7 @@ impl<'a> Pieces<'a> {
         pieces
     }
 
-    /// The distance from piece `here` to one further on that begins with this character.
+    /// The distance from the piece `here` to a later piece that begins with the character `id`, if one is found.
     fn distance_ahead(&self, id: Local, here: usize) -> Option<usize> {
         let begins = |piece: &Piece| piece.id == id;
         if let Some(near) = self.all[here..].iter().take(NEAR).position(begins) {
@@ -213,12 +213,12 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
     }
 }
 
-/// The number of pops, as far as it fits into the kind.
+/// The number of pops for the upper half of the kind: at most [`kind::MANY_POPS`].
 fn inline_pops(pops: usize) -> u8 {
     u8::try_from(pops).map_or(kind::MANY_POPS, |pops| pops.min(kind::MANY_POPS))
 }
 
-/// Writes the id of a character, or the edge of the document.
+/// Writes an origin by id: 0 for the edge, or else the index of the replica plus 1, and the sequence number.
 fn write_origin(id: Local, to: &mut Vec<u8>) {
     if id.is_edge() {
         return write_number(0, to);
@@ -258,6 +258,7 @@ struct Alternating {
 }
 
 impl Alternating {
+    /// Adds `count` characters with this value. If the value changes, the previous count is written.
     fn add(&mut self, value: bool, count: u32, to: &mut Vec<u8>) {
         if self.is_counting_false == value {
             write_number(self.count, to);

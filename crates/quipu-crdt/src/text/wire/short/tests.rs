@@ -1,4 +1,5 @@
-//! Tests of the short encoding: it says the same as the long one, in fewer bytes, and corruption is found or harmless.
+//! Tests of the short encoding: it decodes to the same delta as the normal one, in fewer bytes, and corruption is
+//! detected or harmless.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -8,7 +9,8 @@ use crate::text::Offset;
 use crate::wire::{DecodeError, decode, encode};
 use crate::{GCounter, Lattice, NodeName, ReplicaId, Text};
 
-/// The deltas of edits by nodes with and without names: insertions, deletions, both at once, and a text that is too long.
+/// The deltas of edits by nodes with and without names: insertions, deletions, both at once, and a text that is too
+/// long for the short encoding.
 fn deltas() -> Vec<Text> {
     let writers = [
         ReplicaId::from_random(u64::MAX),
