@@ -6,13 +6,15 @@ use crate::time::Time;
 /// The next time at which a node must be woken. Only the newest timer is live; earlier ones are stale.
 #[derive(Debug, Default)]
 pub(crate) struct Alarm {
+    /// The time at which the live timer fires, if one is pending.
     set_for: Option<Time>,
     /// The number of the live timer.
     number: u64,
 }
 
 impl Alarm {
-    /// Makes sure that the node is woken at `due` or earlier.
+    /// Makes sure that the node is woken at `due` or earlier. Sets a new timer only if none is pending by then. `timer`
+    /// builds that timer from its number.
     pub(crate) fn set(&mut self, cx: &mut Cx<'_>, due: Time, timer: fn(u64) -> Timer) {
         if self.set_for.is_none_or(|earlier| due < earlier) {
             self.number += 1;
@@ -21,8 +23,8 @@ impl Alarm {
         }
     }
 
-    /// Handles a timer that fired. Stale timers have no effect.
-    pub(crate) fn fired(&mut self, number: u64) {
+    /// Clears the alarm if `number` belongs to the live timer, so that it can be set again.
+    pub(crate) fn on_timer(&mut self, number: u64) {
         if number == self.number {
             self.set_for = None;
         }
@@ -64,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_earlier_moment_makes_a_new_timer_and_the_old_one_changes_nothing() {
+    fn only_an_earlier_time_sets_a_new_timer_and_the_stale_timer_is_ignored() {
         let timer = |millis, number| {
             let after = Time::from_millis(millis).since(Time::ZERO);
             Effect::SetTimer {
@@ -77,9 +79,9 @@ mod tests {
             timers(&mut alarm, &[9, 9, 20, 5, 5]),
             [timer(9, 1), timer(5, 2)]
         );
-        alarm.fired(1);
+        alarm.on_timer(1);
         assert_eq!(timers(&mut alarm, &[9, 5]), []);
-        alarm.fired(2);
+        alarm.on_timer(2);
         assert_eq!(timers(&mut alarm, &[9]), [timer(9, 3)]);
     }
 }

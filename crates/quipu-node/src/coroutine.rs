@@ -31,9 +31,9 @@ pub type Coroutines<T> = Talks<T>;
 #[doc(alias = "Coroutines")]
 pub struct Talks<T> {
     /// The suspended coroutines by number.
-    open: BTreeMap<u64, Coroutine<T>>,
-    /// The coroutine that waits for each RPC.
-    asked: BTreeMap<QuestionId, u64>,
+    suspended: BTreeMap<u64, Coroutine<T>>,
+    /// The number of the coroutine that waits for each RPC or pause.
+    coroutine_by_rpc: BTreeMap<QuestionId, u64>,
     /// The number of coroutines started so far.
     started: u64,
 }
@@ -57,13 +57,13 @@ struct Exchange {
     now: Time,
     rng: Rng,
     /// The last ticket that was issued.
-    asked: u64,
+    last_ticket: u64,
     /// The RPCs and pauses that the node has not dispatched yet, with their tickets.
     outgoing: Vec<(u64, Outgoing)>,
     /// The tickets of the RPCs in flight. There are several if the coroutine sends them in parallel.
-    open: BTreeMap<QuestionId, u64>,
+    in_flight: BTreeMap<QuestionId, u64>,
     /// The answers that their futures have not taken yet, by ticket.
-    arrived: BTreeMap<u64, Result<Answer, KvError>>,
+    answers: BTreeMap<u64, Result<Answer, KvError>>,
 }
 
 #[derive(Debug)]
@@ -80,8 +80,8 @@ impl<T> Talks<T> {
     /// Creates an empty set of coroutines.
     pub const fn new() -> Self {
         Self {
-            open: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            suspended: BTreeMap::new(),
+            coroutine_by_rpc: BTreeMap::new(),
             started: 0,
         }
     }
@@ -97,20 +97,22 @@ impl<T> Talks<T> {
         self.poll(cx, self.started, Coroutine { future, line })
     }
 
-    /// Passes an answer to the coroutine that asked. Returns the coroutine's result if it has ended.
+    /// Passes an answer to the coroutine that sent the RPC, and resumes it. Returns its result if it has ended. An
+    /// answer that no coroutine waits for is ignored.
     pub fn answer(
         &mut self,
         cx: &mut Cx<'_>,
         question: QuestionId,
         result: Result<Answer, KvError>,
     ) -> Option<T> {
-        let id = self.asked.remove(&question)?;
-        let coroutine = self.open.remove(&id)?;
+        let id = self.coroutine_by_rpc.remove(&question)?;
+        let coroutine = self.suspended.remove(&id)?;
         coroutine.line.deliver(question, result);
         self.poll(cx, id, coroutine)
     }
 
-    /// Ends the pause that a [`Timer::Talk`] was set for. Returns the coroutine's result if it has ended.
+    /// Ends the pause that a [`Timer::Talk`] was set for. Returns the coroutine's result if it has ended. Other timers
+    /// are ignored.
     pub fn timer(&mut self, cx: &mut Cx<'_>, timer: Timer) -> Option<T> {
         match timer {
             // A pause is an RPC that the clock answers. The content of the answer is ignored.
@@ -121,15 +123,15 @@ impl<T> Talks<T> {
 
     /// The number of running coroutines.
     pub fn len(&self) -> usize {
-        self.open.len()
+        self.suspended.len()
     }
 
     /// Returns true if no coroutine is running.
     pub fn is_empty(&self) -> bool {
-        self.open.is_empty()
+        self.suspended.is_empty()
     }
 
-    /// Polls a coroutine. If it suspends, stores it and sends its RPCs.
+    /// Polls a coroutine and returns its result if it ends. If it suspends, stores it and sends its RPCs.
     fn poll(&mut self, cx: &mut Cx<'_>, id: u64, mut coroutine: Coroutine<T>) -> Option<T> {
         coroutine.line.lock().now = cx.now();
         let polled = coroutine
@@ -140,20 +142,20 @@ impl<T> Talks<T> {
         match polled {
             Poll::Ready(result) => {
                 // The coroutine did not wait for these RPCs. Their answers will be ignored.
-                for question in coroutine.line.forget_open() {
-                    self.asked.remove(&question);
+                for question in coroutine.line.take_in_flight() {
+                    self.coroutine_by_rpc.remove(&question);
                 }
                 Some(result)
             }
             Poll::Pending => {
                 coroutine.line.dispatch(cx, |question| {
-                    self.asked.insert(question, id);
+                    self.coroutine_by_rpc.insert(question, id);
                 });
                 assert!(
                     coroutine.line.is_waiting(),
                     "a coroutine awaited something that is not its line"
                 );
-                self.open.insert(id, coroutine);
+                self.suspended.insert(id, coroutine);
                 None
             }
         }
@@ -169,15 +171,15 @@ impl<T> Default for Talks<T> {
 impl<T> fmt::Debug for Talks<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Talks")
-            .field("open", &self.open.len())
-            .field("asked", &self.asked)
+            .field("open", &self.suspended.len())
+            .field("asked", &self.coroutine_by_rpc)
             .finish_non_exhaustive()
     }
 }
 
 impl Line {
-    /// Sends an RPC to a service when the coroutine next awaits. To send several in parallel, create all futures first
-    /// and then await them one by one.
+    /// Queues an RPC to a service. It is sent when the coroutine next suspends, and never if the coroutine ends first.
+    /// To send several in parallel, create all futures first and then await them one by one.
     pub fn ask(
         &self,
         service: Service,
@@ -211,20 +213,21 @@ impl Line {
         let exchange = Exchange {
             now,
             rng,
-            asked: 0,
+            last_ticket: 0,
             outgoing: Vec::new(),
-            open: BTreeMap::new(),
-            arrived: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
+            answers: BTreeMap::new(),
         };
         Self {
             shared: Arc::new(Mutex::new(exchange)),
         }
     }
 
+    /// Queues an RPC or a pause under a new ticket, and returns the future for its answer.
     fn enqueue(&self, outgoing: Outgoing) -> PendingAnswer {
         let mut exchange = self.lock();
-        exchange.asked += 1;
-        let ticket = exchange.asked;
+        exchange.last_ticket += 1;
+        let ticket = exchange.last_ticket;
         exchange.outgoing.push((ticket, outgoing));
         drop(exchange);
 
@@ -234,7 +237,7 @@ impl Line {
         }
     }
 
-    /// Turns the coroutine's RPCs into effects, and passes their numbers to `on_rpc`.
+    /// Turns the queued RPCs and pauses into effects, and passes their numbers to `on_rpc`.
     fn dispatch(&self, cx: &mut Cx<'_>, mut on_rpc: impl FnMut(QuestionId)) {
         let mut exchange = self.lock();
         for (ticket, outgoing) in std::mem::take(&mut exchange.outgoing) {
@@ -254,24 +257,27 @@ impl Line {
                 }
             };
 
-            exchange.open.insert(question, ticket);
+            exchange.in_flight.insert(question, ticket);
             on_rpc(question);
         }
     }
 
+    /// Stores an answer until its future is polled.
     fn deliver(&self, question: QuestionId, result: Result<Answer, KvError>) {
         let mut exchange = self.lock();
-        if let Some(ticket) = exchange.open.remove(&question) {
-            exchange.arrived.insert(ticket, result);
+        if let Some(ticket) = exchange.in_flight.remove(&question) {
+            exchange.answers.insert(ticket, result);
         }
     }
 
-    fn forget_open(&self) -> Vec<QuestionId> {
-        std::mem::take(&mut self.lock().open).into_keys().collect()
+    fn take_in_flight(&self) -> Vec<QuestionId> {
+        std::mem::take(&mut self.lock().in_flight)
+            .into_keys()
+            .collect()
     }
 
     fn is_waiting(&self) -> bool {
-        !self.lock().open.is_empty()
+        !self.lock().in_flight.is_empty()
     }
 
     fn lock(&self) -> MutexGuard<'_, Exchange> {
@@ -296,7 +302,7 @@ impl Future for PendingAnswer {
     type Output = Result<Answer, KvError>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        match self.line.lock().arrived.remove(&self.ticket) {
+        match self.line.lock().answers.remove(&self.ticket) {
             Some(result) => Poll::Ready(result),
             None => Poll::Pending,
         }

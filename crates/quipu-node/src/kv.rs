@@ -249,7 +249,7 @@ pub trait Clock: Sync {
     /// The current time.
     fn now(&self) -> Time;
 
-    /// Waits for a span.
+    /// Waits for a duration.
     fn pause(&self, span: Duration) -> impl Future<Output = ()> + Send;
 
     /// A random number below `bound`.
@@ -330,14 +330,15 @@ impl KvClient {
     }
 
     /// Limits the client to a deadline. No call waits beyond it, and later calls fail at once with
-    /// [`KvError::Refused`]. So a retry loop that stops at that error ends by the deadline.
+    /// [`KvError::Refused`], unless [`KvClient::with_grace`] is set. So a retry loop that stops at that error ends by
+    /// the deadline.
     pub const fn until(mut self, deadline: Time) -> Self {
         self.deadline = Some(deadline);
         self
     }
 
-    /// Allows calls after the deadline, or just before it, to wait for `grace`. Use it for operations that must be sent
-    /// in any case, such as releasing a lock.
+    /// Lets every call wait at least `grace` (but no longer than the timeout), even after the deadline. Use it for
+    /// operations that must be sent in any case, such as releasing a lock.
     pub const fn with_grace(mut self, grace: Duration) -> Self {
         self.grace = grace;
         self
@@ -351,12 +352,13 @@ impl KvClient {
         }
     }
 
-    /// Sends any request, and waits for its answer.
+    /// Sends any request, and waits for its answer. If no time is left, fails with [`KvError::Refused`] and sends
+    /// nothing.
     pub async fn ask(&self, request: KvRequest) -> Result<Answer, KvError> {
-        let left = self
+        let remaining = self
             .deadline
             .map_or(self.timeout, |deadline| deadline.since(self.line.now()));
-        let timeout = left.max(self.grace).min(self.timeout);
+        let timeout = remaining.max(self.grace).min(self.timeout);
         if timeout.is_zero() {
             return Err(KvError::Refused("no time left to ask".into()));
         }

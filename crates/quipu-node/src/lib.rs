@@ -158,13 +158,14 @@
 //!
 //! # Code map
 //! - `node.rs`: the trait `Node`, events, effects, timers and `Cx`. `host.rs`: the data that a runtime keeps for each
-//!   node. `rng.rs`, `time.rs`: randomness and time as arguments.
+//!   node. `rng.rs`, `time.rs`: randomness and time as arguments. `alarm.rs`: a timer that can be moved earlier.
 //! - `message.rs`: requests, replies, messages between nodes, and error codes. `transaction.rs`: the operations of a
 //!   transaction. `logs.rs`: requests to logs. `value/`: keys, values and payloads without a schema.
+//!   `message_fields.rs` deserialises messages between nodes, and `message_display.rs` formats messages for traces.
 //! - `kv.rs`: the key-value services and their client. `coroutine.rs`: sequences of RPCs as `async fn`.
 //! - `gossip/`: spreads any lattice to all nodes.
 //! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `kind.rs` those of the
-//!   first release. `replica.rs` holds the shared part of the nodes with causal types.
+//!   first release. `replica.rs` holds the shared part of the nodes that gossip a durable state.
 //! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
 
 mod alarm;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use crate::value::Value;
 
-/// An offset for each of some logs.
+/// One offset per log, by the key of the log.
 pub type LogOffsets = BTreeMap<Arc<str>, u64>;
 
-/// Messages of some logs, each with its offset.
+/// Messages with their offsets, by the key of their log.
 pub type LogMessages = BTreeMap<Arc<str>, Vec<(u64, Value)>>;
 
 /// A request to logs.
@@ -89,7 +89,7 @@ impl fmt::Display for LogRequest {
 }
 
 impl fmt::Display for LogReply {
-    /// Writes the content: a few messages or logs one by one, and many as their number.
+    /// Writes the content without the type. Beyond a few messages or logs, it writes only their number.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Sent(offset) => write!(f, "at {offset}"),
@@ -112,7 +112,7 @@ impl fmt::Display for LogReply {
     }
 }
 
-/// The number of messages or logs that are written one by one.
+/// The maximum number of messages or logs that are listed individually.
 const MAX_SHOWN: usize = 4;
 
 fn describe_offsets(offsets: &LogOffsets, preposition: &str) -> String {
@@ -123,7 +123,7 @@ fn describe_offsets(offsets: &LogOffsets, preposition: &str) -> String {
     )
 }
 
-/// Lists a few logs, and only counts many.
+/// Joins the descriptions of logs, or gives only their number if there are more than [`MAX_SHOWN`].
 fn summarize(logs: impl Iterator<Item = String>) -> String {
     let logs: Vec<_> = logs.collect();
     if logs.len() > MAX_SHOWN {

@@ -154,17 +154,18 @@ pub enum Reply {
     },
 }
 
-/// The effect of a request on a set, register or cart: the name of the change that it made, and the names of the
-/// changes that it removed.
+/// The effect of a request on a set, register or cart: the id of the change that it made, and the ids of the changes
+/// that it removed.
 ///
-/// Names are unique. Clients may ignore them; a checker computes from them what the final state must contain.
+/// Ids are unique; the built-in nodes use dots. Clients may ignore them. A checker computes from them what the final
+/// state must contain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The request's type, as [`Request::kind`] gives it.
+    /// The request's type.
     pub kind: ChangeKind,
-    /// The name of the new change. Empty for requests that only remove.
+    /// The id of the new change. Empty for requests that only remove.
     pub added: Arc<[Arc<str>]>,
-    /// The names of the changes that were removed or replaced.
+    /// The ids of the changes that were removed or replaced.
     pub removed: Arc<[Arc<str>]>,
 }
 
@@ -219,8 +220,8 @@ impl Reply {
         )
     }
 
-    /// Returns a counter's reply to a request that it does not serve. Adding an element has the right type, but a body
-    /// of the wrong form: [`ErrorKind::Malformed`].
+    /// Returns a counter's error reply to a request that it does not serve. An `add` with an element is
+    /// [`ErrorKind::Malformed`], because counters serve the type `add`. Anything else is [`ErrorKind::NotSupported`].
     pub fn not_served_by_counter(request: &Request) -> Self {
         match request {
             Request::AddElement(_) => {
@@ -230,7 +231,8 @@ impl Reply {
         }
     }
 
-    /// Returns a set's reply to a request that it does not serve. Adding a number is [`ErrorKind::Malformed`].
+    /// Returns a set's error reply to a request that it does not serve. An `add` with a delta is
+    /// [`ErrorKind::Malformed`]. Anything else is [`ErrorKind::NotSupported`].
     pub fn not_served_by_set(request: &Request) -> Self {
         match request {
             Request::Add(_) => Self::error(ErrorKind::Malformed, "`add` needs an `element` here"),
@@ -309,7 +311,7 @@ pub enum PeerMessage {
     ///
     /// - *Sent* to a neighbour when the sender has learnt something new, and again until a receipt comes. Also sent in
     ///   answer to a digest that differs (with `pull`), and in answer to that delta.
-    /// - *Guarantee:* `state` leaves out what the receiver itself has sent. A receiver that has the sender's log up to
+    /// - *Guarantee:* `state` may omit changes that came from the receiver. A receiver that has the sender's log up to
     ///   `base` has it up to `upto` after joining `state`. With `base` 0, this holds for every receiver.
     /// - *Lost:* it is sent again. *Duplicated, late or reordered:* the join has no effect, and the receipt is
     ///   repeated.
@@ -360,17 +362,18 @@ pub enum PeerMessage {
     /// - *Sent* by a node that had to refuse a client, to a node that is known to have rights.
     /// - *Answer:* none. If the receiver has rights to give, their transfer spreads by gossip.
     /// - *Lost:* the next rejection asks again. *Duplicated or late:* more rights are transferred, perhaps to an
-    ///   earlier incarnation of the sender, from which it inherits them.
+    ///   earlier incarnation of the sender. The sender inherits those rights.
     RightsWanted {
         /// The replica that needs the rights.
         replica: ReplicaId,
         /// The number of missing rights.
         amount: u64,
     },
-    /// Chain: a request to put the sender's operations into the chain.
+    /// Chain: a request to put the sender's operations into the chain. [`crate::nodes::chain`] defines the terms
+    /// *tally*, *link* and *helper*.
     ///
     /// - *Sent* to a helper at each request of a client. It covers all earlier requests of the same incarnation.
-    /// - *Answer:* a link, once the operations are in the chain or cannot follow the sender's entry there.
+    /// - *Answer:* a link, once the operations are in the chain or a newer tally of the sender has made them obsolete.
     /// - *Lost:* after a timeout, the sender puts its operations into the chain itself. *Duplicated, late or
     ///   reordered:* operations that are already in the chain are not added again.
     ChainProposal {

@@ -141,4 +141,5 @@ impl<T: fmt::Display, I: Iterator<Item = T> + Clone> fmt::Display for List<I> {
     }
 }
 
+/// The maximum number of elements that a reply lists individually.
 const MAX_LISTED: usize = 8;

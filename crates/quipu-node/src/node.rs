@@ -66,7 +66,8 @@ pub enum Event {
     },
     /// A timer has fired.
     Timer(Timer),
-    /// All records up to this one are durable. Nodes that only order effects after a persist can ignore this event.
+    /// The first `records` records since the start are durable. Nodes that only order effects after a persist can
+    /// ignore this event.
     Durable {
         /// The number of durable records since this start.
         records: u64,
@@ -105,14 +106,15 @@ pub enum Effect {
     },
     /// Wakes the node with [`Event::Timer`].
     SetTimer {
-        /// The span from now.
+        /// The delay from now.
         after: Duration,
         /// The value that the event carries.
         timer: Timer,
     },
 }
 
-/// The purpose of a timer. Its number identifies stale timers.
+/// The value that a timer carries. Runtimes treat all variants alike. The node chooses the number, and uses it to
+/// recognise stale timers or to find the operation that the timer belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     /// The end of a pause in a coroutine. Pass it to [`crate::Talks::timer`].
@@ -121,7 +123,7 @@ pub enum Timer {
     Round(u64),
     /// The time to send messages that were collected into one.
     Flush(u64),
-    /// The n-th retry of an operation.
+    /// The time to retry or resume an operation.
     Retry(u64),
     /// The deadline of an operation.
     Deadline(u64),
@@ -241,7 +243,7 @@ impl Cx<'_> {
         question
     }
 
-    /// Wakes the node with [`Event::Timer`] after a span.
+    /// Wakes the node with [`Event::Timer`] after a delay.
     pub fn set_timer(&mut self, after: Duration, timer: Timer) {
         self.effects.push(Effect::SetTimer { after, timer });
     }

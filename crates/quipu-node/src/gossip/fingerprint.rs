@@ -5,13 +5,16 @@ use std::hash::{Hash, Hasher};
 use quipu_crdt::Text;
 use serde::Serialize;
 
+const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+const FNV_PRIME: u64 = 0x0000_0100_0000_01b3;
+
 /// Returns 63 bits that are equal for equal states on all machines, and almost certainly different for different ones.
 ///
 /// The hash is FNV-1a, which does not resist attacks: someone who constructs two sets with the same fingerprint can
 /// hide their difference from anti-entropy until the next change. Pushes do not depend on fingerprints. The result has
 /// 63 bits because some JSON parsers do not support larger integers.
 pub(super) fn fingerprint<S: Hash>(state: &S) -> u64 {
-    let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
+    let mut hasher = Fnv(FNV_OFFSET_BASIS);
     state.hash(&mut hasher);
     hasher.finish() >> 1
 }
@@ -20,7 +23,7 @@ pub(super) fn fingerprint<S: Hash>(state: &S) -> u64 {
 pub(super) fn fingerprint_of_bytes<S: Serialize>(state: &S) -> u64 {
     // Serialising into memory cannot fail, because every type knows its length in advance.
     let bytes = postcard::to_allocvec(state).expect("plain data can always be written");
-    let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
+    let mut hasher = Fnv(FNV_OFFSET_BASIS);
     hasher.write(&bytes);
     hasher.finish() >> 1
 }
@@ -41,7 +44,7 @@ impl Hasher for Fnv {
 
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
+            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(FNV_PRIME);
         }
     }
 
@@ -67,7 +70,7 @@ mod tests {
     use super::*;
 
     fn hashed(feed: impl Fn(&mut Fnv)) -> u64 {
-        let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);
+        let mut hasher = Fnv(FNV_OFFSET_BASIS);
         feed(&mut hasher);
         hasher.finish()
     }
@@ -85,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_their_bytes_from_the_lowest_on() {
+    fn numbers_are_hashed_as_little_endian_bytes() {
         let foo = |count: usize| {
             let mut bytes = b"foo".to_vec();
             bytes.resize(count, 0);

@@ -13,7 +13,7 @@ const MAX_RANGES: usize = 64;
 /// The state of the exchange with one peer.
 ///
 /// Invariant: the incarnation `boot` of the peer has everything in this node's log up to `acked`, and the ranges in
-/// `ahead`.
+/// `acked_ranges`.
 ///
 /// A peer with a new boot number may have lost its state, so the link forgets everything about it. Messages meant for
 /// the earlier incarnation may still arrive, and the new incarnation acknowledges them. But those messages omit the
@@ -24,12 +24,13 @@ pub(super) struct Link {
     boot: Option<u64>,
     /// The log position at which a restart of the peer was noticed. Receipts that end before it do not count.
     restart_position: u64,
+    /// The peer has acknowledged the log up to this position, without gaps.
     acked: u64,
     /// Acknowledged ranges beyond a gap: the end of each range by its base.
-    ahead: BTreeMap<u64, u64>,
+    acked_ranges: BTreeMap<u64, u64>,
     /// The log has been sent up to this position.
     pub(super) sent: u64,
-    /// The number of consecutive sends without an answer.
+    /// The number of retries, or of digests if the peer is not a neighbour, since the peer last answered.
     pub(super) failures: u32,
     /// The time of the next retry.
     pub(super) retry_at: Option<Time>,
@@ -38,8 +39,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Records the peer's incarnation. If it differs from the known one, forgets all positions, takes a new position
-    /// from `advance`, and returns true.
+    /// Records the peer's boot number, and returns true if the peer has restarted. After a restart, the link is reset,
+    /// and `advance` supplies its `restart_position`.
     pub(super) fn observe_boot(&mut self, boot: u64, advance: impl FnOnce() -> u64) -> bool {
         let restarted = self.boot.is_some_and(|known| known != boot);
         if restarted {
@@ -62,7 +63,8 @@ impl Link {
         self.boot.map(|boot| Source { peer, boot })
     }
 
-    /// Records that the peer has the log from `base` to `upto`.
+    /// Records that the peer has the log entries after `base` up to `upto`. Ignores a range that ends before
+    /// `restart_position`.
     pub(super) fn acknowledge(&mut self, base: u64, upto: u64) {
         if upto < self.restart_position {
             return;
@@ -70,13 +72,13 @@ impl Link {
 
         if base <= self.acked {
             self.acked = self.acked.max(upto);
-        } else if self.ahead.len() < MAX_RANGES {
-            let range = self.ahead.entry(base).or_default();
+        } else if self.acked_ranges.len() < MAX_RANGES {
+            let range = self.acked_ranges.entry(base).or_default();
             *range = upto.max(*range);
         }
 
         // Absorb the ranges whose gap has closed.
-        while let Some(range) = self.ahead.first_entry() {
+        while let Some(range) = self.acked_ranges.first_entry() {
             if *range.key() > self.acked {
                 break;
             }
@@ -85,23 +87,24 @@ impl Link {
         self.sent = self.sent.max(self.acked);
     }
 
-    /// Records that the peer has answered. A scheduled retry that is still needed is postponed to `now + retry_after`.
-    pub(super) fn answered(&mut self, now: Time, retry_after: Duration) {
+    /// Resets the failure count. A scheduled retry is postponed to `now + retry_after`, or cancelled if everything is
+    /// acknowledged.
+    pub(super) fn record_answer(&mut self, now: Time, retry_after: Duration) {
         self.failures = 0;
         let is_retry_needed = self.retry_at.is_some() && self.acked < self.sent;
         self.retry_at = is_retry_needed.then(|| now + retry_after);
     }
 
-    /// Schedules a receipt for `due`, merged with the pending receipt if possible. If the two cannot be merged, returns
-    /// the pending receipt, which must be sent now.
+    /// Schedules a receipt for `due`, or merges it into the pending receipt, which keeps its time. If the two cannot be
+    /// merged, returns the pending receipt, which must be sent now.
     pub(super) fn schedule_receipt(&mut self, receipt: Receipt, due: Time) -> Option<Receipt> {
-        let Some((pending_receipt, since)) = self.pending_receipt else {
+        let Some((pending_receipt, pending_due)) = self.pending_receipt else {
             self.pending_receipt = Some((receipt, due));
             return None;
         };
 
         if let Some(merged) = pending_receipt.merged(receipt) {
-            self.pending_receipt = Some((merged, since));
+            self.pending_receipt = Some((merged, pending_due));
             None
         } else {
             self.pending_receipt = Some((receipt, due));
@@ -119,8 +122,8 @@ impl Link {
         self.pending_receipt.map(|(_, due)| due)
     }
 
-    /// The next time at which something is due for this peer.
-    pub(super) fn due(&self) -> Option<Time> {
+    /// The time of the next retry or receipt, whichever comes first.
+    pub(super) fn next_due(&self) -> Option<Time> {
         self.retry_at.into_iter().chain(self.receipt_due_at()).min()
     }
 }
@@ -148,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delta_that_a_restarted_peer_acknowledges_says_nothing_of_what_was_before_it() {
+    fn a_restarted_peer_must_acknowledge_a_full_state_first() {
         let mut link = Link::default();
         assert!(!link.observe_boot(7, || unreachable!(
             "it was not known in another incarnation"
@@ -178,16 +181,16 @@ mod tests {
             ..Link::default()
         };
         link.acknowledge(0, 2);
-        link.answered(Time::from_millis(100), Duration::from_millis(7));
+        link.record_answer(Time::from_millis(100), Duration::from_millis(7));
         assert_eq!(
-            (link.failures, link.retry_at, link.due()),
+            (link.failures, link.retry_at, link.next_due()),
             (0, Some(Time::from_millis(107)), link.retry_at)
         );
         link.acknowledge(2, 3);
-        link.answered(Time::from_millis(100), Duration::from_millis(7));
-        assert_eq!((link.retry_at, link.due()), (None, None));
+        link.record_answer(Time::from_millis(100), Duration::from_millis(7));
+        assert_eq!((link.retry_at, link.next_due()), (None, None));
         link.sent = 4;
-        link.answered(Time::from_millis(100), Duration::from_millis(7));
+        link.record_answer(Time::from_millis(100), Duration::from_millis(7));
         assert_eq!(link.retry_at, None, "no try was planned");
     }
 
@@ -197,9 +200,9 @@ mod tests {
         for range in 1..1000 {
             link.acknowledge(2 * range, 2 * range + 1);
         }
-        assert_eq!(link.ahead.len(), MAX_RANGES);
+        assert_eq!(link.acked_ranges.len(), MAX_RANGES);
         link.acknowledge(0, 5000);
-        assert_eq!((link.acked(), link.ahead.len()), (5000, 0));
+        assert_eq!((link.acked(), link.acked_ranges.len()), (5000, 0));
     }
 
     #[test]

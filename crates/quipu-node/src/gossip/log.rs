@@ -57,7 +57,7 @@ impl<S: Lattice> DeltaLog<S> {
         self.sealed
     }
 
-    /// Seals all entries and returns a new position that no earlier message covers.
+    /// Appends an empty entry, seals the log, and returns the position of that entry. No earlier message covers it.
     pub(super) fn advance(&mut self) -> u64 {
         self.seal();
         self.append(None, &S::default());
@@ -65,7 +65,7 @@ impl<S: Lattice> DeltaLog<S> {
     }
 
     /// Adds a delta. It is joined with the unsealed entry of the same source, if there is one, so the log grows with
-    /// the number of pushes and not with the number of changes.
+    /// the number of pushes and not with the number of changes. If the log is full, the oldest entry is dropped.
     pub(super) fn append(&mut self, source: Option<Source>, delta: &S) {
         let unsealed = usize::try_from(self.head() - self.sealed).unwrap_or(usize::MAX);
         let mut newest = self.entries.iter_mut().rev().take(unsealed);

@@ -8,21 +8,22 @@
 //!    changes that were new to it, and never back to their sender. Deltas are numbered in a bounded log, and a peer
 //!    acknowledges log positions with a *receipt*. Unacknowledged deltas are sent again, with back-off. Peers that are
 //!    new, restarted, or further behind than the log reaches receive the full state.
-//! 2. **Anti-entropy.** In each round, a node sends a fingerprint of its state to a random peer. A peer with the same
-//!    fingerprint returns a receipt. Otherwise it returns the changes that the node seems to lack, and receives in
-//!    return those that it lacks itself. This repairs what pushes miss: a node that crashed before it passed a change
-//!    on, an unreachable hub, a neighbour that is given in one direction only. Rounds are frequent while a neighbour
-//!    does not answer, rare while nothing changes, and postponed while pushes keep arriving.
+//! 2. **Anti-entropy.** In each round, a node sends a *digest*, the fingerprint of its state, to a random peer. A peer
+//!    with the same fingerprint returns a receipt. Otherwise it returns the changes that the node seems to lack, and
+//!    receives in return those that it lacks itself. This repairs what pushes miss: a node that crashed before it
+//!    passed a change on, an unreachable hub, a neighbour that is given in one direction only. Rounds are frequent
+//!    while a neighbour does not answer, rare while nothing changes, and postponed while pushes keep arriving.
 //!
 //! *Safety.* Each message carries a state, and joining is idempotent and commutative. So loss costs time, duplicates
-//! cost nothing, and order does not matter. A node must only never assume that a peer has a delta that the peer lacks.
-//! It therefore relies on receipts alone; [`link`] and [`log`] state the two invariants.
+//! cost nothing, and order does not matter. The one requirement is that a node never assumes that a peer has a delta
+//! that the peer lacks. A node therefore relies on receipts and equal fingerprints alone; [`link`] and [`log`] state
+//! the two invariants.
 //!
 //! *Latency.* A node answers clients from its own state and never waits for gossip.
 //!
 //! *Cost.* In a star of n nodes, a change takes one message to the hub and at most n - 2 from it. All changes of one
-//! flush span share these messages, and receipts travel with pushes where possible. Nodes with equal states exchange a
-//! digest and a receipt from time to time.
+//! flush interval share these messages, and receipts travel with pushes where possible. Nodes with equal states
+//! exchange a digest and a receipt from time to time.
 //!
 //! *Left out:* membership (all nodes are known from the start) and authentication (peers are trusted).
 
@@ -64,7 +65,9 @@ pub struct Gossip<S> {
     links: Vec<Link>,
     /// The index of each node in `links`.
     indices: BTreeMap<NodeId, usize>,
+    /// The index of this node.
     me: usize,
+    /// The indices of the nodes that this node pushes to.
     neighbours: Vec<usize>,
     /// True if the neighbours may lack a change that was not sent to them.
     push_wanted: bool,
@@ -81,7 +84,9 @@ pub struct Gossip<S> {
 /// The schedule of anti-entropy.
 #[derive(Debug, Default)]
 struct Rounds {
+    /// The time of the next round.
     due: Time,
+    /// The current time between rounds, before jitter.
     interval: Duration,
     /// True if the state has changed since the last round was due.
     has_changed: bool,
@@ -90,7 +95,8 @@ struct Rounds {
 }
 
 impl<S: Replicated> Gossip<S> {
-    /// Creates the gossip of an empty state. It is inactive until [`Gossip::start`].
+    /// Creates the gossip of an empty state. It is inactive until [`Gossip::start`]. The round interval and the retry
+    /// delays are raised to at least 1 ms.
     pub fn new(settings: GossipSettings) -> Self {
         let minimum = Duration::from_millis(1);
         let settings = GossipSettings {
@@ -121,7 +127,7 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// Starts with the state recovered from earlier incarnations, and asks a neighbour for newer changes.
+    /// Starts with the state recovered from earlier incarnations, and sends a digest to a random neighbour to catch up.
     pub fn start(&mut self, cx: &mut Cx<'_>, recovered: &S) {
         self.indices = cx.nodes().iter().cloned().zip(0..).collect();
         self.links = cx.nodes().iter().map(|_| Link::default()).collect();
@@ -142,7 +148,8 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// Sets the topology that a client gave. Only [`Overlay::Given`] uses it.
+    /// Recomputes the neighbours from a client's topology, which only [`Overlay::Given`] uses. With any overlay, the
+    /// next push repeats all unacknowledged deltas.
     pub fn topology(&mut self, cx: &mut Cx<'_>, topology: &BTreeMap<NodeId, Vec<NodeId>>) {
         self.neighbours = self
             .settings
@@ -169,8 +176,8 @@ impl<S: Replicated> Gossip<S> {
         Ok(())
     }
 
-    /// Handles a peer's message and returns the part that was new, if any. Messages of other protocols or from unknown
-    /// nodes have no effect.
+    /// Handles a peer's message, and may answer it at once. Returns the part of the received state that was new, if
+    /// any. Messages of other protocols or from unknown nodes have no effect.
     pub fn peer(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) -> Option<S> {
         let peer = *self.indices.get(from)?;
         if peer == self.me {
@@ -232,12 +239,13 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// Handles a timer. Stale timers and those of other protocols have no effect.
+    /// Records that a timer has fired; [`Gossip::settle`] then does the work that is due. Stale timers and those of
+    /// other protocols have no effect.
     pub fn timer(&mut self, timer: Timer) {
         match timer {
-            Timer::Flush(number) => self.flush_alarm.fired(number),
-            Timer::Retry(number) => self.retry_alarm.fired(number),
-            Timer::Round(number) => self.round_alarm.fired(number),
+            Timer::Flush(number) => self.flush_alarm.on_timer(number),
+            Timer::Retry(number) => self.retry_alarm.on_timer(number),
+            Timer::Round(number) => self.round_alarm.on_timer(number),
             Timer::Talk(_) | Timer::Deadline(_) => {}
         }
     }
@@ -254,7 +262,7 @@ impl<S: Replicated> Gossip<S> {
             self.poll_links(cx);
         }
         if now >= self.rounds.due && self.links.len() > 1 {
-            self.round(cx);
+            self.run_round(cx);
         }
 
         if self.push_wanted {
@@ -268,7 +276,7 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// Adds a delta to the log. The state must already contain it.
+    /// Adds a delta to the log and requests a push. The state must already contain the delta.
     fn log_delta(&mut self, source: Option<log::Source>, delta: &S) {
         self.log.append(source, delta);
         self.rounds.has_changed = true;
@@ -302,10 +310,10 @@ impl<S: Replicated> Gossip<S> {
         // Pushes to the peer were suspended while it did not answer.
         self.push_wanted |= link.failures > 0;
         link.acknowledge(receipt.base, receipt.upto);
-        link.answered(cx.now(), self.settings.retry_after);
+        link.record_answer(cx.now(), self.settings.retry_after);
     }
 
-    /// Schedules a receipt for the peer.
+    /// Schedules a receipt for the peer. A pending receipt that cannot be merged with it is sent at once.
     fn schedule_receipt(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt) {
         let due = cx.now() + self.settings.acknowledge_after;
         if let Some(first) = self.links[peer].schedule_receipt(receipt, due) {
@@ -314,13 +322,14 @@ impl<S: Replicated> Gossip<S> {
         self.links_due_at = self.links_due_at.min(due);
     }
 
-    /// Answers a digest: with a receipt if the fingerprints are equal, otherwise with the changes that the peer lacks.
+    /// Answers a digest. If the fingerprints are equal, marks the whole log as acknowledged and sends `receipt`.
+    /// Otherwise sends the changes that the peer may lack, and asks for its changes with `pull`.
     fn on_digest(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt, theirs: u64) {
         if theirs == self.state.fingerprint() {
             let head = self.log.seal();
             let link = &mut self.links[peer];
             link.acknowledge(0, head);
-            link.answered(cx.now(), self.settings.retry_after);
+            link.record_answer(cx.now(), self.settings.retry_after);
             link.take_pending_receipt();
             send_receipt(cx, peer, receipt);
         } else {
@@ -329,9 +338,10 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// Answers a delta that came with `pull`: sends the changes that the peer lacks.
+    /// Answers a delta that came with `pull`: sends the unacknowledged changes that are not in `known`, the state that
+    /// the peer has just sent. If there are none, marks the log as acknowledged instead.
     fn answer_pull(&mut self, cx: &mut Cx<'_>, peer: usize, known: &S) {
-        self.links[peer].answered(cx.now(), self.settings.retry_after);
+        self.links[peer].record_answer(cx.now(), self.settings.retry_after);
         let (base, delta) = self.missing_delta(peer, self.links[peer].acked());
         let delta = delta.difference(known);
 
@@ -343,8 +353,8 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// The changes that a peer lacks if it has the log up to `base`. If the log does not reach back that far, this is
-    /// the full state, with base 0.
+    /// Returns the base and the content of a delta for a peer that has the log up to `base`. If `base` is 0 or the log
+    /// does not reach back that far, returns 0 and the full state.
     fn missing_delta(&self, peer: usize, base: u64) -> (u64, S) {
         if base != 0 {
             let source = self.links[peer].as_source(peer);
@@ -367,7 +377,7 @@ impl<S: Replicated> Gossip<S> {
                 pushed |= self.push(cx, peer);
             }
         }
-        // If nothing was sent, the next push need not wait for the end of a flush span.
+        // If nothing was sent, the next push need not wait for the flush interval.
         if pushed {
             self.next_push_at = cx.now() + self.settings.flush;
         }
@@ -411,12 +421,12 @@ impl<S: Replicated> Gossip<S> {
         self.links_due_at = self
             .links
             .iter()
-            .filter_map(Link::due)
+            .filter_map(Link::next_due)
             .min()
             .unwrap_or(NEVER);
     }
 
-    /// Sends a neighbour's unacknowledged deltas again.
+    /// Counts a failure and sends a neighbour's unacknowledged deltas again, if there are any.
     fn retry(&mut self, cx: &mut Cx<'_>, peer: usize) {
         let link = &mut self.links[peer];
         link.retry_at = None;
@@ -429,7 +439,7 @@ impl<S: Replicated> Gossip<S> {
         }
     }
 
-    /// The span until the next retry. It doubles with each failure and has 10 % jitter.
+    /// The delay before the next retry. It doubles with each failure up to `retry_at_most`, and has 10 % jitter.
     fn retry_delay(&self, cx: &mut Cx<'_>, peer: usize) -> Duration {
         let doublings = self.links[peer].failures.min(16);
         let span = self.settings.retry_after.saturating_mul(1 << doublings);
@@ -437,8 +447,8 @@ impl<S: Replicated> Gossip<S> {
         span.min(at_most).mul_f64(0.9 + 0.2 * cx.rng().fraction())
     }
 
-    /// Runs or postpones one round of anti-entropy.
-    fn round(&mut self, cx: &mut Cx<'_>) {
+    /// Runs or postpones one round of anti-entropy, and schedules the next.
+    fn run_round(&mut self, cx: &mut Cx<'_>) {
         let settings = self.settings;
         let has_silent_neighbour = self
             .neighbours
@@ -483,8 +493,8 @@ impl<S: Replicated> Gossip<S> {
         send(cx, peer, message);
     }
 
-    /// Sends a delta together with any receipt that is due. Only pushes to neighbours are retried. For other peers, the
-    /// next round finds what is lacking.
+    /// Sends a delta together with the pending receipt, if any. Only pushes to neighbours are retried. For other peers,
+    /// the next round finds what is lacking.
     fn send_delta(&mut self, cx: &mut Cx<'_>, peer: usize, base: u64, delta: S, pull: bool) {
         let upto = self.log.seal();
         let neighbour = self.neighbours.contains(&peer);
@@ -517,21 +527,21 @@ const NEVER: Time = Time::from_nanos(u64::MAX);
 /// Otherwise it chooses among all peers.
 fn choose_peer(cx: &mut Cx<'_>, links: &[Link], me: usize, head: u64) -> Option<usize> {
     let peers: Vec<usize> = (0..links.len()).filter(|peer| *peer != me).collect();
-    let answering: Vec<usize> = peers
+    let responsive: Vec<usize> = peers
         .iter()
         .copied()
         .filter(|peer| links[*peer].failures == 0)
         .collect();
-    let behind: Vec<usize> = answering
+    let behind: Vec<usize> = responsive
         .iter()
         .copied()
         .filter(|peer| links[*peer].acked() < head)
         .collect();
 
-    let choice = if answering.is_empty() || cx.rng().chance(0.25) {
+    let choice = if responsive.is_empty() || cx.rng().chance(0.25) {
         peers
     } else if behind.is_empty() {
-        answering
+        responsive
     } else {
         behind
     };

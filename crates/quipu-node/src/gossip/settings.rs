@@ -13,7 +13,7 @@ pub struct GossipSettings {
     /// The overlay that determines each node's neighbours.
     pub overlay: Overlay,
     /// The shortest time between two pushes to the neighbours. The first change is sent at once, and further ones are
-    /// collected until the span is over. A longer span means fewer messages and more latency per hop. Default: 50 ms.
+    /// collected until this time is over. A longer time means fewer messages and more latency per hop. Default: 50 ms.
     pub flush: Duration,
     /// The time between two rounds of anti-entropy. It is a quarter of this while a neighbour does not answer, and up
     /// to four times as long while nothing changes. Rounds are postponed while deltas keep arriving. Default: 2 s.
@@ -82,14 +82,14 @@ impl Overlay {
             (Self::Given, Some(names)) => (0..count)
                 .filter(|node| *node != me && names.contains(&nodes[*node]))
                 .collect(),
-            (Self::Tree(branches), _) => in_tree(me, branches.max(1), count),
-            (Self::Star | Self::Given, _) => in_tree(me, count.max(1), count),
+            (Self::Tree(branches), _) => tree_neighbours(me, branches.max(1), count),
+            (Self::Star | Self::Given, _) => tree_neighbours(me, count.max(1), count),
         }
     }
 }
 
 /// The parent and the children of a node in a tree that is filled level by level.
-fn in_tree(me: usize, branches: usize, count: usize) -> Vec<usize> {
+fn tree_neighbours(me: usize, branches: usize, count: usize) -> Vec<usize> {
     let parent = (me > 0).then(|| (me - 1) / branches);
     let first = me.saturating_mul(branches).saturating_add(1);
     let children = first..first.saturating_add(branches).min(count);
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn overlays_are_read_as_they_are_shown() {
+    fn overlay_names_round_trip() {
         for overlay in [
             Overlay::Star,
             Overlay::Given,

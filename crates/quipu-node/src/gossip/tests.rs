@@ -1,4 +1,4 @@
-//! Tests of the engine's single mechanisms. `tests/integration/peers` tests whole clusters.
+//! Tests of the individual mechanisms of gossip. `tests/integration/peers` tests whole clusters.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ impl Fixture {
         Self::new(count, me, 1, GossipSettings::default())
     }
 
-    /// Returns the result of `act` and the effects.
+    /// Calls `act` with this node's context, and returns its result and the effects.
     fn act<T>(
         &mut self,
         act: impl FnOnce(&mut Gossip<Elements>, &mut Cx<'_>) -> T,
@@ -72,9 +72,9 @@ impl Fixture {
 
     /// Runs one round of anti-entropy. Returns the number of digests and the seconds until the next round.
     fn round(&mut self) -> (usize, f64) {
-        let ((), effects) = self.act(Gossip::round);
+        let ((), effects) = self.act(Gossip::run_round);
         (
-            messages(&effects),
+            count_sends(&effects),
             self.gossip.rounds.due.since(self.now).as_secs_f64(),
         )
     }
@@ -91,7 +91,7 @@ impl Fixture {
     }
 }
 
-fn messages(effects: &[Effect]) -> usize {
+fn count_sends(effects: &[Effect]) -> usize {
     effects
         .iter()
         .filter(|effect| matches!(effect, Effect::Send { .. }))
@@ -112,7 +112,7 @@ fn assert_spread(seconds: &[f64], min: f64, max: f64) {
 }
 
 #[test]
-fn spans_between_tries_double_up_to_a_bound_and_are_never_quite_the_same() {
+fn retry_delays_double_up_to_a_limit_and_have_jitter() {
     let second = Duration::from_secs(1);
     let settings = GossipSettings {
         retry_after: second,
@@ -196,10 +196,10 @@ fn rounds_come_often_while_a_neighbour_is_silent_and_seldom_while_nothing_change
 #[test]
 fn a_round_is_postponed_four_times_while_changes_arrive_unless_a_neighbour_is_silent() {
     let mut fixture = Fixture::with_defaults(3, 0);
-    let mut digests = |moves: bool, failures: u32| {
+    let mut digests = |has_changed: bool, failures: u32| {
         let counts: Vec<usize> = (0..10)
             .map(|element| {
-                fixture.gossip.rounds.has_changed = moves;
+                fixture.gossip.rounds.has_changed = has_changed;
                 fixture.gossip.links[1].failures = failures;
                 fixture.now = Time::from_millis(element);
                 fixture.round().0
@@ -226,7 +226,7 @@ fn a_round_is_postponed_four_times_while_changes_arrive_unless_a_neighbour_is_si
 }
 
 #[test]
-fn a_round_goes_to_one_who_answers_and_lacks_something_and_now_and_then_to_anyone() {
+fn a_round_prefers_responsive_peers_that_are_behind() {
     let mut fixture = Fixture::with_defaults(4, 1);
     fixture.add(1);
     fixture.gossip.links[0].failures = 1;
@@ -236,9 +236,9 @@ fn a_round_goes_to_one_who_answers_and_lacks_something_and_now_and_then_to_anyon
     assert_eq!(me, 0);
     assert!((100..240).contains(&silent) && (100..240).contains(&has_all) && lacks > 1500);
     fixture.gossip.links[3].acknowledge(0, fixture.gossip.log.head());
-    let [silent, me, has_all, too] = fixture.choices();
+    let [silent, me, has_all, also_has_all] = fixture.choices();
     assert_eq!(me, 0);
-    assert!((100..240).contains(&silent) && has_all > 800 && too > 800);
+    assert!((100..240).contains(&silent) && has_all > 800 && also_has_all > 800);
     fixture.gossip.links[2].failures = 1;
     fixture.gossip.links[3].failures = 1;
     let [a, me, b, c] = fixture.choices();
@@ -249,7 +249,7 @@ fn a_round_goes_to_one_who_answers_and_lacks_something_and_now_and_then_to_anyon
 }
 
 #[test]
-fn a_node_alone_waits_for_nothing_and_a_quiet_one_for_its_next_round() {
+fn a_single_node_sets_no_timer_and_an_idle_node_only_the_round_timer() {
     let mut alone = Fixture::with_defaults(1, 0);
     assert_eq!(alone.act(Gossip::settle).1, []);
     alone.now = Time::from_millis(3_600_000);
@@ -296,7 +296,7 @@ fn a_receipt_shows_liveness_and_releases_held_deltas() {
 }
 
 #[test]
-fn a_peer_that_is_met_again_makes_no_push_unless_it_was_restarted() {
+fn only_a_new_boot_number_of_a_peer_triggers_a_push() {
     let mut fixture = Fixture::with_defaults(3, 0);
     for (wanted, boot, then) in [
         (false, 5, false),
@@ -311,14 +311,14 @@ fn a_peer_that_is_met_again_makes_no_push_unless_it_was_restarted() {
 }
 
 #[test]
-fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
+fn a_retry_resends_unacknowledged_deltas_and_brings_the_next_round_forward() {
     let quarter = GossipSettings::default().interval / 4;
-    let tend = |fixture: &mut Fixture, peer: usize| {
+    let poll_retry = |fixture: &mut Fixture, peer: usize| {
         (fixture.now, fixture.gossip.rounds.due) = (Time::from_millis(10_000), NEVER);
         fixture.gossip.links[peer].retry_at = Some(fixture.now);
         let ((), effects) = fixture.act(Gossip::poll_links);
         (
-            messages(&effects),
+            count_sends(&effects),
             fixture.gossip.links[peer].failures,
             fixture.gossip.rounds.due,
         )
@@ -326,39 +326,43 @@ fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
 
     // The hub n0 is a neighbour of n1; n2 is not.
     let mut fixture = Fixture::with_defaults(3, 1);
-    assert_eq!(tend(&mut fixture, 0), (0, 0, NEVER), "nothing is open");
+    assert_eq!(
+        poll_retry(&mut fixture, 0),
+        (0, 0, NEVER),
+        "nothing is open"
+    );
 
     fixture.add(1);
     for peer in [0, 2] {
         fixture.gossip.links[peer].sent = fixture.gossip.log.seal();
     }
-    assert_eq!(tend(&mut fixture, 2), (0, 0, NEVER));
+    assert_eq!(poll_retry(&mut fixture, 2), (0, 0, NEVER));
 
     let soon = Time::from_millis(10_000) + quarter;
-    assert_eq!(tend(&mut fixture, 0), (1, 1, soon));
+    assert_eq!(poll_retry(&mut fixture, 0), (1, 1, soon));
 
     fixture.gossip.links[0].acknowledge(0, fixture.gossip.log.head());
     assert_eq!(
-        tend(&mut fixture, 0),
+        poll_retry(&mut fixture, 0),
         (0, 1, NEVER),
         "nothing is open any more"
     );
 }
 
 #[test]
-fn a_digest_is_a_request_to_all_but_neighbours() {
+fn a_digest_counts_as_a_failure_except_for_neighbours() {
     let mut fixture = Fixture::with_defaults(3, 1);
     for (peer, failures) in [(0, 0), (2, 1)] {
         let ((), effects) = fixture.act(|gossip, cx| gossip.send_digest(cx, peer));
         assert_eq!(
-            (messages(&effects), fixture.gossip.links[peer].failures),
+            (count_sends(&effects), fixture.gossip.links[peer].failures),
             (1, failures)
         );
     }
 }
 
 #[test]
-fn a_receipt_waits_for_a_message_that_it_can_ride_on() {
+fn a_receipt_is_delayed_so_that_it_can_be_piggybacked() {
     let mut fixture = Fixture::with_defaults(2, 0);
     fixture.act(Gossip::settle);
     fixture.now = Time::from_millis(500);
@@ -376,7 +380,7 @@ fn a_receipt_waits_for_a_message_that_it_can_ride_on() {
         matches!(effects[..], [Effect::SetTimer { timer: Timer::Retry(1), after: span }] if span == after)
     );
     fixture.now = fixture.now + after;
-    assert_eq!(messages(&fixture.act(Gossip::settle).1), 1);
+    assert_eq!(count_sends(&fixture.act(Gossip::settle).1), 1);
 }
 
 #[test]
@@ -407,7 +411,7 @@ fn deltas_are_not_sent_back_to_their_sender() {
         new_part
     });
 
-    assert_eq!((new_part, messages(&effects)), (Some(state), 0));
+    assert_eq!((new_part, count_sends(&effects)), (Some(state), 0));
     assert_eq!(
         fixture.gossip.links[1].acked(),
         fixture.gossip.log.head(),
@@ -416,7 +420,7 @@ fn deltas_are_not_sent_back_to_their_sender() {
 }
 
 /// The answer to a digest that differs: the changes that this peer seems to lack, with `pull`.
-fn pulled(known: &Elements) -> PeerMessage {
+fn pull_message(known: &Elements) -> PeerMessage {
     PeerMessage::GossipDelta {
         boot: 1,
         base: 0,
@@ -428,7 +432,7 @@ fn pulled(known: &Elements) -> PeerMessage {
 }
 
 #[test]
-fn who_asks_for_what_it_lacks_is_answered_at_once_with_just_that() {
+fn a_pull_is_answered_at_once_with_only_the_missing_changes() {
     let elements = |all: &[i64]| {
         all.iter()
             .map(|element| Value::from(*element))
@@ -438,11 +442,11 @@ fn who_asks_for_what_it_lacks_is_answered_at_once_with_just_that() {
     let mut fixture = Fixture::with_defaults(2, 0);
     fixture.add(1);
     fixture.add(2);
-    let asker = NodeId::new("n1");
+    let peer = NodeId::new("n1");
 
     let mut answers = |known: &[i64]| {
         let (_, effects) =
-            fixture.act(|gossip, cx| gossip.peer(cx, &asker, pulled(&elements(known))));
+            fixture.act(|gossip, cx| gossip.peer(cx, &peer, pull_message(&elements(known))));
         let answer = |effect| match effect {
             Effect::Send {
                 message:

@@ -1,4 +1,4 @@
-//! The parts of gossip messages.
+//! The payloads of gossip messages (states and receipts), and the trait for types that can be gossiped.
 
 use std::fmt;
 use std::sync::Arc;
@@ -103,7 +103,7 @@ replicated! {
 }
 
 impl fmt::Display for GossipState {
-    /// Writes one short line: the names of a few elements, or the number of many.
+    /// Writes one short line for traces. Large states are shown only by their number of elements.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Counter(counter) => match counter.iter().next() {
@@ -145,7 +145,7 @@ impl fmt::Display for GossipState {
     }
 }
 
-/// Lists up to three elements by name, and more by their number.
+/// Lists the items if there are at most three, and otherwise gives their number.
 fn summarize<T: fmt::Display>(items: impl Iterator<Item = T>) -> String {
     let items: Vec<T> = items.collect();
     if items.len() > 3 {
@@ -163,7 +163,7 @@ fn shortened(text: &str) -> String {
     }
 }
 
-/// The number of changes that a state marks as removed.
+/// Displays the number of changes that a state marks as removed, or nothing if there are none.
 struct RemovedCount<'a, S: quipu_crdt::DotStore>(&'a Causal<S>);
 
 impl<S: quipu_crdt::DotStore> fmt::Display for RemovedCount<'_, S> {

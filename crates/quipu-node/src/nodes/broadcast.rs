@@ -9,13 +9,14 @@ use crate::{Cx, Event, Node, Reply, Request};
 /// # Topology
 /// By default the node ignores the topology that clients give. Every node can reach every other, and a star needs fewer
 /// hops. The usual grid of 25 nodes needs up to 8 hops, so with a latency of 100 ms per link some messages take 800 ms.
-/// A star needs 2 hops, and its hub combines all messages of a flush span into one per node. With
+/// A star needs 2 hops, and its hub combines all messages of a flush interval into one per node. With
 /// [`crate::Overlay::Given`], the node pushes only to the given neighbours. Anti-entropy still reaches all nodes.
 ///
 /// # Latency and messages
-/// With constant latency L and flush span F, a message reaches all nodes at most 2 L + 2 F after its acknowledgement,
-/// and usually after 2 L + F / 2. With n nodes, the hub sends at most n - 1 messages per F, whatever the load. Receipts
-/// add about as many if F is long. They add far fewer if F is short, because one receipt covers 250 ms.
+/// With constant latency L and flush interval F, a message reaches all nodes at most 2 L + 2 F after its
+/// acknowledgement, and usually after 2 L + F / 2. With n nodes, the hub sends at most n - 1 messages per F, whatever
+/// the load. Receipts add about as many if F is long. They add far fewer if F is short, because one receipt covers
+/// 250 ms.
 #[derive(Debug)]
 pub struct Broadcast {
     messages: Elements,

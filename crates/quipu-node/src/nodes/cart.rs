@@ -12,14 +12,15 @@ use crate::{Cx, Event, Node, Reply, Request};
 /// A cart that every node can fill, change and empty, even in a partition: a [`Cart`] spread by [`crate::Gossip`].
 ///
 /// Additions add up. Setting a quantity, removing a product and checking out remove only what this node has seen in the
-/// cart. Replies name the additions and settings that were made and removed. Acknowledged changes are durable.
+/// cart. Replies list the ids of the changes that were made and removed. Acknowledged changes are durable.
 ///
 /// *Without [`Safeguard::Additions`]*, a node adds by reading the quantity and setting a larger one. One of two
 /// concurrent additions is lost.
 #[derive(Debug)]
 pub struct CartNode {
     cart: Replica<Causal<Cart<Arc<str>>>>,
-    additions: bool,
+    /// False without [`Safeguard::Additions`].
+    has_separate_additions: bool,
 }
 
 impl CartNode {
@@ -27,11 +28,11 @@ impl CartNode {
     pub fn new(settings: &Settings) -> Self {
         Self {
             cart: Replica::new(settings, Records::Own),
-            additions: settings.has(Safeguard::Additions),
+            has_separate_additions: settings.has(Safeguard::Additions),
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
         let changed = match request {
             Request::AddItem { product, quantity } => self.add(cx, product, quantity),
             Request::SetQuantity { product, quantity } => {
@@ -62,7 +63,7 @@ impl CartNode {
         product: Arc<str>,
         quantity: u64,
     ) -> Result<Reply, RequestError> {
-        if !self.additions {
+        if !self.has_separate_additions {
             // The bug that the safeguard prevents: read, add, write.
             let seen = self.cart.state().quantity(&product);
             let sum = u64::try_from(seen)
@@ -77,6 +78,7 @@ impl CartNode {
         })
     }
 
+    /// Sets the quantity of a product. `kind` is the request type that the reply reports.
     fn set(
         &mut self,
         cx: &mut Cx<'_>,
@@ -90,6 +92,7 @@ impl CartNode {
         })
     }
 
+    /// Applies and persists a change, and returns the reply that lists the dots that it added and removed.
     fn change(
         &mut self,
         cx: &mut Cx<'_>,
@@ -111,6 +114,7 @@ impl CartNode {
 #[derive(Clone, Copy)]
 enum RequestError {
     Cart(CartError),
+    /// The quantity does not fit into 32 bits.
     TooMany(u64),
 }
 
@@ -138,7 +142,7 @@ impl Node for CartNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, request);
+                let reply = self.on_request(cx, request);
                 cx.reply(from, reply);
             }
             other => self.cart.step(cx, other),

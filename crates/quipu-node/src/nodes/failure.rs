@@ -1,12 +1,12 @@
-//! Errors of operations on a stored counter, and the replies for them.
+//! Failures of requests that a node serves from a key-value store, and reads with retries.
 //!
-//! They distinguish operations that did not happen from those that may have happened.
+//! A [`Failure`] distinguishes operations that did not happen from those that may have happened.
 
 use std::sync::Arc;
 
 use crate::{ErrorKind, Kv, KvError, Reply, Value};
 
-/// The reason why an operation on a stored counter has no result.
+/// The reason why a request that uses a store has no result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The operation did not happen and never will.
@@ -18,19 +18,19 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// A failure before anything was changed.
+    /// Converts an error that occurred before anything was changed. The failure is definite.
     pub(super) fn before_change(error: KvError) -> Self {
-        Self::after(error, false)
+        Self::new(error, false)
     }
 
-    /// A failure of the single RPC that makes the change.
+    /// Converts the error of the only RPC that makes the change. The failure is definite if the error is.
     pub(super) fn of_change(error: KvError) -> Self {
         let indeterminate = !error.is_definite();
-        Self::after(error, indeterminate)
+        Self::new(error, indeterminate)
     }
 
-    /// A failure at any point of an operation. `indeterminate` is true if a change may already have been made.
-    pub(super) fn after(error: KvError, indeterminate: bool) -> Self {
+    /// Converts an error. The failure is indefinite if `indeterminate` is true, whatever the error.
+    pub(super) fn new(error: KvError, indeterminate: bool) -> Self {
         let text = match error {
             KvError::Refused(text) | KvError::Unknown(text) | KvError::Malformed(text) => text,
             other => other.text().into(),
@@ -43,7 +43,7 @@ impl Failure {
     }
 
     /// Converts the failure for a read. A read changes nothing, so an unknown outcome becomes a definite failure.
-    pub(super) fn of_read(self) -> Self {
+    pub(super) fn into_definite(self) -> Self {
         match self {
             Self::Unknown(text) => Self::NotDone(text),
             other => other,

@@ -1,4 +1,4 @@
-//! The built-in nodes by name.
+//! The built-in nodes of the first release, by name. [`BuiltIn`](super::BuiltIn) lists all nodes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -24,7 +24,7 @@ use super::unique_ids::UniqueIds;
 use super::{logs, registers, transactions};
 use crate::{Node, Service};
 
-/// A built-in node, by name.
+/// A built-in node of the first release, by name. [`BuiltIn`](super::BuiltIn) also has the later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NodeKind {
     /// [`Echo`]
@@ -86,7 +86,7 @@ pub enum NodeKind {
 const COUNTERS: &[&str] = &["g-counter", "pn-counter"];
 
 impl NodeKind {
-    /// All built-in nodes. The counters are listed from the most naive to the most robust.
+    /// All variants. The counters are listed from the most naive to the most robust.
     pub const ALL: [Self; 27] = [
         Self::Echo,
         Self::UniqueIds,

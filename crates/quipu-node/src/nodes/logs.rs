@@ -1,11 +1,10 @@
 //! `kafka` and `lossy-kafka`: logs in the linearizable store.
 //!
 //! A log is a list under one key. A send swaps the list for one with a further message, whose index is its offset. So
-//! offsets have no gaps, and no poll shows a message before those that precede it. Committed offsets have keys of their
-//! own, and only grow.
+//! offsets have no gaps, and a poll never skips a message. Committed offsets have keys of their own, and only grow.
 //!
 //! If the answer to a swap is lost, the swap may have succeeded, or may still do so. Each message has a random tag, so
-//! the node reads the list again and finds out. A message is therefore never sent twice.
+//! the node reads the list again and looks for the tag. A message is therefore never appended twice.
 //!
 //! Each send and each poll transfers a whole log. This suits logs of some hundred messages.
 //!
@@ -57,9 +56,11 @@ pub fn logs(settings: &Settings, swaps: bool) -> impl Node + use<> {
     })
 }
 
+/// The log operations of one request.
 struct Store {
     kv: KvClient,
     attempts: u32,
+    /// True for compare-and-swap, false for plain writes.
     swaps: bool,
 }
 
@@ -81,6 +82,7 @@ impl Store {
         self.change(&log_key(key), append).await
     }
 
+    /// Reads each log from its offset on. Fails only if all reads fail.
     async fn poll(&self, offsets: &LogOffsets) -> Result<LogMessages, Failure> {
         let read = offsets.iter().map(|(key, from)| async move {
             let stored = self.read(&log_key(key)).await?;
@@ -110,15 +112,16 @@ impl Store {
             .collect())
     }
 
+    /// Raises the committed offset of each log. Failures are indefinite, because some offsets may have been stored.
     async fn commit(&self, offsets: &LogOffsets) -> Result<(), Failure> {
         let commit = offsets.iter().map(|(key, offset)| async move {
-            let grow = |stored: Option<&Value>| {
+            let raise = |stored: Option<&Value>| {
                 let is_higher = stored
                     .and_then(Value::as_int)
                     .is_none_or(|known| known < i128::from(*offset));
                 (is_higher.then(|| (*offset).into()), ())
             };
-            self.change(&commit_key(key), grow).await
+            self.change(&commit_key(key), raise).await
         });
 
         let committed: Result<(), Failure> = all(commit).await.into_iter().collect();
@@ -129,6 +132,7 @@ impl Store {
         })
     }
 
+    /// Reads the committed offsets. Logs without one are left out.
     async fn committed(&self, keys: &[Arc<str>]) -> Result<LogOffsets, Failure> {
         let read = keys.iter().map(|key| async move {
             let stored = self.read(&commit_key(key)).await?;
@@ -152,8 +156,8 @@ impl Store {
             .map_err(Failure::before_change)
     }
 
-    /// Changes the value under `key`. `next` returns the new value and the result. It returns no new value if the
-    /// stored one already contains the change.
+    /// Runs a read-modify-write loop on `key`. Given the stored value, `next` returns the value to store and the result
+    /// to return. It returns no value to store if the stored one already contains the change.
     async fn change<T: Send>(
         &self,
         key: &str,
@@ -164,7 +168,7 @@ impl Store {
 
         for _ in 0..self.attempts {
             let stored = read_with_retries(&self.kv, key, self.attempts).await;
-            let stored = stored.map_err(|error| Failure::after(error, indeterminate))?;
+            let stored = stored.map_err(|error| Failure::new(error, indeterminate))?;
             let (value, result) = next(stored.as_ref());
             let Some(value) = value else {
                 return Ok(result);
@@ -182,13 +186,13 @@ impl Store {
                 Ok(()) => return Ok(result),
                 Err(KvError::PreconditionFailed | KvError::KeyDoesNotExist) => {}
                 Err(error) if error.is_definite() => {
-                    return Err(Failure::after(error, indeterminate));
+                    return Err(Failure::new(error, indeterminate));
                 }
                 Err(_) => indeterminate = true,
             }
         }
 
-        Err(Failure::after(KvError::PreconditionFailed, indeterminate))
+        Err(Failure::new(KvError::PreconditionFailed, indeterminate))
     }
 }
 

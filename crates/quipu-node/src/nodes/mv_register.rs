@@ -18,11 +18,12 @@ use crate::{Cx, Event, Node, Reply, Request, Value};
 /// can replace values that nobody has read.
 ///
 /// *Without [`Safeguard::Siblings`]*, a write replaces all values that the node has, whatever its context. A value that
-/// arrived after the read is lost, and nobody has ever seen it.
+/// arrived after the read is lost, although no client has read it.
 #[derive(Debug)]
 pub struct MvRegisterNode {
     register: Replica<Causal<MvRegister<Value>>>,
-    siblings: bool,
+    /// False without [`Safeguard::Siblings`].
+    uses_read_context: bool,
 }
 
 impl MvRegisterNode {
@@ -30,17 +31,17 @@ impl MvRegisterNode {
     pub fn new(settings: &Settings) -> Self {
         Self {
             register: Replica::new(settings, Records::Own),
-            siblings: settings.has(Safeguard::Siblings),
+            uses_read_context: settings.has(Safeguard::Siblings),
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
         match request {
             Request::Write {
                 value,
                 context: Some(context),
-            } => match from_value(&context) {
-                Some(read) if self.siblings => self.write(cx, Some(&read), value),
+            } => match decode_context(&context) {
+                Some(read) if self.uses_read_context => self.write(cx, Some(&read), value),
                 Some(_) => self.write(cx, None, value),
                 None => Reply::error(
                     ErrorKind::Malformed,
@@ -55,13 +56,14 @@ impl MvRegisterNode {
                 let register = self.register.state();
                 Reply::Siblings {
                     values: register.value().into_iter().cloned().collect(),
-                    context: to_value(register.read_context().dots()),
+                    context: encode_context(register.read_context().dots()),
                 }
             }
             other => Reply::not_served(&other),
         }
     }
 
+    /// Writes a value. It replaces the values that `read` covers or, without `read`, all values of this node.
     fn write(&mut self, cx: &mut Cx<'_>, read: Option<&ReadContext>, value: Value) -> Reply {
         let written = self.register.change(cx, |register, me| match read {
             Some(read) => register.write_over(me, read, value),
@@ -78,7 +80,7 @@ impl Node for MvRegisterNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, request);
+                let reply = self.on_request(cx, request);
                 cx.reply(from, reply);
             }
             other => self.register.step(cx, other),
@@ -88,7 +90,7 @@ impl Node for MvRegisterNode {
 }
 
 /// Converts a context for clients: `{"n0@1f": [3, 5]}`. A read returns only a few writes, so each is listed.
-fn to_value(context: &CausalContext) -> Value {
+fn encode_context(context: &CausalContext) -> Value {
     let mut writes: Vec<(String, Vec<Value>)> = Vec::new();
     for dot in context.dots() {
         let replica = dot.replica.to_string();
@@ -106,8 +108,8 @@ fn to_value(context: &CausalContext) -> Value {
     )
 }
 
-/// Parses the context of a request. Returns `None` if it does not have the form that [`to_value`] creates.
-fn from_value(context: &Value) -> Option<ReadContext> {
+/// Parses the context of a request. Returns `None` if it does not have the form that [`encode_context`] creates.
+fn decode_context(context: &Value) -> Option<ReadContext> {
     let Value::Map(replicas) = context else {
         return None;
     };

@@ -11,8 +11,8 @@ use crate::{Cx, Event, Node, PeerMessage, Reply, Request, Value};
 /// A set with removal that every node answers from its own state, even in a partition: an [`OrSet`] spread by
 /// [`crate::Gossip`].
 ///
-/// A remove affects only the adds that this node has seen, so a concurrent add survives. Replies name the adds that
-/// were made and those that were replaced or removed. Acknowledged changes are durable.
+/// A remove affects only the adds that this node has seen, so a concurrent add survives. Replies list the ids of the
+/// adds that were made and those that were replaced or removed. Acknowledged changes are durable.
 ///
 /// *Without [`Safeguard::Context`]*, a node takes only the elements from a peer's message and ignores its removals,
 /// like a plain union of sets. Elements that were removed elsewhere stay in its set.
@@ -31,7 +31,7 @@ impl OrSetNode {
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
         match request {
             Request::AddElement(element) => self.change(cx, ChangeKind::Add, element),
             Request::RemoveElement(element) => self.change(cx, ChangeKind::Remove, element),
@@ -58,7 +58,7 @@ impl Node for OrSetNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, request);
+                let reply = self.on_request(cx, request);
                 cx.reply(from, reply);
             }
             Event::Peer { from, message } if !self.applies_removals => {

@@ -37,22 +37,23 @@ pub struct OwnedLogs {
     entries: Replica<GSet<Value>>,
     /// The same messages by log and offset.
     logs: BTreeMap<Arc<str>, BTreeMap<u64, Value>>,
-    /// The offsets of the messages by boot number and count.
+    /// The offsets of the messages by [`Entry::id`], to detect duplicates.
     offsets_by_id: BTreeMap<(u64, u64), u64>,
     committed: LogOffsets,
     /// True if commits are entries too, each a pair of log and offset.
     shares_commits: bool,
-    /// The clients that wait until their message is in its log, by count.
+    /// The client, log and message of each send that is not in its log yet, by sequence number.
     waiting: BTreeMap<u64, (ReplyTo, Arc<str>, Value)>,
-    /// The number of messages that clients have sent to this incarnation.
+    /// The number of messages that clients have sent to this incarnation. It is the sequence number of the latest one.
     count: u64,
 }
 
-/// A message in a log, with the boot number and count under which the owner received it.
+/// A message in a log.
 struct Entry {
     key: Arc<str>,
     offset: u64,
     message: Value,
+    /// The boot number of the node that the client asked, and the sequence number of the message there.
     id: (u64, u64),
 }
 
@@ -79,7 +80,7 @@ impl OwnedLogs {
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: LogRequest) {
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: LogRequest) {
         let reply = match request {
             LogRequest::Send { key, message } => {
                 self.count += 1;
@@ -143,7 +144,8 @@ impl OwnedLogs {
         polled
     }
 
-    /// Sends a client's message to the owner of its log, or appends it if that is this node.
+    /// Sends the waiting message number `count` to the owner of its log and schedules a resend, or appends it if this
+    /// node is the owner. Answers with a timeout instead if the request has no time left.
     fn forward(&mut self, cx: &mut Cx<'_>, count: u64) {
         let Some((from, key, content)) = self.waiting.get(&count) else {
             return;
@@ -182,7 +184,8 @@ impl OwnedLogs {
         }
     }
 
-    /// Appends a message to a log of this node, unless it is there already.
+    /// Appends a message to a log and persists it. Does nothing if the message is a duplicate or this node is not the
+    /// owner.
     fn append(&mut self, cx: &mut Cx<'_>, key: Arc<str>, message: Value, id: (u64, u64)) {
         if self.offsets_by_id.contains_key(&id) || owner(cx.nodes(), &key) != cx.me() {
             return;
@@ -242,7 +245,7 @@ impl Node for OwnedLogs {
             Event::Request {
                 from,
                 request: Request::Log(request),
-            } => self.request(cx, from, request),
+            } => self.on_request(cx, from, request),
             Event::Request { from, request } => cx.reply(from, Reply::not_served(&request)),
             Event::Peer {
                 message:
@@ -257,7 +260,7 @@ impl Node for OwnedLogs {
                 self.append(cx, key, content, (boot, count));
             }
             Event::Peer { from, message } => {
-                if let Some(delta) = self.entries.peer(cx, &from, message) {
+                if let Some(delta) = self.entries.on_peer_message(cx, &from, message) {
                     self.apply_delta(cx, &delta);
                 }
             }
@@ -273,7 +276,7 @@ impl Node for OwnedLogs {
     }
 }
 
-/// The only node that appends to a log.
+/// Returns the owner of a log, chosen by a hash of its key.
 fn owner<'a>(nodes: &'a [NodeId], key: &str) -> &'a NodeId {
     // With `usize`, WebAssembly would choose other owners than a 64-bit machine.
     let hash = key.bytes().fold(0_u64, |hash, byte| {

@@ -21,8 +21,7 @@ pub struct Call {
 
 /// Runs `handler` once per request, all requests concurrently, and replies with its result.
 ///
-/// This is the simplest way to write a stateless node on top of a key-value service. The handler keeps no state between
-/// requests.
+/// This is the simplest way to write a stateless node on top of a key-value service.
 pub struct PerRequest<H> {
     handler: H,
     coroutines: Coroutines<(ReplyTo, Reply)>,

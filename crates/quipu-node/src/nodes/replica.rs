@@ -1,4 +1,4 @@
-//! The shared part of the nodes with causal types: a gossiped state whose changes are durable before they are visible.
+//! The shared part of the nodes that gossip a durable state. A local change is durable before clients or peers see it.
 
 use quipu_crdt::{Causal, CausalContext, DotStore, Lattice, NodeName, ReplicaId};
 use serde::Serialize;
@@ -24,12 +24,12 @@ use crate::{Cx, Event, NodeId, PeerMessage};
 pub(super) struct Replica<S> {
     gossip: Gossip<S>,
     id: ReplicaId,
-    earlier: Vec<ReplicaId>,
+    earlier_incarnations: Vec<ReplicaId>,
     records: Records,
     /// The changes received from peers since the last record. Used only with [`Records::WithDependencies`].
     unrecorded: Vec<S>,
     /// False without [`Safeguard::Incarnation`].
-    incarnations: bool,
+    uses_incarnations: bool,
 }
 
 /// The contents of the records.
@@ -47,10 +47,10 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
             gossip: Gossip::new(settings.gossip),
             // The boot number is known from `Event::Start` on, which comes first.
             id: ReplicaId::new(NodeName::new(""), 0),
-            earlier: Vec::new(),
+            earlier_incarnations: Vec::new(),
             records,
             unrecorded: Vec::new(),
-            incarnations: settings.has(Safeguard::Incarnation),
+            uses_incarnations: settings.has(Safeguard::Incarnation),
         }
     }
 
@@ -66,7 +66,7 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
 
     /// The earlier incarnations of this node. All their changes have been recovered.
     pub(super) fn earlier_incarnations(&self) -> &[ReplicaId] {
-        &self.earlier
+        &self.earlier_incarnations
     }
 
     /// Changes the state, makes the change durable, and returns its delta. `change` returns the delta of the change. If
@@ -77,28 +77,28 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
         change: impl FnOnce(&mut S, ReplicaId) -> Result<S, E>,
     ) -> Result<S, E> {
         let id = self.id;
-        let mut made = S::default();
+        let mut delta = S::default();
         self.gossip.update(|state| {
-            made = change(state, id)?;
-            Ok(made.clone())
+            delta = change(state, id)?;
+            Ok(delta.clone())
         })?;
 
-        if self.incarnations && !made.is_bottom() {
+        if self.uses_incarnations && !delta.is_bottom() {
             cx.persist(encode(
                 id.incarnation,
-                self.unrecorded.iter().chain([&made]),
+                self.unrecorded.iter().chain([&delta]),
             ));
             self.unrecorded.clear();
         }
-        Ok(made)
+        Ok(delta)
     }
 
-    /// Passes an event to gossip. Requests are ignored.
+    /// Handles the start, a timer or a message of a peer. Other events are ignored.
     pub(super) fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { recovered } => self.start(cx, &recovered),
             Event::Peer { from, message } => {
-                self.peer(cx, &from, message);
+                self.on_peer_message(cx, &from, message);
             }
             Event::Timer(timer) => self.gossip.timer(timer),
             Event::Request { .. } | Event::Answer { .. } | Event::Durable { .. } => {}
@@ -106,7 +106,7 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
     }
 
     /// Passes a peer's message to gossip, and returns the part that was new, if any.
-    pub(super) fn peer(
+    pub(super) fn on_peer_message(
         &mut self,
         cx: &mut Cx<'_>,
         from: &NodeId,
@@ -127,16 +127,17 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
         self.gossip.settle(cx);
     }
 
+    /// Takes this incarnation's replica id, recovers the state from the records, and starts gossip.
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
         let node = NodeName::new(cx.me().as_str());
-        self.id = ReplicaId::new(node, if self.incarnations { cx.boot() } else { 0 });
+        self.id = ReplicaId::new(node, if self.uses_incarnations { cx.boot() } else { 0 });
 
         let mut state = S::default();
         for (incarnation, record) in recovered.iter().filter_map(decode::<S>) {
             state.join(&record);
             let replica = ReplicaId::new(node, incarnation);
-            if replica != self.id && !self.earlier.contains(&replica) {
-                self.earlier.push(replica);
+            if replica != self.id && !self.earlier_incarnations.contains(&replica) {
+                self.earlier_incarnations.push(replica);
             }
         }
 
@@ -182,14 +183,14 @@ fn decode<S: Lattice + DeserializeOwned>(record: &Record) -> Option<(u64, S)> {
     Some((incarnation, state))
 }
 
-/// Lists the changes that a delta makes and removes, by name.
+/// Lists the dots that a delta adds and removes, for the reply to a client.
 pub(super) fn change_of<S: DotStore>(kind: ChangeKind, delta: &Causal<S>) -> Change {
     let names = |dots: &CausalContext| dots.dots().map(|dot| dot.to_string().into()).collect();
-    let made = delta.store().dots();
-    let removed = delta.context().difference(&made);
+    let added = delta.store().dots();
+    let removed = delta.context().difference(&added);
     Change {
         kind,
-        added: names(&made),
+        added: names(&added),
         removed: names(&removed),
     }
 }

@@ -14,8 +14,8 @@ pub struct Settings {
     /// The longest wait for a service's answer. Default: 2.2 s, so that two attempts fit before the client's deadline.
     /// `chain` and `slots` use shorter timeouts once they know how long answers take. `versioned` always waits 0.5 s.
     pub question_timeout: Duration,
-    /// `lossy`, `cas`, `keys`, `locked`: the timeout of a client request, counted from its arrival. Default: 4 s, half
-    /// a second before [`crate::ReplyTo::deadline`].
+    /// The timeout of a client request, counted from its arrival. Default: 4 s, half a second before
+    /// [`crate::ReplyTo::deadline`]. `chain`, `slots` and `versioned` do not use it.
     pub answer_within: Duration,
     /// The maximum number of attempts of a retry loop, however much time is left. Default: 256, which is enough to
     /// catch up with a stale store that advances by only one change per request.
@@ -24,11 +24,12 @@ pub struct Settings {
     pub fence: Fence,
     /// `cas`: also retries when the answer to a compare-and-swap was lost, and so may add twice. Default: off.
     pub blind_retry: bool,
-    /// `locked`: the data carries the holder's token, and writes by older holders are refused. Default: on.
+    /// `locked`, `leader-lock`: writes carry a fencing token, and those of earlier lock holders are refused.
+    /// Default: on.
     pub fencing: bool,
-    /// `locked`: the time after which other nodes may break a lock. Default: 2 s.
+    /// `locked`, `leader-lock`: the time after which a lock may be taken from its holder. Default: 2 s.
     pub lease: Duration,
-    /// The part of a node to leave out, to show the problem that it solves. Default: none.
+    /// The safeguard to leave out, to show the problem that it solves. Default: none.
     pub without: Option<Remedy>,
     /// The settings of gossip, for all nodes that use it.
     pub gossip: GossipSettings,

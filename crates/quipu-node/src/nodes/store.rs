@@ -47,8 +47,11 @@ pub struct StoreNode {
     /// Number of frames that were passed to the disk.
     persisted: usize,
     peers: Vec<RemoteNode>,
+    /// The number of the scheduled round. Timers with another number are stale.
     rounds: u64,
     is_flush_scheduled: bool,
+    /// True without [`Safeguard::Incarnation`](super::Safeguard::Incarnation): nothing is persisted, and every start is
+    /// incarnation 0.
     lacks_incarnation: bool,
 }
 
@@ -93,18 +96,18 @@ impl StoreNode {
         };
         self.peers = cx.peers().map(other).collect();
 
-        self.record(cx);
-        self.send(cx, true);
-        self.next_round(cx);
+        self.commit(cx);
+        self.send_to_peers(cx, true);
+        self.schedule_round(cx);
     }
 
-    fn next_round(&mut self, cx: &mut Cx<'_>) {
+    fn schedule_round(&mut self, cx: &mut Cx<'_>) {
         self.rounds += 1;
         cx.set_timer(ROUND, Timer::Round(self.rounds));
     }
 
-    /// Executes a command.
-    fn call(&mut self, args: &[&[u8]]) -> Answer {
+    /// Executes a Redis command at the site, and returns its reply.
+    fn execute(&mut self, args: &[&[u8]]) -> Answer {
         let mut replies = Replies::default();
         self.site.execute(Database::STORED, args, &mut replies);
         replies.take().pop().unwrap_or(Answer::Null)
@@ -113,11 +116,11 @@ impl StoreNode {
     fn serve(&mut self, request: &Request) -> Reply {
         match request {
             Request::Read => match self.serves {
-                Serves::Counter => self.sum(),
-                Serves::Set => self.members(),
+                Serves::Counter => self.read_counter(),
+                Serves::Set => self.read_members(),
             },
             Request::Add(delta) if self.serves == Serves::Counter => {
-                match self.call(&[b"INCRBY", COUNTER, delta.to_string().as_bytes()]) {
+                match self.execute(&[b"INCRBY", COUNTER, delta.to_string().as_bytes()]) {
                     Answer::Error(text) => Reply::error(ErrorKind::Abort, text),
                     _ => Reply::AddOk,
                 }
@@ -133,7 +136,7 @@ impl StoreNode {
         }
     }
 
-    /// Adds or removes a member. The reply names the additions that were made and removed.
+    /// Adds or removes a member. The reply lists the dots of the member after and before the command.
     fn change_member(&mut self, kind: ChangeKind, element: &Value) -> Reply {
         let Ok(member) = postcard::to_allocvec(element) else {
             return Reply::error(ErrorKind::Malformed, "this element cannot be stored");
@@ -153,7 +156,7 @@ impl StoreNode {
         } else {
             b"SREM"
         };
-        self.call(&[command, SET, &member]);
+        self.execute(&[command, SET, &member]);
 
         Reply::Changed(Change {
             kind,
@@ -162,8 +165,8 @@ impl StoreNode {
         })
     }
 
-    fn members(&mut self) -> Reply {
-        let Answer::Array(members) = self.call(&[b"SMEMBERS", SET]) else {
+    fn read_members(&mut self) -> Reply {
+        let Answer::Array(members) = self.execute(&[b"SMEMBERS", SET]) else {
             return Reply::Elements([].into());
         };
         let element = |member: &Answer| match member {
@@ -173,8 +176,8 @@ impl StoreNode {
         Reply::Elements(members.iter().filter_map(element).collect())
     }
 
-    fn sum(&mut self) -> Reply {
-        let Answer::Bulk(sum) = self.call(&[b"GET", COUNTER]) else {
+    fn read_counter(&mut self) -> Reply {
+        let Answer::Bulk(sum) = self.execute(&[b"GET", COUNTER]) else {
             return Reply::Counter(0);
         };
         match std::str::from_utf8(&sum)
@@ -186,19 +189,19 @@ impl StoreNode {
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
         let reply = self.serve(request);
-        self.record(cx);
+        self.commit(cx);
         cx.reply(from, reply);
     }
 
     /// Appends this node's changes to the WAL and makes them durable.
-    fn record(&mut self, cx: &mut Cx<'_>) {
+    fn commit(&mut self, cx: &mut Cx<'_>) {
         self.site.commit(&mut self.wal, clocks(cx));
         self.persist(cx);
     }
 
-    /// Makes new frames of the WAL durable, and soon offers them to the other nodes.
+    /// Persists the new frames of the WAL, and schedules a flush that sends them to the peers.
     fn persist(&mut self, cx: &mut Cx<'_>) {
         let new = &self.wal.frames[self.persisted..];
         if new.is_empty() {
@@ -218,7 +221,7 @@ impl StoreNode {
         }
     }
 
-    /// Passes an event to the site, and returns the messages that it sends.
+    /// Passes an input to the site, persists any new frames, and returns the messages that the site sends.
     fn step_site(&mut self, cx: &mut Cx<'_>, input: Input<'_>) -> Vec<Vec<u8>> {
         let mut effects = Vec::new();
         self.site
@@ -235,10 +238,10 @@ impl StoreNode {
 
     /// Sends every peer the frames that it lacks, and in each round also a heartbeat. Every message includes the site's
     /// handshake, because any message can be the first that arrives.
-    fn send(&mut self, cx: &mut Cx<'_>, is_round: bool) {
+    fn send_to_peers(&mut self, cx: &mut Cx<'_>, is_round: bool) {
         let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));
-        for at in 0..self.peers.len() {
-            let name = self.peers[at].name;
+        for index in 0..self.peers.len() {
+            let name = self.peers[index].name;
             let messages = self.step_site(cx, Input::Writable(name, MAX_MESSAGE_BYTES));
             if is_round || !self.site.peer(name).is_none_or(Peer::is_idle) {
                 let messages = messages
@@ -249,11 +252,13 @@ impl StoreNode {
                     ("hello", hello.clone()),
                     ("messages", Value::List(messages)),
                 ]);
-                cx.send(&self.peers[at].id, PeerMessage::Custom { content });
+                cx.send(&self.peers[index].id, PeerMessage::Custom { content });
             }
         }
     }
 
+    /// Passes a peer's messages to the site, after linking to the peer if it is new or has restarted. Malformed content
+    /// is ignored.
     fn receive(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
         let hello = content
             .get("hello")
@@ -262,7 +267,7 @@ impl StoreNode {
         let hello = hello.and_then(|hello| Hello::decode(&hello).ok());
 
         let (Some(hello), Some(other)) =
-            (hello, self.peers.iter_mut().find(|other| other.id == *from))
+            (hello, self.peers.iter_mut().find(|peer| peer.id == *from))
         else {
             return;
         };
@@ -321,7 +326,7 @@ impl Node for StoreNode {
         self.site.set_trusted_time(clocks(cx).wall);
         match event {
             Event::Start { recovered } => self.start(cx, recovered),
-            Event::Request { from, request } => self.request(cx, from, &request),
+            Event::Request { from, request } => self.on_request(cx, from, &request),
             Event::Peer {
                 from,
                 message: PeerMessage::Custom { content },
@@ -330,19 +335,20 @@ impl Node for StoreNode {
             }
             Event::Timer(Timer::Flush(_)) => {
                 self.is_flush_scheduled = false;
-                self.send(cx, false);
+                self.send_to_peers(cx, false);
             }
             Event::Timer(Timer::Round(round)) if round == self.rounds => {
                 self.step_site(cx, Input::Tick);
-                self.record(cx);
-                self.send(cx, true);
-                self.next_round(cx);
+                self.commit(cx);
+                self.send_to_peers(cx, true);
+                self.schedule_round(cx);
             }
             _ => {}
         }
     }
 }
 
+/// The site's wall clock and monotonic clock. Both are the runtime's time in milliseconds.
 fn clocks(cx: &Cx<'_>) -> Now {
     let millis = u64::try_from(cx.now().since(Time::ZERO).as_millis()).unwrap_or(u64::MAX);
     Now {

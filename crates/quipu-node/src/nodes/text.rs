@@ -38,7 +38,7 @@ impl TextNode {
         )
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         let changed = match request {
             Request::Insert { position, text } => self.insert(cx, *position, text),
             Request::Delete { position, length } => self.delete(cx, *position, *length),
@@ -53,7 +53,7 @@ impl TextNode {
             state.insert(me, char_offset(position), text)
         })?;
         self.visible = None;
-        Ok(inserted(
+        Ok(insert_reply(
             self.visible().chars(),
             position,
             text.chars().count(),
@@ -65,7 +65,7 @@ impl TextNode {
         let range = char_offset(position)..char_offset(position.saturating_add(length));
         self.text.change(cx, |state, me| state.delete(me, range))?;
         self.visible = None;
-        Ok(deleted(visible.chars(), position, length))
+        Ok(delete_reply(visible.chars(), position, length))
     }
 }
 
@@ -73,11 +73,11 @@ impl Node for TextNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, &request);
+                let reply = self.on_request(cx, &request);
                 cx.reply(from, reply);
             }
             Event::Peer { from, message } => {
-                if self.text.peer(cx, &from, message).is_some() {
+                if self.text.on_peer_message(cx, &from, message).is_some() {
                     self.visible = None;
                 }
             }
@@ -88,21 +88,21 @@ impl Node for TextNode {
 }
 
 fn char_offset(position: u64) -> Offset {
-    Offset::Chars(count(position))
+    Offset::Chars(to_usize(position))
 }
 
 /// Converts a number of characters to `usize`, saturating. A saturated result is beyond the end of any text.
-pub(super) fn count(number: u64) -> usize {
+pub(super) fn to_usize(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
 /// Returns the reply to an insertion of `length` characters. `visible` is the text after the insertion.
-pub(super) fn inserted(
+pub(super) fn insert_reply(
     mut visible: impl Iterator<Item = char>,
     position: u64,
     length: usize,
 ) -> Reply {
-    let after = count(position)
+    let after = to_usize(position)
         .checked_sub(1)
         .and_then(|index| visible.by_ref().nth(index));
     Reply::Inserted {
@@ -112,8 +112,15 @@ pub(super) fn inserted(
 }
 
 /// Returns the reply to a deletion. `visible` is the text before the deletion.
-pub(super) fn deleted(visible: impl Iterator<Item = char>, position: u64, length: u64) -> Reply {
-    let text: String = visible.skip(count(position)).take(count(length)).collect();
+pub(super) fn delete_reply(
+    visible: impl Iterator<Item = char>,
+    position: u64,
+    length: u64,
+) -> Reply {
+    let text: String = visible
+        .skip(to_usize(position))
+        .take(to_usize(length))
+        .collect();
     Reply::Deleted(Arc::from(text))
 }
 

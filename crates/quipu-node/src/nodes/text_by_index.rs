@@ -10,7 +10,7 @@ use quipu_crdt::GSet;
 
 use super::replica::{Records, Replica};
 use super::settings::Settings;
-use super::text::{count, deleted, inserted};
+use super::text::{delete_reply, insert_reply, to_usize};
 use crate::message::ErrorKind;
 use crate::{Cx, Event, Node, Reply, Request, Value};
 
@@ -28,9 +28,10 @@ impl TextByIndex {
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         let visible = self.replay();
-        let (end, edit, insert) = match request {
+        // `end` is the last position that the edit refers to, and `edit` is the text to insert or the length to delete.
+        let (end, edit, inserted_text) = match request {
             Request::Insert { position, text } => {
                 (*position, Value::Text(text.clone()), Some(text))
             }
@@ -41,7 +42,7 @@ impl TextByIndex {
             other => return Reply::not_served(other),
         };
 
-        if count(end) > visible.len() {
+        if to_usize(end) > visible.len() {
             let text = format!("character {end} is beyond the end at {}", visible.len());
             return Reply::error(ErrorKind::PreconditionFailed, text);
         }
@@ -50,21 +51,21 @@ impl TextByIndex {
             return Reply::not_served(request);
         };
 
-        self.put(cx, *position, edit);
-        match insert {
-            Some(text) => inserted(self.replay().into_iter(), *position, text.chars().count()),
-            None => deleted(visible.into_iter(), *position, end - position),
+        self.add_edit(cx, *position, edit);
+        match inserted_text {
+            Some(text) => insert_reply(self.replay().into_iter(), *position, text.chars().count()),
+            None => delete_reply(visible.into_iter(), *position, end - position),
         }
     }
 
     /// Adds an edit as `[number, author, position, text or length]`. The set sorts edits by these fields.
-    fn put(&mut self, cx: &mut Cx<'_>, position: u64, edit: Value) {
+    fn add_edit(&mut self, cx: &mut Cx<'_>, position: u64, edit: Value) {
         let author = Value::from(self.edits.id().to_string().as_str());
         let number = self
             .edits
             .state()
             .iter()
-            .filter_map(number)
+            .filter_map(lamport_number)
             .max()
             .map_or(1, |last| last + 1);
         let entry = Value::List([Value::Int(number), author, Value::from(position), edit].into());
@@ -99,7 +100,7 @@ impl TextByIndex {
     }
 }
 
-fn number(edit: &Value) -> Option<i128> {
+fn lamport_number(edit: &Value) -> Option<i128> {
     match edit {
         Value::List(parts) => parts.first()?.as_int(),
         _ => None,
@@ -110,7 +111,7 @@ impl Node for TextByIndex {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, &request);
+                let reply = self.on_request(cx, &request);
                 cx.reply(from, reply);
             }
             other => self.edits.step(cx, other),

@@ -30,7 +30,7 @@ pub struct TransactionLog {
 const RECENT: Duration = Duration::from_millis(100);
 
 impl TransactionLog {
-    /// Creates registers without values.
+    /// Creates registers without values. With `checks_late`, the node is `dirty-txn`, which has late checks.
     pub fn new(settings: &Settings, checks_late: bool) -> Self {
         Self {
             log: Replica::new(settings, Records::Own),
@@ -52,7 +52,7 @@ impl TransactionLog {
         }
 
         let results = (0..operations.len())
-            .map(|index| self.result(operations, index))
+            .map(|index| self.with_result(operations, index))
             .collect();
         let writes: Vec<MicroOperation> = of_kind(MicroKind::Write).cloned().collect();
         let has_conflict =
@@ -75,7 +75,7 @@ impl TransactionLog {
     }
 
     /// Returns the operation at `index` with its result filled in. A read sees earlier writes of its own transaction.
-    fn result(&self, operations: &[MicroOperation], index: usize) -> MicroOperation {
+    fn with_result(&self, operations: &[MicroOperation], index: usize) -> MicroOperation {
         let operation = &operations[index];
         if operation.kind != MicroKind::Read {
             return operation.clone();
@@ -129,7 +129,7 @@ impl TransactionLog {
         })
     }
 
-    /// True if another node has just written the key.
+    /// Returns true if the last write of the key is by another replica and younger than [`RECENT`].
     fn is_contested(&self, cx: &Cx<'_>, key: &Value) -> bool {
         let Some(([at, _, replica, _], _)) = self.last_write(key) else {
             return false;

@@ -36,6 +36,8 @@ pub fn transactions(settings: &Settings, service: Service) -> impl Node + use<> 
     })
 }
 
+/// Reads the database, executes the operations on it, and swaps the result in if they include a write. Retries after a
+/// conflict, but not after a timeout of the swap.
 async fn transact<K: Kv>(
     kv: &K,
     operations: &[MicroOperation],
@@ -111,15 +113,15 @@ impl Database {
     /// Executes an operation, and returns it with its result.
     fn execute(&mut self, operation: &MicroOperation) -> MicroOperation {
         let MicroOperation { kind, key, value } = operation.clone();
-        let known = self.get(&key);
+        let current = self.get(&key);
         match kind {
             MicroKind::Read => {
-                let value = known.cloned().unwrap_or(Value::Null);
+                let value = current.cloned().unwrap_or(Value::Null);
                 return MicroOperation { kind, key, value };
             }
             MicroKind::Write => self.insert(key, value),
             MicroKind::Append => {
-                let elements = known
+                let elements = current
                     .and_then(Value::as_list)
                     .into_iter()
                     .flatten()

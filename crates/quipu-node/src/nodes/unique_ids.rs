@@ -16,7 +16,7 @@ impl Node for UniqueIds {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         if let Event::Request { from, request } = event {
             let reply = match request {
-                Request::Generate => Reply::Id(self.next(cx)),
+                Request::Generate => Reply::Id(self.next_id(cx)),
                 other => Reply::not_served(&other),
             };
             cx.reply(from, reply);
@@ -25,7 +25,7 @@ impl Node for UniqueIds {
 }
 
 impl UniqueIds {
-    fn next(&mut self, cx: &Cx<'_>) -> Value {
+    fn next_id(&mut self, cx: &Cx<'_>) -> Value {
         self.generated += 1;
         let mut id = format!("{}-", cx.me());
         push_base_36(&mut id, cx.boot());

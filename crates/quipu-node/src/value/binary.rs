@@ -52,6 +52,7 @@ impl<'de> DeserializeSeed<'de> for Nested {
     }
 }
 
+/// Reads the variant number and the content. The field is the remaining nesting depth, as in [`Nested`].
 struct PairVisitor(u8);
 
 impl<'de> Visitor<'de> for PairVisitor {
@@ -102,6 +103,7 @@ fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(pair: &mut A) -> Result<T, 
         .ok_or_else(|| A::Error::custom("a value without content"))
 }
 
+/// Reads a list whose items have this remaining nesting depth.
 struct ListSeed(u8);
 
 impl<'de> DeserializeSeed<'de> for ListSeed {
@@ -128,6 +130,7 @@ impl<'de> Visitor<'de> for ListSeed {
     }
 }
 
+/// Reads a map whose values have this remaining nesting depth.
 struct MapSeed(u8);
 
 impl<'de> DeserializeSeed<'de> for MapSeed {
@@ -183,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_nest_without_end_are_refused() {
+    fn excessive_nesting_and_unknown_variants_are_refused() {
         let lists: Vec<u8> = [5_u8, 1].into_iter().cycle().take(1_000_000).collect();
         assert!(postcard::from_bytes::<Value>(&lists).is_err());
         assert!(postcard::from_bytes::<Value>(&[9, 0]).is_err());

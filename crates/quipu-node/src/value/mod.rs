@@ -99,7 +99,8 @@ impl Value {
         }
     }
 
-    /// A number per variant, by which values of different types are ordered.
+    /// The variant's number. It orders values of different types, and is the tag in the binary encoding, so it must not
+    /// change.
     const fn rank(&self) -> u8 {
         match self {
             Self::Null => 0,

@@ -1,4 +1,4 @@
-//! Tests of the parts that all nodes and worlds use: coroutines, the client, pending RPCs, values, randomness.
+//! Tests of the parts that all nodes and runtimes use: coroutines, the client, pending RPCs, values, randomness.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ where
     NodeHost::new(Box::new(PerRequest::new(handler)), identity, Rng::new(1))
 }
 
-fn ask(host: &mut NodeHost, now: Time) -> Vec<Effect> {
+fn send_read(host: &mut NodeHost, now: Time) -> Vec<Effect> {
     let from = ReplyTo {
         client: "c1".into(),
         msg_id: 1,
@@ -69,7 +69,7 @@ fn concurrent_rpcs_go_out_together_and_may_be_answered_in_any_order() {
             .fold(0, |sum, digit| sum * 10 + i128::from(digit.unwrap()));
         Reply::Counter(digits)
     });
-    assert_eq!(ask(&mut host, Time::ZERO).len(), 3);
+    assert_eq!(send_read(&mut host, Time::ZERO).len(), 3);
     assert!(step(&mut host, Time::ZERO, answer(3, 3)).is_empty());
     assert!(step(&mut host, Time::ZERO, answer(1, 1)).is_empty());
     let effects = step(&mut host, Time::ZERO, answer(2, 2));
@@ -83,7 +83,7 @@ fn a_second_or_unknown_answer_is_ignored() {
         let sum = kv.read_int("a").await.unwrap() + kv.read_int("b").await.unwrap();
         Reply::Counter(sum.into())
     });
-    ask(&mut host, Time::ZERO);
+    send_read(&mut host, Time::ZERO);
     assert!(step(&mut host, Time::ZERO, answer(99, 7)).is_empty());
     assert_eq!(step(&mut host, Time::ZERO, answer(1, 1)).len(), 1);
     assert!(step(&mut host, Time::ZERO, answer(1, 50)).is_empty());
@@ -99,7 +99,7 @@ fn a_pause_ends_with_its_own_timer_and_no_other() {
         call.line.pause(Duration::from_millis(5)).await;
         Reply::AddOk
     });
-    let effects = ask(&mut host, Time::ZERO);
+    let effects = send_read(&mut host, Time::ZERO);
     let [Effect::SetTimer { after, timer }] = effects.as_slice() else {
         panic!("{effects:?}")
     };
@@ -125,11 +125,11 @@ fn a_coroutine_that_awaits_something_else_is_detected_at_once() {
         std::future::pending::<()>().await;
         Reply::AddOk
     });
-    ask(&mut host, Time::ZERO);
+    send_read(&mut host, Time::ZERO);
 }
 
 #[test]
-fn a_bounded_client_waits_no_longer_than_its_deadline_and_then_asks_nothing_more() {
+fn a_client_with_a_deadline_waits_no_longer_and_then_sends_nothing() {
     let mut host = host(|call, _| async move {
         let until = Time::from_millis(300);
         let kv = KvClient::seq_kv(call.line, Duration::from_secs(1)).until(until);
@@ -145,7 +145,7 @@ fn a_bounded_client_waits_no_longer_than_its_deadline_and_then_asks_nothing_more
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        timeouts(&ask(&mut host, Time::from_millis(100))),
+        timeouts(&send_read(&mut host, Time::from_millis(100))),
         Duration::from_millis(200)
     );
     let effects = step(&mut host, Time::from_millis(300), answer(1, 1));
@@ -179,7 +179,7 @@ fn values_are_equal_by_type_and_value() {
 }
 
 #[test]
-fn equal_seeds_draw_alike_and_a_fork_does_not_move_its_parent() {
+fn equal_seeds_give_equal_draws_and_a_fork_does_not_advance_its_parent() {
     let [mut one, mut two] = [Rng::new(5), Rng::new(5)];
     let mut fork = one.fork();
     two.fork();
@@ -200,7 +200,7 @@ fn equal_seeds_draw_alike_and_a_fork_does_not_move_its_parent() {
 }
 
 #[test]
-fn names_are_read_as_they_are_written_and_unknown_ones_list_the_known() {
+fn names_round_trip_and_the_error_for_an_unknown_name_lists_the_valid_ones() {
     for kind in NodeKind::ALL {
         assert_eq!(kind.name().parse(), Ok(kind));
         assert_eq!(kind.name().parse(), Ok(BuiltIn::Kind(kind)));

@@ -1,8 +1,8 @@
 //! Tests every built-in node in a hostile world: malformed answers, forged and mutated messages of peers, timers that
 //! were never set, and answers to RPCs that were never sent.
 //!
-//! The world keeps only the guarantees about time: every question ends with an answer or a timeout, and every timer
-//! fires when it is due. No node may panic or run forever, and every request must be answered exactly once and by its
+//! The world keeps only the guarantees about time: every RPC ends with an answer or a timeout, and every timer fires
+//! when it is due. No node may panic or run forever, and every request must be answered exactly once and by its
 //! deadline. A failure prints the seed and the command that runs it alone.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,22 +25,22 @@ const SEEDS: u64 = 150;
 const EVENTS: u64 = 300;
 
 /// The maximum number of effects per step. More count as an endless step.
-const EFFECTS_PER_STEP: usize = 2_000;
+const MAX_EFFECTS_PER_STEP: usize = 2_000;
 
 /// The maximum number of timers and timeouts per run. More mean that the node wakes itself endlessly.
-const WAKES: usize = 200_000;
+const MAX_WAKES: usize = 200_000;
 
 struct World {
     rng: Rng,
     now: Time,
     host: NodeHost,
-    open: PendingRpcs,
-    asked: Vec<(QuestionId, KvRequest)>,
+    pending_rpcs: PendingRpcs,
+    sent_rpcs: Vec<(QuestionId, KvRequest)>,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     wakes: usize,
-    /// The node's messages to peers, the best material for forgeries.
-    said: Vec<PeerMessage>,
+    /// The node's messages to peers. The world replays them to the node.
+    sent_messages: Vec<PeerMessage>,
     /// The values that the node has stored. The world may return them in changed form.
     stored: Vec<Value>,
     unanswered: BTreeSet<i64>,
@@ -66,12 +66,12 @@ impl World {
             rng,
             now: Time::ZERO,
             host,
-            open: PendingRpcs::default(),
-            asked: Vec::new(),
+            pending_rpcs: PendingRpcs::default(),
+            sent_rpcs: Vec::new(),
             timers: BTreeMap::new(),
             timers_set: 0,
             wakes: 0,
-            said: Vec::new(),
+            sent_messages: Vec::new(),
             stored: Vec::new(),
             unanswered: BTreeSet::new(),
             requests: 0,
@@ -118,18 +118,21 @@ impl World {
     fn pass_time(&mut self, until: Time) {
         loop {
             let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
-            let next = timer.into_iter().chain(self.open.next_deadline()).min();
+            let next = timer
+                .into_iter()
+                .chain(self.pending_rpcs.next_deadline())
+                .min();
             let Some(at) = next.filter(|at| *at <= until) else {
                 break;
             };
             self.wakes += 1;
-            assert!(self.wakes < WAKES, "the node wakes itself without end");
+            assert!(self.wakes < MAX_WAKES, "the node wakes itself without end");
             self.now = self.now.max(at);
             let event = if timer == Some(at) {
                 let (_, timer) = self.timers.pop_first().expect("just seen");
                 Event::Timer(timer)
             } else {
-                let question = self.open.pop_expired(self.now).expect("just seen");
+                let question = self.pending_rpcs.pop_expired(self.now).expect("just seen");
                 Event::Answer {
                     question,
                     result: Err(KvError::Unknown("no answer in time".into())),
@@ -145,7 +148,7 @@ impl World {
         let mut records = 0;
         self.host.step(self.now, event, &mut effects);
         assert!(
-            effects.len() < EFFECTS_PER_STEP,
+            effects.len() < MAX_EFFECTS_PER_STEP,
             "{} effects in one step",
             effects.len()
         );
@@ -171,13 +174,13 @@ impl World {
                     timeout,
                     ..
                 } => {
-                    self.open.insert(question, self.now + timeout);
+                    self.pending_rpcs.insert(question, self.now + timeout);
                     if let KvRequest::Write { value, .. }
                     | KvRequest::CompareAndSwap { to: value, .. } = &request
                     {
                         self.stored.push(value.clone());
                     }
-                    self.asked.push((question, request));
+                    self.sent_rpcs.push((question, request));
                 }
                 Effect::SetTimer { after, timer } => {
                     self.timers_set += 1;
@@ -189,7 +192,7 @@ impl World {
                         self.host.identity().nodes.contains(&to),
                         "sent a message to {to}, which is not a node"
                     );
-                    self.said.push(message);
+                    self.sent_messages.push(message);
                 }
                 Effect::Persist(_) => records += 1,
             }
@@ -215,13 +218,13 @@ impl World {
         Event::Request { from, request }
     }
 
-    /// An answer to an open question, of the right form or of any other.
+    /// A random answer to a pending RPC, well-formed or not.
     fn answer(&mut self) -> Option<Event> {
         let rng = &mut self.rng;
         let (question, request) = self
-            .asked
-            .swap_remove(rng.index(self.asked.len().checked_sub(1)?));
-        if !self.open.remove(question) {
+            .sent_rpcs
+            .swap_remove(rng.index(self.sent_rpcs.len().checked_sub(1)?));
+        if !self.pending_rpcs.remove(question) {
             return None;
         }
 
@@ -248,7 +251,7 @@ impl World {
         Some(Event::Answer { question, result })
     }
 
-    /// An answer to a question that was never asked or is no longer open. A real world would drop it.
+    /// An answer to an RPC that was never sent or is no longer pending. A real runtime would drop it.
     fn forged_answer(&mut self) -> Option<Event> {
         let question = QuestionId(if self.rng.chance(0.5) {
             self.rng.below(100)
@@ -256,7 +259,7 @@ impl World {
             self.rng.next_u64()
         });
         let result = any_answer(&mut self.rng);
-        (!self.open.is_open(question)).then_some(Event::Answer { question, result })
+        (!self.pending_rpcs.is_open(question)).then_some(Event::Answer { question, result })
     }
 
     /// A message from a peer, from an unknown node, or from the node itself.
@@ -267,8 +270,8 @@ impl World {
             1 => NodeId::new(""),
             _ => rng.pick(&self.host.identity().nodes)?.clone(),
         };
-        let message = match rng.pick(&self.said) {
-            Some(said) if rng.chance(0.6) => said.clone(),
+        let message = match rng.pick(&self.sent_messages) {
+            Some(sent) if rng.chance(0.6) => sent.clone(),
             _ => forged(rng, self.host.identity().boot),
         };
         Some(Event::Peer { from, message })
@@ -318,6 +321,7 @@ fn int(rng: &mut Rng) -> i128 {
     }
 }
 
+/// A small number, or one near a limit of 64-bit arithmetic.
 fn number(rng: &mut Rng) -> u64 {
     *rng.pick(&[
         0,
@@ -492,6 +496,7 @@ fn timer(rng: &mut Rng) -> Timer {
     }
 }
 
+/// A random peer message with extreme numbers.
 fn forged(rng: &mut Rng, own_boot: u64) -> PeerMessage {
     let boots = [0, 1, own_boot, u64::MAX];
     let boot = *rng.pick(&boots).expect("not empty");
@@ -607,7 +612,7 @@ fn record(rng: &mut Rng) -> Record {
     )
 }
 
-fn torment(kind: BuiltIn) {
+fn fuzz(kind: BuiltIn) {
     let chosen = std::env::var("QUIPU_SEED")
         .ok()
         .map(|seed| seed.parse().expect("QUIPU_SEED is a number"));
@@ -621,8 +626,8 @@ fn torment(kind: BuiltIn) {
 }
 
 #[test]
-fn nothing_that_arrives_crashes_a_node_or_keeps_it_from_answering_once_and_in_time() {
+fn nodes_survive_any_event_and_answer_each_request_once_and_in_time() {
     for kind in BuiltIn::all() {
-        torment(kind);
+        fuzz(kind);
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of one node over a store with surprises: duplicated messages, strange values, and old states.
+//! Tests of one node over a faulty store: duplicated messages, malformed values, and stale states.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const OVER_A_STORE: [NodeKind; 6] = [
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Behaviour {
     /// Every message arrives once and is answered at once.
-    Fair,
+    Reliable,
     /// No message arrives.
     Silent,
     /// The next swap arrives twice, and only the answer to the second copy comes back. Later messages do not arrive.
@@ -30,11 +30,12 @@ enum Behaviour {
 }
 
 struct World {
+    /// The key whose RPCs are subject to `behaviour`.
     key: &'static str,
     behaviour: Behaviour,
     now: Time,
     host: NodeHost,
-    open: PendingRpcs,
+    pending_rpcs: PendingRpcs,
     timers: BTreeMap<(Time, u64), Timer>,
     timers_set: u64,
     store: BTreeMap<Value, Value>,
@@ -46,11 +47,11 @@ struct World {
 impl World {
     /// A cluster of one node.
     fn new(kind: NodeKind) -> Self {
-        Self::of("n0", &["n0"], kind, &Settings::default())
+        Self::in_cluster("n0", &["n0"], kind, &Settings::default())
     }
 
     /// One node of a cluster. The others never answer it.
-    fn of(me: &str, nodes: &[&str], kind: NodeKind, settings: &Settings) -> Self {
+    fn in_cluster(me: &str, nodes: &[&str], kind: NodeKind, settings: &Settings) -> Self {
         let nodes = nodes.iter().map(|node| NodeId::new(*node)).collect();
         let identity = Identity {
             me: NodeId::new(me),
@@ -59,10 +60,10 @@ impl World {
         };
         let mut world = Self {
             key: "",
-            behaviour: Behaviour::Fair,
+            behaviour: Behaviour::Reliable,
             now: Time::ZERO,
             host: NodeHost::new(kind.build(settings), identity, Rng::new(1)),
-            open: PendingRpcs::default(),
+            pending_rpcs: PendingRpcs::default(),
             timers: BTreeMap::new(),
             timers_set: 0,
             store: BTreeMap::new(),
@@ -121,10 +122,10 @@ impl World {
 
     fn ask(&mut self, question: RpcId, request: &KvRequest, timeout: Duration) {
         let swaps = matches!(request, KvRequest::CompareAndSwap { .. });
-        let behaviour = if self.concerns(request) {
+        let behaviour = if self.is_about_key(request) {
             self.behaviour
         } else {
-            Behaviour::Fair
+            Behaviour::Reliable
         };
         let result = match behaviour {
             Behaviour::SwapTwice if swaps => {
@@ -132,16 +133,16 @@ impl World {
                 let _ = self.serve(request);
                 Some(self.serve(request))
             }
-            Behaviour::Fair | Behaviour::SwapTwice => Some(self.serve(request)),
+            Behaviour::Reliable | Behaviour::SwapTwice => Some(self.serve(request)),
             Behaviour::Silent => None,
         };
         match result {
             Some(result) => self.step(Event::Answer { question, result }),
-            None => self.open.insert(question, self.now + timeout),
+            None => self.pending_rpcs.insert(question, self.now + timeout),
         }
     }
 
-    fn concerns(&self, request: &KvRequest) -> bool {
+    fn is_about_key(&self, request: &KvRequest) -> bool {
         match request {
             KvRequest::Read { key }
             | KvRequest::Write { key, .. }
@@ -169,7 +170,7 @@ impl World {
                 create_if_not_exists,
             } => {
                 match self.store.get(key) {
-                    Some(there) if there != from => return Err(KvError::PreconditionFailed),
+                    Some(stored) if stored != from => return Err(KvError::PreconditionFailed),
                     None if !create_if_not_exists => return Err(KvError::KeyDoesNotExist),
                     _ => {}
                 }
@@ -186,7 +187,10 @@ impl World {
     fn pass_time(&mut self, until: Time) {
         loop {
             let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
-            let next = timer.into_iter().chain(self.open.next_deadline()).min();
+            let next = timer
+                .into_iter()
+                .chain(self.pending_rpcs.next_deadline())
+                .min();
             let Some(at) = next.filter(|at| *at <= until) else {
                 break;
             };
@@ -194,7 +198,7 @@ impl World {
             let event = if timer == Some(at) {
                 Event::Timer(self.timers.pop_first().expect("just seen").1)
             } else {
-                let question = self.open.pop_expired(at).expect("just seen");
+                let question = self.pending_rpcs.pop_expired(at).expect("just seen");
                 Event::Answer {
                     question,
                     result: Err(KvError::Unknown("no answer in time".into())),
@@ -209,8 +213,8 @@ impl World {
 /// The first copy of a swap succeeds, its answer is lost, and the second copy is refused. The node receives only the
 /// rejection, and must not conclude that the swap failed.
 #[test]
-fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
-    for (kind, key, fair_again_at) in [
+fn a_rejected_duplicate_swap_causes_neither_a_double_add_nor_a_definite_error() {
+    for (kind, key, reliable_again_at) in [
         (NodeKind::Chain, "chain", 5000),
         (NodeKind::Slots, "slot-n0", 5000),
         (NodeKind::Locked, "counter", 7400),
@@ -228,10 +232,10 @@ fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
         world.pass_time(Time::from_millis(3900));
 
         world.behaviour = Behaviour::SwapTwice;
-        world.pass_time(Time::from_millis(fair_again_at));
+        world.pass_time(Time::from_millis(reliable_again_at));
 
         // `chain` now has time for one more attempt at the later add.
-        world.behaviour = Behaviour::Fair;
+        world.behaviour = Behaviour::Reliable;
         world.pass_time(Time::from_millis(12_000));
 
         let Reply::Counter(sum) = world.reply_to(Request::Read) else {
@@ -257,7 +261,7 @@ fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
 }
 
 #[test]
-fn a_node_that_finds_nonsense_in_the_store_says_so() {
+fn a_malformed_stored_value_causes_an_error_reply() {
     let map = |fields: &[(&str, i128)]| {
         Value::map(
             fields
@@ -266,7 +270,7 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
         )
     };
 
-    let nonsense = [
+    let malformed = [
         Value::Null,
         Value::text("nonsense"),
         Value::Int(i128::MAX),
@@ -279,8 +283,8 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
     ];
 
     for kind in OVER_A_STORE {
-        for value in &nonsense {
-            let mut world = World::of("n0", &["n0", "n1"], kind, &Settings::default());
+        for value in &malformed {
+            let mut world = World::in_cluster("n0", &["n0", "n1"], kind, &Settings::default());
             world.store = keys.map(|key| (Value::text(key), value.clone())).into();
             for request in [Request::Read, Request::Add(1), Request::Read] {
                 let reply = world.reply_to(request);
@@ -294,7 +298,7 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
 }
 
 #[test]
-fn an_add_beyond_64_bits_counts_exactly_or_is_refused_for_good() {
+fn an_add_beyond_64_bits_counts_exactly_or_fails_definitely() {
     let max = i128::from(i64::MAX);
     for kind in OVER_A_STORE {
         let is_exact = matches!(kind, NodeKind::Slots | NodeKind::Chain);
@@ -318,8 +322,9 @@ fn an_add_beyond_64_bits_counts_exactly_or_is_refused_for_good() {
 
 #[test]
 fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
-    let slots =
-        |me: &str, settings: &Settings| World::of(me, &["n0", "n1"], NodeKind::Slots, settings);
+    let slots = |me: &str, settings: &Settings| {
+        World::in_cluster(me, &["n0", "n1"], NodeKind::Slots, settings)
+    };
     let mut writer = slots("n1", &Settings::default());
     writer.reply_to(Request::Add(5));
     let old = writer.store.clone();

@@ -64,7 +64,7 @@ impl Batch {
         sum
     }
 
-    /// Answers the adds with `result`, except those that were dropped.
+    /// Removes and answers all adds. A dropped add gets its own failure, and the others get `result`.
     pub(super) fn answer_adds<T>(&mut self, cx: &mut Cx<'_>, result: &Result<T, Failure>) {
         for add in self.adds.drain(..) {
             let reply = match (add.dropped, result) {
@@ -76,12 +76,12 @@ impl Batch {
         }
     }
 
-    /// Answers the reads with `result`.
+    /// Removes all reads and answers them with `result`. Failures are reported as definite.
     pub(super) fn answer_reads(&mut self, cx: &mut Cx<'_>, result: &Result<i128, Failure>) {
         for from in self.reads.drain(..) {
             let reply = match result {
                 Ok(sum) => Reply::Counter(*sum),
-                Err(failure) => failure.clone().of_read().into(),
+                Err(failure) => failure.clone().into_definite().into(),
             };
             cx.reply(from, reply);
         }

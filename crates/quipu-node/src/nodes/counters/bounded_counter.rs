@@ -36,17 +36,17 @@ impl BoundedCounterNode {
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         match request {
             Request::Add(delta) => match self.add(cx, *delta) {
                 Ok(_) => Reply::AddOk,
-                Err(error) => refuse(cx, self.stock.id(), &error),
+                Err(error) => reject_and_request_rights(cx, self.stock.id(), &error),
             },
             Request::Read => {
                 Reply::Counter(self.stock.state().value().try_into().unwrap_or(i128::MAX))
             }
             other => match Count::of_request(other) {
-                Some(Ok(count)) => self.count(cx, count),
+                Some(Ok(count)) => self.serve_count(cx, count),
                 Some(Err(reply)) => reply,
                 None => Reply::not_served_by_counter(other),
             },
@@ -54,7 +54,7 @@ impl BoundedCounterNode {
     }
 
     /// Changes or reads the counter under a key. The counter's value is the sum of all nodes' rights for that key.
-    fn count(&mut self, cx: &mut Cx<'_>, Count { key, delta }: Count) -> Reply {
+    fn serve_count(&mut self, cx: &mut Cx<'_>, Count { key, delta }: Count) -> Reply {
         let me = slot(cx.me(), key);
         let amount = delta.unsigned_abs();
         let changed = match delta {
@@ -76,7 +76,7 @@ impl BoundedCounterNode {
                     .elsewhere
                     .retain(|(holder, _)| holder.incarnation == key);
             }
-            return refuse(cx, me, &error);
+            return reject_and_request_rights(cx, me, &error);
         }
 
         let rights = cx
@@ -86,6 +86,8 @@ impl BoundedCounterNode {
         Reply::Counter(rights.sum::<u128>().try_into().unwrap_or(i128::MAX))
     }
 
+    /// Changes the counter without a key, and returns the delta. A decrement that lacks rights first inherits those of
+    /// earlier incarnations.
     fn add(&mut self, cx: &mut Cx<'_>, delta: i64) -> Result<BoundedCounter, RightsError> {
         let amount = delta.unsigned_abs();
         if delta >= 0 {
@@ -110,41 +112,41 @@ impl BoundedCounterNode {
     }
 
     /// Transfers half of this node's rights to a peer, or `asked` if that is more. The transfer never exceeds the
-    /// rights that this node has.
+    /// rights that this node has. If `to` is the slot of a keyed counter, the rights to that key are transferred.
     fn transfer_rights(&mut self, cx: &mut Cx<'_>, from: &NodeId, to: ReplicaId, asked: u64) {
         // The sender must be another node of the cluster, and `to` must be one of the sender's replicas.
         if to.node.as_str() != from.as_str() || from == cx.me() || !cx.nodes().contains(from) {
             return;
         }
 
-        let mine = if is_slot(to) {
+        let own_replica = if is_slot(to) {
             slot(cx.me(), to.incarnation)
         } else {
             self.stock.id()
         };
-        let rights = self.stock.state().rights(mine);
+        let rights = self.stock.state().rights(own_replica);
         let amount = rights.min((rights / 2).max(asked.into()));
         let amount = u64::try_from(amount).unwrap_or(u64::MAX);
 
         // The amount is available, so this fails only if a total of this incarnation would overflow.
         let _ = self
             .stock
-            .change(cx, |stock, _| stock.transfer(mine, to, amount));
+            .change(cx, |stock, _| stock.transfer(own_replica, to, amount));
     }
 }
 
 /// Returns the error reply for a rejected change. If `replica` lacks rights, also asks a node that has some.
-fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
+fn reject_and_request_rights(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
     let kind = match error {
         RightsError::Insufficient(shortage) => {
             let nodes = cx.nodes().clone();
-            let peer = |(holder, _): &(ReplicaId, u128)| {
+            let as_peer = |(holder, _): &(ReplicaId, u128)| {
                 nodes
                     .iter()
                     .find(|node| node.as_str() == holder.node.as_str() && *node != cx.me())
                     .cloned()
             };
-            let holders: Vec<NodeId> = shortage.elsewhere.iter().filter_map(peer).collect();
+            let holders: Vec<NodeId> = shortage.elsewhere.iter().filter_map(as_peer).collect();
             if let Some(holder) = cx.rng().pick(&holders) {
                 let amount = u128::from(shortage.asked) - shortage.here;
                 let amount = u64::try_from(amount).unwrap_or(shortage.asked);
@@ -166,7 +168,7 @@ impl Node for BoundedCounterNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, &request);
+                let reply = self.on_request(cx, &request);
                 cx.reply(from, reply);
             }
             Event::Peer {
@@ -199,7 +201,7 @@ impl Unguarded {
         }
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
+    fn on_request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         match request {
             Request::Add(delta) if self.counter.state().value() + i128::from(*delta) < 0 => {
                 let value = self.counter.state().value();
@@ -226,7 +228,7 @@ impl Node for Unguarded {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Request { from, request } => {
-                let reply = self.request(cx, &request);
+                let reply = self.on_request(cx, &request);
                 cx.reply(from, reply);
             }
             other => self.counter.step(cx, other),

@@ -56,8 +56,8 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
 
     for _ in 0..attempts {
         let sum = read_int_with_retries(kv, KEY, attempts).await;
-        let sum = sum.map_err(|error| Failure::after(error, indeterminate))?;
-        let Some(increased) = sum.checked_add(delta) else {
+        let sum = sum.map_err(|error| Failure::new(error, indeterminate))?;
+        let Some(new_sum) = sum.checked_add(delta) else {
             return Err(if indeterminate {
                 Failure::Unknown("overflow".into())
             } else {
@@ -66,7 +66,7 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
         };
 
         let swapped = kv
-            .compare_and_swap(KEY, sum.into(), increased.into(), true)
+            .compare_and_swap(KEY, sum.into(), new_sum.into(), true)
             .await;
         match swapped {
             Ok(()) => return Ok(()),
@@ -80,10 +80,10 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
             }
             Err(error) => {
                 let indeterminate = indeterminate || !error.is_definite();
-                return Err(Failure::after(error, indeterminate));
+                return Err(Failure::new(error, indeterminate));
             }
         }
     }
 
-    Err(Failure::after(last_error, indeterminate))
+    Err(Failure::new(last_error, indeterminate))
 }

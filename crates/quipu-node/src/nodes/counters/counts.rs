@@ -1,4 +1,5 @@
-//! Requests to many counters, each under its own key.
+//! The `count` request, which addresses one of many counters by key, and the helpers that the counter nodes share to
+//! serve it.
 
 use quipu_crdt::{NodeName, PnCounter, ReplicaId};
 
@@ -128,7 +129,7 @@ pub(super) const fn is_slot(replica: ReplicaId) -> bool {
     replica.incarnation <= u32::MAX as u64
 }
 
-/// The value of the counter under a key.
+/// The value of the counter under a key: the sum of all nodes' slots, clamped to 64 bits.
 pub(super) fn value_of(state: &PnCounter, cx: &Cx<'_>, key: u64) -> i64 {
     let slots = cx.nodes().iter().map(|node| state.of(slot(node, key)));
     let value: i128 = slots

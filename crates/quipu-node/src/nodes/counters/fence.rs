@@ -53,7 +53,7 @@ impl Fence {
     }
 
     /// Sends the write that this fence requires before a read, if any.
-    pub(super) async fn raise<K: Kv, C: Clock>(
+    pub(super) async fn write_before_read<K: Kv, C: Clock>(
         self,
         kv: &K,
         clock: &C,
@@ -75,7 +75,8 @@ impl Fence {
         write_with_retries(kv, &format!("fence-{}", identity.me), &value, attempts).await
     }
 
-    /// Reads one key behind the fence. Returns `None` if there is no such key.
+    /// Reads one key. With [`Fence::Identity`], also confirms the value by an identity swap, and reads again if that
+    /// fails. Returns `None` if there is no such key.
     pub(super) async fn read<K: Kv>(
         self,
         kv: &K,

@@ -19,6 +19,7 @@ pub struct FullState {
     interval: Duration,
     fanout: usize,
     state: PnCounter,
+    /// The number of the scheduled round. Timers with another number are stale.
     rounds: u64,
 }
 
@@ -35,7 +36,8 @@ impl FullState {
         }
     }
 
-    /// Checks the counter, then changes it. Two nodes that both see the last item both take it.
+    /// Reads a counter, or changes it and persists the change. A decrement is checked only against the local value, so
+    /// concurrent decrements can take a keyed counter below zero.
     fn serve(&mut self, cx: &mut Cx<'_>, count: Count) -> Outcome {
         let before = value_of(&self.state, cx, count.key);
         if count.delta == 0 {
@@ -54,8 +56,8 @@ impl FullState {
         Outcome::Done(after)
     }
 
-    /// Sends one round and schedules the next.
-    fn round(&mut self, cx: &mut Cx<'_>) {
+    /// Sends the full state to `fanout` random peers, and schedules the next round.
+    fn run_round(&mut self, cx: &mut Cx<'_>) {
         let mut peers: Vec<NodeId> = cx.peers().cloned().collect();
         cx.rng().shuffle(&mut peers);
 
@@ -109,7 +111,7 @@ impl Node for FullState {
             } => {
                 self.state.join(&theirs);
             }
-            Event::Timer(Timer::Round(round)) if round == self.rounds => self.round(cx),
+            Event::Timer(Timer::Round(round)) if round == self.rounds => self.run_round(cx),
             Event::Peer { .. } | Event::Timer(_) | Event::Answer { .. } | Event::Durable { .. } => {
             }
         }

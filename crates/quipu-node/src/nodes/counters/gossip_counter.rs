@@ -27,7 +27,7 @@ pub struct GossipCounterSettings {
 /// error.
 ///
 /// The node also serves many counters by key ([`super::Count`]), whose changes are always durable. A decrement is
-/// checked only against the local value, so two nodes that both see the last item both take it.
+/// checked only against the local value, so concurrent decrements can take such a counter below zero.
 #[derive(Debug)]
 pub struct GossipCounter {
     settings: GossipCounterSettings,
@@ -59,12 +59,12 @@ impl GossipCounter {
         self.gossip.start(cx, &counter);
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
         let reply = match request {
             Request::Add(change) => self.add(cx, *change),
             Request::Read => Reply::Counter(self.gossip.state().value()),
             other => match Count::of_request(other) {
-                Some(Ok(count)) => self.count(cx, count).to_reply(false),
+                Some(Ok(count)) => self.serve_count(cx, count).to_reply(false),
                 Some(Err(reply)) => reply,
                 None => Reply::not_served_by_counter(other),
             },
@@ -72,8 +72,8 @@ impl GossipCounter {
         cx.reply(from, reply);
     }
 
-    /// Changes or reads the counter under a key.
-    fn count(&mut self, cx: &mut Cx<'_>, count: Count) -> Outcome {
+    /// Reads the counter under a key, or changes it and persists the change.
+    fn serve_count(&mut self, cx: &mut Cx<'_>, count: Count) -> Outcome {
         let before = value_of(self.gossip.state(), cx, count.key);
         if count.delta == 0 {
             return Outcome::Done(before);
@@ -111,7 +111,7 @@ impl Node for GossipCounter {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { recovered } => self.start(cx, &recovered),
-            Event::Request { from, request } => self.request(cx, from, &request),
+            Event::Request { from, request } => self.on_request(cx, from, &request),
             Event::Peer { from, message } => {
                 self.gossip.peer(cx, &from, message);
             }
@@ -134,7 +134,7 @@ pub(super) fn encode(replica: ReplicaId, (added, taken): (u64, u64)) -> Record {
     )
 }
 
-/// Decodes a record. Returns `None` if [`encode`] did not create it.
+/// Decodes a record of [`encode`] into a counter with one slot. Returns `None` if the record has another length.
 pub(super) fn decode(node: NodeName, record: &Record) -> Option<PnCounter> {
     let ([incarnation, added, taken], []) = record.0.as_chunks::<8>() else {
         return None;

@@ -25,7 +25,7 @@ pub struct Keys {
     /// The adds that wait for the current write.
     waiting: Batch,
     /// True while a write is in flight.
-    adding: bool,
+    is_writing: bool,
     coroutines: Coroutines<Ended>,
 }
 
@@ -43,14 +43,15 @@ impl Keys {
         Self {
             settings,
             waiting: Batch::default(),
-            adding: false,
+            is_writing: false,
             coroutines: Coroutines::new(),
         }
     }
 
-    /// Starts to write the waiting adds, unless a write is in flight.
+    /// Starts to write the waiting adds, unless there are none or a write is in flight. Returns the coroutine's result
+    /// if it ended without waiting.
     fn start_add(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
-        if self.adding {
+        if self.is_writing {
             return None;
         }
 
@@ -63,7 +64,7 @@ impl Keys {
             ..
         } = self.settings;
 
-        self.adding = true;
+        self.is_writing = true;
         self.coroutines.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line, question_timeout).until(give_up_at);
             let added = add(&kv, &key, &mut batch, attempts).await;
@@ -93,7 +94,7 @@ impl Keys {
                 }
                 Ended::Added(mut batch, added) => {
                     batch.answer_adds(cx, &added);
-                    self.adding = false;
+                    self.is_writing = false;
                     next = self.start_add(cx);
                 }
             }
@@ -121,6 +122,7 @@ impl Node for Keys {
     }
 }
 
+/// The key that holds a node's total.
 fn key_of(node: &str) -> String {
     format!("total-{node}")
 }
@@ -130,11 +132,11 @@ async fn add<K: Kv>(kv: &K, key: &str, batch: &mut Batch, attempts: u32) -> Resu
     let total = read_int_with_retries(kv, key, attempts)
         .await
         .map_err(Failure::before_change)?;
-    let increased = batch.apply(total, false);
-    kv.write(key, Value::from(increased))
+    let new_total = batch.apply(total, false);
+    kv.write(key, Value::from(new_total))
         .await
         .map_err(Failure::of_change)?;
-    Ok(increased)
+    Ok(new_total)
 }
 
 /// Reads the totals of all nodes in parallel, and returns their sum.
@@ -148,7 +150,7 @@ async fn read<K: Kv, C: Clock>(
         fence, attempts, ..
     } = *settings;
     fence
-        .raise(kv, clock, identity, attempts)
+        .write_before_read(kv, clock, identity, attempts)
         .await
         .map_err(Failure::before_change)?;
 

@@ -39,10 +39,10 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32) -> Result<(), Failure> {
     let sum = read_int_with_retries(kv, KEY, attempts)
         .await
         .map_err(Failure::before_change)?;
-    let increased = sum.checked_add(delta).ok_or(Failure::Overflow)?;
+    let new_sum = sum.checked_add(delta).ok_or(Failure::Overflow)?;
 
     // The bug: this write overwrites every add that was made since the read.
-    kv.write(KEY, increased.into())
+    kv.write(KEY, new_sum.into())
         .await
         .map_err(Failure::of_change)
 }
@@ -58,7 +58,9 @@ pub(super) async fn read_fenced<K: Kv, C: Clock>(
         fence, attempts, ..
     } = *settings;
     let read = async {
-        fence.raise(kv, clock, identity, attempts).await?;
+        fence
+            .write_before_read(kv, clock, identity, attempts)
+            .await?;
         let value = fence.read(kv, KEY, attempts).await?;
         int_of(KEY, value.as_ref())
     };

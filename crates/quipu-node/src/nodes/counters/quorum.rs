@@ -29,21 +29,33 @@ pub struct Quorum {
     position: u64,
     applied: Deduplicator,
     /// The number of records written since the start.
-    written: u64,
+    records_written: u64,
     /// At the leader: the position of each change that is not durable here yet, by the number of its record.
     unsynced: BTreeMap<u64, u64>,
-    /// The pending operations of this node's clients, by number. The flag is true for an `add` without a key.
-    ops: BTreeMap<u64, (ReplyTo, Count, bool)>,
+    /// The pending operations of this node's clients, by number.
+    ops: BTreeMap<u64, ClientOp>,
     /// The number of the most recent operation.
     last_op: u64,
+}
+
+/// A client's request that waits for the leader's answer.
+#[derive(Debug)]
+struct ClientOp {
+    from: ReplyTo,
+    count: Count,
+    /// True for an `add` without a key, whose reply carries no value.
+    is_unkeyed_add: bool,
 }
 
 /// A change that waits for a majority.
 #[derive(Debug)]
 struct Entry {
+    /// The node that sent the change, and its number for the operation.
     origin: NodeId,
     op: u64,
+    /// The counter's value after the change.
     value: i64,
+    /// The nodes on whose disks the change is durable.
     stored_by: Vec<NodeId>,
 }
 
@@ -56,7 +68,7 @@ impl Quorum {
             pending: BTreeMap::new(),
             position: 0,
             applied: Deduplicator::default(),
-            written: 0,
+            records_written: 0,
             unsynced: BTreeMap::new(),
             ops: BTreeMap::new(),
             last_op: 0,
@@ -73,10 +85,10 @@ impl Quorum {
         self.last_op = record_start(cx, recovered);
         self.position = self.last_op;
         // `record_start` has written one record.
-        self.written = 1;
+        self.records_written = 1;
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
         let count = match Count::of_any(request) {
             Ok(count) => count,
             Err(reply) => return cx.reply(from, reply),
@@ -84,8 +96,12 @@ impl Quorum {
 
         self.last_op += 1;
         let op = self.last_op;
-        self.ops
-            .insert(op, (from, count, matches!(request, Request::Add(_))));
+        let pending = ClientOp {
+            from,
+            count,
+            is_unkeyed_add: matches!(request, Request::Add(_)),
+        };
+        self.ops.insert(op, pending);
         cx.set_timer(self.answer_within, Timer::Deadline(op));
 
         let Count { key, delta } = count;
@@ -98,6 +114,7 @@ impl Quorum {
         self.send(cx, &leader, message);
     }
 
+    /// Sends a message. A message to this node itself is handled at once.
     fn send(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: Message) {
         if to == cx.me() {
             let me = to.clone();
@@ -114,7 +131,7 @@ impl Quorum {
                 let value = self.values.get(&key).copied().unwrap_or(0);
                 self.send(cx, from, Message::Value { op, value });
             }
-            Message::Apply { op, key, delta } if is_leader && self.applied.is_new(from, op) => {
+            Message::Apply { op, key, delta } if is_leader && self.applied.insert(from, op) => {
                 self.replicate(cx, from, op, Count { key, delta });
             }
             Message::Keep { op, key, delta } if !is_leader => {
@@ -123,15 +140,15 @@ impl Quorum {
             }
             Message::Kept { op } => self.on_stored(cx, op, from.clone()),
             Message::Value { op, value } | Message::Done { op, value } => {
-                self.end(cx, op, Outcome::Done(value));
+                self.finish(cx, op, Outcome::Done(value));
             }
-            Message::Empty { op } => self.end(cx, op, Outcome::OutOfRange),
+            Message::Empty { op } => self.finish(cx, op, Outcome::OutOfRange),
             _ => {}
         }
     }
 
     /// Applies a change at the leader, assigns its log position, and sends it to all followers without waiting for the
-    /// local disk.
+    /// local disk. A change that would leave the range of the counter is rejected instead.
     fn replicate(&mut self, cx: &mut Cx<'_>, origin: &NodeId, op: u64, count: Count) {
         let Count { key, delta } = count;
         let before = self.values.get(&key).copied().unwrap_or(0);
@@ -164,8 +181,8 @@ impl Quorum {
         }
 
         cx.persist(encode(key, delta));
-        self.written += 1;
-        self.unsynced.insert(self.written, position);
+        self.records_written += 1;
+        self.unsynced.insert(self.records_written, position);
     }
 
     /// Records that a node has a change durably, and acknowledges the change once a majority has it.
@@ -198,9 +215,10 @@ impl Quorum {
         }
     }
 
-    fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
-        if let Some((from, _, is_unkeyed_add)) = self.ops.remove(&op) {
-            cx.reply(from, outcome.to_reply(is_unkeyed_add));
+    /// Answers the client and removes the operation, so that later messages for it are ignored.
+    fn finish(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
+        if let Some(pending) = self.ops.remove(&op) {
+            cx.reply(pending.from, outcome.to_reply(pending.is_unkeyed_add));
         }
     }
 }
@@ -209,7 +227,7 @@ impl Node for Quorum {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { recovered } => self.start(cx, &recovered),
-            Event::Request { from, request } => self.request(cx, from, &request),
+            Event::Request { from, request } => self.on_request(cx, from, &request),
             Event::Peer { from, message } => {
                 if cx.nodes().contains(&from)
                     && let Some(message) = Message::of_message(&message)
@@ -222,13 +240,13 @@ impl Node for Quorum {
                 let is_read = self
                     .ops
                     .get(&op)
-                    .is_some_and(|(_, count, _)| count.delta == 0);
+                    .is_some_and(|pending| pending.count.delta == 0);
                 let outcome = if is_read {
                     Outcome::Failed
                 } else {
                     Outcome::Unknown
                 };
-                self.end(cx, op, outcome);
+                self.finish(cx, op, outcome);
             }
             Event::Durable { records } => self.on_durable(cx, records),
             Event::Timer(_) | Event::Answer { .. } => {}

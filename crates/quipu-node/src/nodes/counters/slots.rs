@@ -1,5 +1,5 @@
-//! `slots`: a counter with one key per node. A node changes its own key by compare-and-swap. For a read, it changes its
-//! own key too, and then reads the keys of the other nodes.
+//! `slots`: a counter with one key per node, its *slot*. A node changes its own key by compare-and-swap. For a read, it
+//! changes its own key too, and then reads the keys of the other nodes.
 //!
 //! The counter is correct on Maelstrom's `seq-kv`. An add takes two messages and there is no contention, because only
 //! its owner swaps a slot. A slot is a [`chain`](super::chain) of one node, and its adds count exactly once for the
@@ -71,7 +71,7 @@ impl Slots {
 
     /// Answers or times out waiting requests, swaps if necessary, and sets the timer. Runs at the end of every step.
     fn advance(&mut self, cx: &mut Cx<'_>) {
-        if let Some(link) = self.writer.seen() {
+        if let Some(link) = self.writer.last_link() {
             let readers = self.clients.confirm(cx, link);
             self.start_scan(cx, readers);
         }
@@ -95,7 +95,7 @@ impl Slots {
         }
     }
 
-    /// Reads the slots of the other nodes, to answer `readers`.
+    /// Starts a scan of the other slots, which answers `readers` when it ends. Does nothing if there are no readers.
     fn start_scan(&mut self, cx: &mut Cx<'_>, readers: Vec<ReplyTo>) {
         let Some(first) = readers.first() else { return };
         let give_up_at = first.deadline - MARGIN;
@@ -111,16 +111,16 @@ impl Slots {
                 .map_err(Failure::before_change);
             Scan { readers, result }
         });
-        self.finish(cx, scan);
+        self.finish_scan(cx, scan);
     }
 
     /// Answers the reads of a scan, if it has ended.
-    fn finish(&mut self, cx: &mut Cx<'_>, scan: Option<Scan>) {
+    fn finish_scan(&mut self, cx: &mut Cx<'_>, scan: Option<Scan>) {
         let Some(Scan { readers, result }) = scan else {
             return;
         };
         let reply = match result {
-            Ok(seen) => Reply::Counter(self.sum(cx, seen)),
+            Ok(seen) => Reply::Counter(self.update_floors_and_sum(cx, seen)),
             Err(failure) => failure.into(),
         };
         for from in readers {
@@ -129,11 +129,11 @@ impl Slots {
     }
 
     /// Updates `floors` with the slots that were read, and returns the sum of the newest values.
-    fn sum(&mut self, cx: &Cx<'_>, mut seen: Vec<Option<Link>>) -> i128 {
+    fn update_floors_and_sum(&mut self, cx: &Cx<'_>, mut seen: Vec<Option<Link>>) -> i128 {
         // The scan skips this node's slot, which the writer knows.
         let me = cx.nodes().iter().position(|node| node == cx.me());
         if let Some(own) = me.and_then(|me| seen.get_mut(me)) {
-            *own = self.writer.seen().cloned();
+            *own = self.writer.last_link().cloned();
         }
 
         let count = |slot: &Option<Link>| slot.as_ref().map(Link::count);
@@ -158,23 +158,25 @@ impl Node for Slots {
                 self.start_scan(cx, vec![from]);
             }
             Event::Request { from, request } => self.clients.push(cx, from, &request, true),
-            Event::Answer { question, result } => match self.writer.answer(cx, question, &result) {
-                Outcome::Unrelated => {
-                    let scan = self.scans.answer(cx, question, result);
-                    self.finish(cx, scan);
-                }
-                Outcome::Pending | Outcome::Seen => {}
-                Outcome::Lost => {
-                    if !self.settings.has(Safeguard::Settling) {
-                        self.clients.count_again();
+            Event::Answer { question, result } => {
+                match self.writer.on_answer(cx, question, &result) {
+                    Outcome::Unrelated => {
+                        let scan = self.scans.answer(cx, question, result);
+                        self.finish_scan(cx, scan);
                     }
+                    Outcome::Pending | Outcome::Updated => {}
+                    Outcome::Indeterminate => {
+                        if !self.settings.has(Safeguard::Settling) {
+                            self.clients.count_again();
+                        }
+                    }
+                    Outcome::Unavailable(reason) => self.clients.give_up_all(cx, &reason),
                 }
-                Outcome::Unavailable(reason) => self.clients.give_up_all(cx, &reason),
-            },
-            Event::Timer(Timer::Retry(number)) => self.alarm.fired(number),
+            }
+            Event::Timer(Timer::Retry(number)) => self.alarm.on_timer(number),
             Event::Timer(timer) => {
                 let scan = self.scans.timer(cx, timer);
-                self.finish(cx, scan);
+                self.finish_scan(cx, scan);
             }
             Event::Peer { .. } | Event::Durable { .. } => {}
         }
@@ -198,7 +200,8 @@ fn key_of(node: &NodeId) -> String {
     format!("slot-{node}")
 }
 
-/// Reads the slots of all nodes but `me` in parallel. Missing slots are `None`.
+/// Reads the slots of all nodes but `me` in parallel. The result is in the order of `nodes`, with `None` for `me` and
+/// for missing slots.
 async fn read_others<K: Kv>(
     kv: &K,
     nodes: &[NodeId],

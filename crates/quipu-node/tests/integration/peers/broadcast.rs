@@ -22,7 +22,7 @@ fn with_settings(count: usize, seed: u64, network: Network, settings: GossipSett
     World::new(count, seed, network, move || Broadcast::new(settings))
 }
 
-fn messages(world: &mut World, node: usize) -> usize {
+fn message_count(world: &mut World, node: usize) -> usize {
     match world.ask(node, Request::Read) {
         Reply::Messages(messages) => messages.len(),
         other => panic!("{other}"),
@@ -39,27 +39,27 @@ fn measure(settings: GossipSettings) -> Measured {
     }
 
     let mut rng = Rng::new(7);
-    let mut open: BTreeMap<i64, Time> = BTreeMap::new();
+    let mut in_transit: BTreeMap<i64, Time> = BTreeMap::new();
     let mut latencies = Vec::new();
     for step in 0..22_000_i64 {
         if step < 20_000 && step % 10 == 0 {
             if rng.chance(0.5) {
                 world.request(rng.index(25), Request::Broadcast(Value::from(step)));
-                open.insert(step, world.now);
+                in_transit.insert(step, world.now);
             } else {
                 world.request(rng.index(25), Request::Read);
             }
         }
         world.run(MILLISECOND);
         if step % 5 == 0 {
-            record_stable(&mut world, &mut open, &mut latencies);
+            record_stable(&mut world, &mut in_transit, &mut latencies);
         }
     }
 
     assert!(
-        open.is_empty(),
+        in_transit.is_empty(),
         "{} messages did not arrive everywhere",
-        open.len()
+        in_transit.len()
     );
 
     latencies.sort();
@@ -70,7 +70,12 @@ fn measure(settings: GossipSettings) -> Measured {
     }
 }
 
-fn record_stable(world: &mut World, open: &mut BTreeMap<i64, Time>, latencies: &mut Vec<Duration>) {
+/// Removes the messages that have reached all nodes from `in_transit`, and records their latencies.
+fn record_stable(
+    world: &mut World,
+    in_transit: &mut BTreeMap<i64, Time>,
+    latencies: &mut Vec<Duration>,
+) {
     let lists: Vec<_> = (0..25)
         .map(|node| match world.ask(node, Request::Read) {
             Reply::Messages(list) => list,
@@ -78,7 +83,7 @@ fn record_stable(world: &mut World, open: &mut BTreeMap<i64, Time>, latencies: &
         })
         .collect();
     let now = world.now;
-    open.retain(|message, since| {
+    in_transit.retain(|message, since| {
         let stable = lists
             .iter()
             .all(|list| list.binary_search(&Value::from(*message)).is_ok());
@@ -167,7 +172,7 @@ fn a_given_topology_is_followed_exactly() {
             "n{from} wrote to n{to}"
         );
     }
-    assert!((0..9).all(|node| messages(&mut world, node) == 1));
+    assert!((0..9).all(|node| message_count(&mut world, node) == 1));
 }
 
 #[test]
@@ -186,7 +191,9 @@ fn nothing_is_lost_under_loss_duplication_and_partitions() {
             world.run(100 * MILLISECOND);
         }
         world.run(Duration::from_secs(10));
-        let counts: Vec<usize> = (0..25).map(|node| messages(&mut world, node)).collect();
+        let counts: Vec<usize> = (0..25)
+            .map(|node| message_count(&mut world, node))
+            .collect();
         assert!(
             counts.iter().all(|count| *count == 200),
             "seed {seed}: {counts:?}"

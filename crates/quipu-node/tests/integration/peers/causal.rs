@@ -11,7 +11,7 @@ fn or_set() -> OrSetNode {
     OrSetNode::new(&Settings::default())
 }
 
-/// Returns the reply after the time that a disk write takes.
+/// Sends a request, waits for the disk write, and returns the reply.
 fn ask(world: &mut World, node: usize, request: Request) -> Reply {
     let number = world.request(node, request);
     world.run(Duration::from_millis(1));
@@ -89,7 +89,7 @@ fn a_delta_that_one_peer_has_acknowledged_is_kept_for_the_other() {
 }
 
 #[test]
-fn a_log_too_short_for_one_peer_is_not_too_short_for_the_truth() {
+fn replicas_converge_although_the_delta_log_overflows() {
     let settings = Settings {
         gossip: GossipSettings {
             buffer: 2,
@@ -111,10 +111,10 @@ fn a_log_too_short_for_one_peer_is_not_too_short_for_the_truth() {
 
     world.cut.clear();
     world.run(Duration::from_secs(10));
-    let shown = elements(&mut world, 0);
+    let expected = elements(&mut world, 0);
     assert_eq!(
         [elements(&mut world, 1), elements(&mut world, 2)],
-        [shown.clone(), shown]
+        [expected.clone(), expected]
     );
 }
 
@@ -170,7 +170,7 @@ fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
     for seed in 0..20 {
         let network = Network::exponential(30).with_faults(0.1, 0.1);
         let mut world = World::new(3, seed, network, or_set);
-        world.sync_takes = Duration::from_millis(1);
+        world.sync_latency = Duration::from_millis(1);
 
         let mut rng = Rng::new(seed);
         for step in 0..300 {
@@ -198,15 +198,15 @@ fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
 
         world.cut.clear();
         world.run(Duration::from_secs(15));
-        let shown = elements(&mut world, 0);
+        let expected = elements(&mut world, 0);
         for node in 1..3 {
-            assert_eq!(elements(&mut world, node), shown, "seed {seed}, n{node}");
+            assert_eq!(elements(&mut world, node), expected, "seed {seed}, n{node}");
         }
     }
 }
 
 #[test]
-fn acknowledged_changes_survive_and_a_new_incarnation_reuses_no_name() {
+fn acknowledged_changes_survive_and_a_new_incarnation_reuses_no_dot() {
     let mut world = World::new(1, 5, Network::constant(1), or_set);
     let first = changed(ask(&mut world, 0, add(1)));
     world.run(Duration::from_millis(1));
@@ -215,12 +215,12 @@ fn acknowledged_changes_survive_and_a_new_incarnation_reuses_no_name() {
     assert_eq!(elements(&mut world, 0), [1]);
     let second = changed(ask(&mut world, 0, add(2)));
     assert_ne!(first.added, second.added);
-    let careless = Settings {
+    let without_incarnations = Settings {
         without: Some(Safeguard::Incarnation),
         ..Settings::default()
     };
     let mut world = World::new(1, 5, Network::constant(1), move || {
-        OrSetNode::new(&careless)
+        OrSetNode::new(&without_incarnations)
     });
     let first = changed(ask(&mut world, 0, add(1)));
     world.kill(0);
@@ -298,12 +298,12 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
         2
     );
 
-    let odd = [
+    let malformed = [
         Value::Null,
         Value::map([("n0", Value::Null)]),
         Value::map([("n0@1", Value::List([Value::Null].into()))]),
     ];
-    for context in odd {
+    for context in malformed {
         let reply = ask(
             &mut world,
             1,
@@ -367,13 +367,13 @@ fn a_restarted_node_sells_what_its_earlier_incarnations_held() {
     world.cut_at(1);
     world.request(0, Request::Add(5));
     world.run(Duration::from_millis(10));
-    for left in (0..5).rev() {
+    for remaining in (0..5).rev() {
         world.kill(0);
         world.start(0);
         let sold = world.request(0, Request::Add(-1));
         world.run(Duration::from_millis(10));
         assert_eq!(world.replies[&sold].1, Reply::AddOk);
-        assert_eq!(stock(&mut world, 0), left);
+        assert_eq!(stock(&mut world, 0), remaining);
     }
     let sold = world.request(0, Request::Add(-1));
     assert!(matches!(

@@ -31,7 +31,7 @@ fn values(world: &mut World) -> Vec<i128> {
 
 /// Runs 100 operations per second for 20 s with partitions, and then 10 s without operations. Returns the sum of the
 /// adds and the messages per operation.
-fn twenty_seconds(world: &mut World, seed: u64) -> (i128, f64) {
+fn run_workload(world: &mut World, seed: u64) -> (i128, f64) {
     let mut rng = Rng::new(seed);
     let mut sum = 0;
     for step in 0..2000 {
@@ -63,7 +63,7 @@ fn all_nodes_agree_on_the_sum_after_ten_quiet_seconds() {
         for seed in 0..20 {
             let network = Network::exponential(latency);
             let mut world = counters(count, seed, network, GossipCounterSettings::default());
-            let (sum, per_op) = twenty_seconds(&mut world, seed);
+            let (sum, per_op) = run_workload(&mut world, seed);
             let values = values(&mut world);
             assert!(
                 values.iter().all(|value| *value == sum),
@@ -79,12 +79,12 @@ fn all_nodes_agree_on_the_sum_after_ten_quiet_seconds() {
 }
 
 #[test]
-fn loss_and_duplication_change_nothing_about_it() {
+fn all_nodes_agree_on_the_sum_despite_loss_and_duplication() {
     for (count, faults) in [(3, 0.02), (3, 0.05), (25, 0.05)] {
         for seed in 0..20 {
             let network = Network::exponential(100).with_faults(faults, faults);
             let mut world = counters(count, seed, network, GossipCounterSettings::default());
-            let (sum, _) = twenty_seconds(&mut world, seed);
+            let (sum, _) = run_workload(&mut world, seed);
             let values = values(&mut world);
             assert!(
                 values.iter().all(|value| *value == sum),
@@ -95,7 +95,7 @@ fn loss_and_duplication_change_nothing_about_it() {
 }
 
 #[test]
-fn a_thousand_adds_in_a_moment_share_their_messages() {
+fn a_burst_of_adds_is_batched_into_few_messages() {
     let mut world = counters(
         3,
         1,
@@ -117,7 +117,7 @@ fn a_thousand_adds_in_a_moment_share_their_messages() {
 }
 
 #[test]
-fn an_add_goes_out_at_once_when_the_line_is_free() {
+fn an_add_is_pushed_at_once_if_no_push_was_sent_recently() {
     let mut world = counters(
         3,
         1,
@@ -154,7 +154,7 @@ fn an_add_that_does_not_fit_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn what_was_pushed_survives_the_node_that_added_it() {
+fn a_pushed_add_survives_the_crash_of_its_node() {
     let mut world = counters(
         3,
         1,
@@ -178,13 +178,13 @@ fn what_was_pushed_survives_the_node_that_added_it() {
 fn a_durable_add_is_on_disk_before_it_is_acknowledged_or_sent() {
     let mut world = counters(3, 1, Network::constant(10), durable());
     world.run(Duration::from_secs(1));
-    world.sync_takes = Duration::from_millis(30);
+    world.sync_latency = Duration::from_millis(30);
     world.trace.clear();
-    let asked = world.now;
+    let requested_at = world.now;
     let number = world.request(1, Request::Add(5));
     assert!(!world.replies.contains_key(&number), "not yet durable");
     world.run(Duration::from_millis(200));
-    let durable_at = asked + world.sync_takes;
+    let durable_at = requested_at + world.sync_latency;
     assert_eq!(world.replies[&number].0, durable_at);
     let sent = world
         .trace
@@ -198,7 +198,7 @@ fn a_durable_add_is_on_disk_before_it_is_acknowledged_or_sent() {
     world.start(1);
     world.run(Duration::from_secs(5));
     assert!(!world.replies.contains_key(&number));
-    world.sync_takes = Duration::ZERO;
+    world.sync_latency = Duration::ZERO;
     assert_eq!(values(&mut world), [5, 5, 5]);
 }
 
@@ -242,7 +242,7 @@ fn acknowledged_adds_survive_kills_if_and_only_if_durable() {
 }
 
 #[test]
-fn records_that_are_not_its_own_are_passed_over() {
+fn records_of_the_wrong_length_are_ignored() {
     let mut world = counters(1, 1, Network::constant(10), durable());
     world.put_on_disk(0, vec![vec![], vec![1; 23], vec![1; 25]]);
     world.kill(0);
@@ -251,7 +251,7 @@ fn records_that_are_not_its_own_are_passed_over() {
 }
 
 #[test]
-fn a_partition_stops_no_one_and_an_unreachable_hub_costs_few_messages() {
+fn nodes_stay_available_in_a_partition_and_an_unreachable_hub_costs_few_messages() {
     let settings = GossipCounterSettings {
         gossip: GossipSettings::default(),
         durable: false,

@@ -36,7 +36,7 @@ fn broadcast(world: &mut World, node: usize, message: i64) {
     );
 }
 
-fn messages(world: &mut World, node: usize) -> usize {
+fn message_count(world: &mut World, node: usize) -> usize {
     match world.ask(node, Request::Read) {
         Reply::Messages(messages) => messages.len(),
         other => panic!("{other}"),
@@ -55,14 +55,16 @@ fn without_the_hub_the_others_still_exchange_changes() {
         );
     }
     world.run(Duration::from_secs(6));
-    let counts: Vec<usize> = (1..25).map(|node| messages(&mut world, node)).collect();
+    let counts: Vec<usize> = (1..25)
+        .map(|node| message_count(&mut world, node))
+        .collect();
     assert!(counts.iter().all(|count| *count == 24), "{counts:?}");
-    assert_eq!(messages(&mut world, 0), 0);
+    assert_eq!(message_count(&mut world, 0), 0);
 }
 
 #[test]
 fn without_retries_a_lost_push_waits_for_anti_entropy() {
-    let late = |retry_after: Duration| {
+    let reached = |retry_after: Duration| {
         let settings = GossipSettings {
             retry_after,
             interval: NEVER,
@@ -75,14 +77,20 @@ fn without_retries_a_lost_push_waits_for_anti_entropy() {
         world.run(100 * MILLISECOND);
         world.network.loss = 0.0;
         world.run(Duration::from_secs(10));
-        (0..5).map(|node| messages(&mut world, node)).sum::<usize>()
+        (0..5)
+            .map(|node| message_count(&mut world, node))
+            .sum::<usize>()
     };
-    assert_eq!(late(Duration::from_secs(1)), 5);
-    assert_eq!(late(NEVER), 1, "the safeguard is what made the difference");
+    assert_eq!(reached(Duration::from_secs(1)), 5);
+    assert_eq!(
+        reached(NEVER),
+        1,
+        "the safeguard is what made the difference"
+    );
 }
 
 #[test]
-fn without_anti_entropy_a_hub_that_dies_takes_its_changes_with_it() {
+fn without_anti_entropy_changes_stop_spreading_when_the_hub_dies() {
     let reached = |interval: Duration| {
         let settings = GossipSettings {
             interval,
@@ -96,7 +104,9 @@ fn without_anti_entropy_a_hub_that_dies_takes_its_changes_with_it() {
         world.run(400 * MILLISECOND);
         world.kill(0);
         world.run(Duration::from_secs(20));
-        (1..5).map(|node| messages(&mut world, node)).sum::<usize>()
+        (1..5)
+            .map(|node| message_count(&mut world, node))
+            .sum::<usize>()
     };
     assert_eq!(reached(Duration::from_secs(2)), 4);
     assert_eq!(
@@ -115,7 +125,7 @@ fn a_restarted_node_asks_for_what_it_lacks_without_waiting_for_changes() {
         world.kill(node);
         world.start(node);
         world.run(Duration::from_secs(1));
-        assert_eq!(messages(&mut world, node), 1, "n{node}");
+        assert_eq!(message_count(&mut world, node), 1, "n{node}");
     }
 }
 
@@ -137,7 +147,7 @@ fn a_receipt_for_an_earlier_incarnation_of_the_sender_does_not_count() {
     world.deliver(0, 1, PeerMessage::GossipReceipt { boot, receipt });
     world.network.loss = 0.0;
     world.run(Duration::from_secs(3));
-    assert_eq!(messages(&mut world, 0), 1);
+    assert_eq!(message_count(&mut world, 0), 1);
 }
 
 #[test]
@@ -151,7 +161,7 @@ fn a_receipt_for_what_was_never_sent_does_not_count() {
     }
     broadcast(&mut world, 1, 1);
     world.run(Duration::from_secs(3));
-    assert_eq!(messages(&mut world, 0), 1);
+    assert_eq!(message_count(&mut world, 0), 1);
 }
 
 #[test]
@@ -166,11 +176,11 @@ fn a_receipt_from_a_new_incarnation_does_not_cover_what_the_old_one_had() {
     world.network.loss = 0.0;
     broadcast(&mut world, 1, 2);
     world.run(Duration::from_secs(3));
-    assert_eq!(messages(&mut world, 2), 2);
+    assert_eq!(message_count(&mut world, 2), 2);
 }
 
-/// A node that sends the changes that a peer seems to lack gets a full state in return, without those changes. If the
-/// node dies, its next incarnation lacks them, but still acknowledges the full state.
+/// The answer to a `pull` is a full state minus the changes that the requester sent. If the requester restarts, its new
+/// incarnation lacks those changes, but still acknowledges the full state.
 #[test]
 fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one() {
     let mut world = with_settings(2, 1, Network::constant(10), GossipSettings::default());
@@ -183,7 +193,7 @@ fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one()
 
     let boot = world.boot(1);
     let known = GSet::from_iter([Value::from(1_i64)]);
-    let asks = PeerMessage::GossipDelta {
+    let pull = PeerMessage::GossipDelta {
         boot,
         base: 0,
         upto: 1,
@@ -191,7 +201,7 @@ fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one()
         pull: true,
         receipt: None,
     };
-    world.deliver(1, 0, asks);
+    world.deliver(1, 0, pull);
     let (.., answer) = world.trace.last().expect("an answer").clone();
 
     world.kill(1);
@@ -202,17 +212,17 @@ fn a_full_state_trimmed_for_the_old_incarnation_does_not_count_for_the_new_one()
     world.cut.clear();
     world.deliver(0, 1, answer);
     assert_eq!(
-        messages(&mut world, 1),
+        message_count(&mut world, 1),
         1,
         "what the old incarnation had is left out"
     );
 
     world.run(Duration::from_mins(1));
-    assert_eq!(messages(&mut world, 1), 2);
+    assert_eq!(message_count(&mut world, 1), 2);
 }
 
 #[test]
-fn what_came_up_while_a_neighbour_was_silent_goes_out_when_it_answers() {
+fn changes_held_back_for_a_silent_neighbour_are_pushed_when_it_answers() {
     let mut world = without_rounds();
     world.cut_at(1);
     broadcast(&mut world, 1, 1);
@@ -225,7 +235,7 @@ fn what_came_up_while_a_neighbour_was_silent_goes_out_when_it_answers() {
     // The retry is already under way without this message. The message must not wait for another change.
     broadcast(&mut world, 1, 2);
     world.run(Duration::from_secs(1));
-    assert_eq!(messages(&mut world, 0), 2);
+    assert_eq!(message_count(&mut world, 0), 2);
 }
 
 #[test]

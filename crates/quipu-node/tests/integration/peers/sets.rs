@@ -115,7 +115,7 @@ fn identifiers_are_unique_across_nodes_and_restarts() {
 }
 
 /// An invalid, old or unrelated message of a peer.
-fn nonsense(rng: &mut Rng, world: &World, states: &[GossipState]) -> PeerMessage {
+fn invalid_message(rng: &mut Rng, world: &World, states: &[GossipState]) -> PeerMessage {
     let mut number = || match rng.below(5) {
         0 => 0,
         1 => rng.below(10),
@@ -159,7 +159,7 @@ fn nonsense(rng: &mut Rng, world: &World, states: &[GossipState]) -> PeerMessage
 }
 
 #[test]
-fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
+fn nodes_converge_despite_invalid_peer_messages() {
     let empty = [
         GossipState::Counter(quipu_crdt::PnCounter::default()),
         GossipState::Elements(quipu_crdt::GSet::default()),
@@ -174,7 +174,7 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
         for value in 0..200_i64 {
             world.ask(rng.index(4), Request::AddElement(value.into()));
             for _ in 0..3 {
-                let message = nonsense(&mut rng, &world, &empty);
+                let message = invalid_message(&mut rng, &world, &empty);
                 world.deliver(rng.index(4), rng.index(4), message);
             }
             world.run(Duration::from_millis(20));
@@ -192,7 +192,7 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
 }
 
 #[test]
-fn what_a_node_does_not_serve_is_refused() {
+fn unsupported_requests_are_refused() {
     fn error_kind<N: Node + 'static>(make: fn() -> N, request: Request) -> ErrorKind {
         match World::new(1, 1, Network::constant(1), make).ask(0, request) {
             Reply::Error { kind, .. } => kind,

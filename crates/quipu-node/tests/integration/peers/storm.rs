@@ -7,10 +7,13 @@ use quipu_node::{Reply, Request, Rng};
 
 use crate::peers::world::{Network, World};
 
+/// A cluster of durable gossip counters under random faults.
 struct Storm {
     world: World,
     rng: Rng,
+    /// The node that is currently killed.
     down: Option<usize>,
+    /// The request number and the delta of each add.
     adds: Vec<(i64, i64)>,
 }
 
@@ -22,7 +25,7 @@ impl Storm {
             ..GossipCounterSettings::default()
         };
         let mut world = World::new(count, seed, network, move || GossipCounter::new(settings));
-        world.sync_takes = Duration::from_millis(3);
+        world.sync_latency = Duration::from_millis(3);
         Self {
             world,
             rng: Rng::new(seed),
@@ -31,10 +34,11 @@ impl Storm {
         }
     }
 
-    fn rages(&mut self) {
+    /// Sends 100 adds per second for 20 s, and changes the faults every 3 s.
+    fn run_workload(&mut self) {
         for step in 0..2000 {
             if step % 300 == 0 {
-                self.changes();
+                self.inject_faults();
             }
             let node = self.rng.index(self.world.count());
             let change = i64::try_from(self.rng.below(10)).expect("small") - 5;
@@ -44,8 +48,9 @@ impl Storm {
         }
     }
 
-    fn changes(&mut self) {
-        self.calms_down();
+    /// Replaces the current faults by random new ones.
+    fn inject_faults(&mut self) {
+        self.heal();
         let count = self.world.count();
         match self.rng.below(4) {
             0 => self.world.cut_at(1 + self.rng.index(count - 1)),
@@ -69,7 +74,7 @@ impl Storm {
         }
     }
 
-    fn calms_down(&mut self) {
+    fn heal(&mut self) {
         self.world.cut.clear();
         if let Some(node) = self.down.take() {
             self.world.start(node);
@@ -98,8 +103,8 @@ fn ten_seconds_after_any_storm_all_nodes_show_every_acknowledged_add() {
     for (count, seeds) in [(3, 60), (5, 40), (25, 10)] {
         for seed in 0..seeds {
             let mut storm = Storm::new(count, seed);
-            storm.rages();
-            storm.calms_down();
+            storm.run_workload();
+            storm.heal();
             storm.world.run(Duration::from_secs(10));
             let sum = storm.acknowledged();
             for node in 0..count {
@@ -118,7 +123,7 @@ fn ten_seconds_after_any_storm_all_nodes_show_every_acknowledged_add() {
 fn the_same_seed_gives_the_same_messages() {
     let trace = |seed| {
         let mut storm = Storm::new(5, seed);
-        storm.rages();
+        storm.run_workload();
         storm.world.trace
     };
     assert!(trace(1) == trace(1));

@@ -24,7 +24,7 @@ fn round_trip(message: &PeerMessage, expected: &serde_json::Value) {
 }
 
 #[test]
-fn messages_look_as_others_expect_them_and_come_back() {
+fn messages_have_the_expected_json_and_round_trip() {
     let receipt = Receipt {
         of: 5,
         base: 1,
@@ -131,7 +131,7 @@ fn messages_look_as_others_expect_them_and_come_back() {
 }
 
 #[test]
-fn a_state_that_no_replica_has_is_no_message() {
+fn a_message_with_an_invalid_state_is_rejected() {
     for state in [
         r#"{"counter": {"n0@1": [0, 0]}}"#,
         r#"{"counter": {"n0": [1, 0]}}"#,
@@ -146,7 +146,7 @@ fn a_state_that_no_replica_has_is_no_message() {
 }
 
 #[test]
-fn every_type_comes_back_from_a_message_as_it_was() {
+fn every_state_type_round_trips() {
     let replica = ReplicaId::new(NodeName::new("n0"), 0x1f);
     let mut register: Causal<MvRegister<Value>> = Causal::default();
     register.write(replica, Value::Null).expect("a first write");

@@ -47,7 +47,7 @@ impl Network {
     }
 }
 
-enum Happening {
+enum ScheduledEvent {
     Arrival {
         from: usize,
         to: usize,
@@ -69,24 +69,27 @@ struct Machine {
     boot: u64,
     disk: Vec<Record>,
     /// The effects that wait for a record to be durable. The first one is its `Persist`.
-    held: Vec<Effect>,
+    waiting_effects: Vec<Effect>,
 }
 
 pub(crate) struct World {
     pub(crate) now: Time,
     pub(crate) network: Network,
-    pub(crate) sync_takes: Duration,
+    /// The time until a persisted record is durable.
+    pub(crate) sync_latency: Duration,
     /// The cut links: messages from the first node to the second are lost.
     pub(crate) cut: BTreeSet<(usize, usize)>,
     /// The number of messages between nodes.
     pub(crate) sent: u64,
+    /// The time, sender, receiver and content of each message sent.
     pub(crate) trace: Vec<(Time, usize, usize, PeerMessage)>,
+    /// The time and content of each reply, by the number of its request.
     pub(crate) replies: BTreeMap<i64, (Time, Reply)>,
     make: Box<dyn Fn() -> Box<dyn Node>>,
     nodes: Arc<[NodeId]>,
     machines: Vec<Machine>,
-    agenda: BTreeMap<(Time, u64), Happening>,
-    happenings: u64,
+    scheduled: BTreeMap<(Time, u64), ScheduledEvent>,
+    events_scheduled: u64,
     requests: i64,
     rng: Rng,
 }
@@ -105,13 +108,13 @@ impl World {
             host: None,
             boot: 0,
             disk: Vec::new(),
-            held: Vec::new(),
+            waiting_effects: Vec::new(),
         };
 
         let mut world = Self {
             now: Time::ZERO,
             network,
-            sync_takes: Duration::ZERO,
+            sync_latency: Duration::ZERO,
             cut: BTreeSet::new(),
             sent: 0,
             trace: Vec::new(),
@@ -119,8 +122,8 @@ impl World {
             make: Box::new(move || Box::new(make())),
             nodes,
             machines: (0..count).map(machine).collect(),
-            agenda: BTreeMap::new(),
-            happenings: 0,
+            scheduled: BTreeMap::new(),
+            events_scheduled: 0,
             requests: 0,
             rng: Rng::new(seed),
         };
@@ -146,10 +149,10 @@ impl World {
     /// Kills a node. Records that are not durable are lost, and so are the effects that wait for them.
     pub(crate) fn kill(&mut self, node: usize) {
         self.machines[node].host = None;
-        self.machines[node].held.clear();
+        self.machines[node].waiting_effects.clear();
     }
 
-    /// Sends a request to a node and returns the number of the reply.
+    /// Sends a request to a node, and returns its number, the key of the reply in `replies`.
     pub(crate) fn request(&mut self, node: usize, request: Request) -> i64 {
         self.requests += 1;
         let deadline = self.now + REPLY_WITHIN;
@@ -202,30 +205,30 @@ impl World {
         }
     }
 
-    /// Advances the time.
+    /// Advances the time by `span`, and runs the events that become due.
     pub(crate) fn run(&mut self, span: Duration) {
         let end = self.now + span;
         while let Some(entry) = self
-            .agenda
+            .scheduled
             .first_entry()
             .filter(|entry| entry.key().0 <= end)
         {
-            let ((time, _), happening) = entry.remove_entry();
+            let ((time, _), event) = entry.remove_entry();
             self.now = time;
-            self.happen(happening);
+            self.run_event(event);
         }
         self.now = end;
     }
 
-    fn happen(&mut self, happening: Happening) {
-        match happening {
-            Happening::Arrival { from, to, message } if !self.cut.contains(&(from, to)) => {
+    fn run_event(&mut self, event: ScheduledEvent) {
+        match event {
+            ScheduledEvent::Arrival { from, to, message } if !self.cut.contains(&(from, to)) => {
                 self.deliver(from, to, message);
             }
-            Happening::Timer { node, boot, timer } if self.machines[node].boot == boot => {
+            ScheduledEvent::Timer { node, boot, timer } if self.machines[node].boot == boot => {
                 self.step(node, Event::Timer(timer));
             }
-            Happening::Durable { node, boot } if self.machines[node].boot == boot => {
+            ScheduledEvent::Durable { node, boot } if self.machines[node].boot == boot => {
                 self.became_durable(node);
             }
             _ => {}
@@ -244,10 +247,10 @@ impl World {
     fn carry_out(&mut self, node: usize, effects: Vec<Effect>) {
         for effect in effects {
             // Timers are invisible to others, so they need not wait for the disk.
-            let held =
-                !self.machines[node].held.is_empty() && !matches!(effect, Effect::SetTimer { .. });
-            if held {
-                self.machines[node].held.push(effect);
+            let must_wait = !self.machines[node].waiting_effects.is_empty()
+                && !matches!(effect, Effect::SetTimer { .. });
+            if must_wait {
+                self.machines[node].waiting_effects.push(effect);
             } else {
                 self.carry_out_one(node, effect);
             }
@@ -258,8 +261,8 @@ impl World {
         let boot = self.machines[node].boot;
         match effect {
             Effect::Persist(_) => {
-                self.machines[node].held.push(effect);
-                self.plan(self.sync_takes, Happening::Durable { node, boot });
+                self.machines[node].waiting_effects.push(effect);
+                self.schedule(self.sync_latency, ScheduledEvent::Durable { node, boot });
             }
             Effect::Send { to, message } => {
                 let to = self
@@ -274,18 +277,19 @@ impl World {
                 assert!(twice.is_none(), "a request was answered twice");
             }
             Effect::SetTimer { after, timer } => {
-                self.plan(after, Happening::Timer { node, boot, timer });
+                self.schedule(after, ScheduledEvent::Timer { node, boot, timer });
             }
             Effect::Ask { .. } => panic!("these nodes ask no service"),
         }
     }
 
     fn became_durable(&mut self, node: usize) {
-        let mut held = std::mem::take(&mut self.machines[node].held).into_iter();
-        if let Some(Effect::Persist(record)) = held.next() {
+        let mut waiting_effects =
+            std::mem::take(&mut self.machines[node].waiting_effects).into_iter();
+        if let Some(Effect::Persist(record)) = waiting_effects.next() {
             self.machines[node].disk.push(record);
         }
-        self.carry_out(node, held.collect());
+        self.carry_out(node, waiting_effects.collect());
     }
 
     fn transmit(&mut self, from: usize, to: usize, message: &PeerMessage) {
@@ -305,9 +309,9 @@ impl World {
                 } else {
                     mean
                 };
-                self.plan(
+                self.schedule(
                     latency,
-                    Happening::Arrival {
+                    ScheduledEvent::Arrival {
                         from,
                         to,
                         message: message.clone(),
@@ -317,9 +321,9 @@ impl World {
         }
     }
 
-    fn plan(&mut self, after: Duration, happening: Happening) {
-        self.happenings += 1;
-        self.agenda
-            .insert((self.now + after, self.happenings), happening);
+    fn schedule(&mut self, after: Duration, event: ScheduledEvent) {
+        self.events_scheduled += 1;
+        self.scheduled
+            .insert((self.now + after, self.events_scheduled), event);
     }
 }

@@ -15,6 +15,7 @@ pub(in crate::nodes::counters) const MARGIN: Duration = Duration::from_millis(10
 #[derive(Debug)]
 pub(in crate::nodes::counters) struct Clients {
     me: Arc<str>,
+    /// The tally of all requests so far, including the waiting ones.
     proposal: Proposal,
     /// The number of the last operation that was sent to a helper or to the store. All operations up to that number may
     /// be in the chain, or may get there later.
@@ -26,6 +27,7 @@ pub(in crate::nodes::counters) struct Clients {
     waiting: VecDeque<Waiting>,
 }
 
+/// A request that has not been answered.
 #[derive(Debug)]
 struct Waiting {
     /// The request's number. It is done when the node's tally in the chain counts at least this many operations.
@@ -114,7 +116,8 @@ impl Clients {
             .map(|first| first.from.deadline - MARGIN)
     }
 
-    /// Acknowledges the adds that `link` contains. Returns the reads that it contains, which the caller must answer.
+    /// Acknowledges the adds that `link` contains. Returns the reads that it contains, which the caller must answer. If
+    /// `link` has a tally of an earlier incarnation, the proposal names it in `replaces` from now on.
     pub(in crate::nodes::counters) fn confirm(
         &mut self,
         cx: &mut Cx<'_>,
@@ -140,14 +143,16 @@ impl Clients {
         reads
     }
 
-    /// Fails all waiting requests because the store is unavailable. `reason` is a human-readable message.
+    /// Fails all waiting requests because the store is unavailable, and proposes nothing until the next request.
+    /// `reason` is the text of the errors.
     pub(in crate::nodes::counters) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
         // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
         self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
         self.is_store_unavailable = true;
     }
 
-    /// Fails the requests that time out at or before `until`. `reason` is a human-readable message.
+    /// Fails the requests that time out at or before `until`. An add that was not sent yet is withdrawn from the tally.
+    /// `reason` is the text of the errors.
     pub(in crate::nodes::counters) fn give_up(
         &mut self,
         cx: &mut Cx<'_>,

@@ -28,9 +28,11 @@ pub(in crate::nodes::counters) struct Proposal {
 /// One version of the value under the chain's key, both encoded and parsed.
 #[derive(Clone, Debug)]
 pub(in crate::nodes::counters) struct Link {
+    /// The encoded link, which a swap must present as the expected value.
     value: Value,
     count: u64,
     sum: i128,
+    /// The latest tally of each node, by its name.
     last: BTreeMap<Arc<str>, Tally>,
 }
 
@@ -122,7 +124,7 @@ impl Link {
         &self.value
     }
 
-    /// The number of operations in the link. It grows from link to link.
+    /// The number of operations in this link and all earlier ones. It grows with every link, so it also orders links.
     pub(in crate::nodes::counters) const fn count(&self) -> u64 {
         self.count
     }

@@ -14,9 +14,10 @@
 //! been in the store and contains the request. A read returns the sum of that link.
 //!
 //! # Helping
-//! Any node may put any node's tally into the chain. So each node sends its tally to the first node of the cluster,
-//! which swaps for all of them and sends the new link back. Normally there is one writer, its swaps succeed, and each
-//! swap carries all waiting requests. A node that receives no link in time reads the chain and swaps for itself.
+//! Any node may put any node's tally into the chain. So each node sends its tally to a *helper*, normally the first
+//! node of the cluster, which swaps for all of them and sends the new link back. Then there is one writer, its
+//! swaps succeed, and each swap carries all waiting requests. A node that receives no link in time reads the chain and
+//! swaps for itself.
 //!
 //! # Correctness
 //! - **Tallies only go forward.** A tally is replaced either by a tally of the same incarnation that counts more
@@ -122,7 +123,7 @@ impl Chain {
                 replaces,
             } => {
                 // The sender has read the tally that it replaces, so a chain exists.
-                if replaces.is_some() && self.writer.seen().is_none() {
+                if replaces.is_some() && self.writer.last_link().is_none() {
                     self.writer.mark_stale();
                 }
 
@@ -137,14 +138,14 @@ impl Chain {
             PeerMessage::ChainLink { link } => {
                 let Ok(link) = Link::parse(link) else { return };
 
-                let replaced = self.clients.proposal().map(|proposal| proposal.replaces);
+                let replaces_before = self.clients.proposal().map(|proposal| proposal.replaces);
                 self.writer.learn(link);
                 self.answer_confirmed(cx);
 
                 // The link may reveal a tally of this node's earlier incarnation. The proposal must name that tally to
                 // be accepted, so send the updated proposal.
                 if let Some(proposal) = self.clients.proposal()
-                    && Some(proposal.replaces) != replaced
+                    && Some(proposal.replaces) != replaces_before
                 {
                     self.ask_for_help(cx);
                 }
@@ -156,11 +157,11 @@ impl Chain {
             .on_message_from(cx.now(), from, self.clients.proposal().is_some());
     }
 
-    /// Sends this node's proposal to a helper, if there is one.
+    /// Sends this node's proposal to a helper, if there is one. Its adds can then no longer be withdrawn.
     fn ask_for_help(&mut self, cx: &mut Cx<'_>) {
         let help_timeout = self.help_timeout();
         if let Some(proposal) = self.clients.proposal()
-            && self.peers.ask(cx, proposal, help_timeout)
+            && self.peers.send_proposal(cx, proposal, help_timeout)
         {
             self.clients.mark_sent();
         }
@@ -169,7 +170,7 @@ impl Chain {
     /// Answers the client requests that the latest known link contains, and sends the link to the peers that wait for
     /// it.
     fn answer_confirmed(&mut self, cx: &mut Cx<'_>) {
-        let Some(link) = self.writer.seen() else {
+        let Some(link) = self.writer.last_link() else {
             return;
         };
         for from in self.clients.confirm(cx, link) {
@@ -185,24 +186,24 @@ impl Chain {
             .give_up(cx, cx.now(), &"no answer from the store in time".into());
 
         // A node that has proposals from peers swaps at once. Any other node waits for its helper first.
-        let helped_until = if self.peers.proposals().is_empty() {
-            self.helped_until(cx.now())
+        let help_deadline = if self.peers.proposals().is_empty() {
+            self.wait_or_take_over(cx.now())
         } else {
             None
         };
-        let next = match helped_until {
+        let wake_at = match help_deadline {
             Some(until) => Some(until),
-            None => self.write(cx),
+            None => self.drive_writer(cx),
         };
 
-        if let Some(due) = self.clients.give_up_at().into_iter().chain(next).min() {
+        if let Some(due) = self.clients.give_up_at().into_iter().chain(wake_at).min() {
             self.alarm.set(cx, due, Timer::Retry);
         }
     }
 
-    /// Works on putting all proposals into the chain. Returns the time at which to call again, or `None` if no timer is
-    /// needed.
-    fn write(&mut self, cx: &mut Cx<'_>) -> Option<Time> {
+    /// Lets the writer take its next step for this node's proposal and those of its peers. Returns the time at which to
+    /// call again, or `None` if no timer is needed.
+    fn drive_writer(&mut self, cx: &mut Cx<'_>) -> Option<Time> {
         let own = self.clients.proposal().copied();
         if own.is_none() && self.peers.proposals().is_empty() {
             return None;
@@ -225,17 +226,18 @@ impl Chain {
         }
     }
 
-    /// The time until which this node waits for a helper. `None` if it swaps for itself or has nothing to do.
-    fn helped_until(&mut self, now: Time) -> Option<Time> {
+    /// Returns the time until which this node waits for a helper, or `None` if it must swap for itself or no request is
+    /// waiting. When the helpers have just timed out, it makes the writer read the chain first.
+    fn wait_or_take_over(&mut self, now: Time) -> Option<Time> {
         let help_timeout = self.help_timeout();
         let until = self.clients.waiting_since()? + help_timeout;
 
-        if self.peers.has_helper(now, help_timeout) && until > now {
+        if self.peers.has_responsive_helper(now, help_timeout) && until > now {
             self.has_taken_over = false;
             return Some(until);
         }
 
-        if self.peers.may_have_helpers() && !self.has_taken_over {
+        if self.peers.has_helpers() && !self.has_taken_over {
             // The helper's swap may have succeeded, and only its message was lost. Reading the chain shows whether that
             // happened, and also measures the round-trip time.
             self.has_taken_over = true;
@@ -260,16 +262,18 @@ impl Node for Chain {
                 self.ask_for_help(cx);
             }
             Event::Peer { from, message } => self.on_peer_message(cx, &from, message),
-            Event::Answer { question, result } => match self.writer.answer(cx, question, &result) {
-                Outcome::Unrelated | Outcome::Pending | Outcome::Seen => {}
-                Outcome::Lost if self.settings.has(Safeguard::Settling) => {}
-                Outcome::Lost => self.clients.count_again(),
-                Outcome::Unavailable(reason) => {
-                    self.peers.clear_proposals();
-                    self.clients.give_up_all(cx, &reason);
+            Event::Answer { question, result } => {
+                match self.writer.on_answer(cx, question, &result) {
+                    Outcome::Unrelated | Outcome::Pending | Outcome::Updated => {}
+                    Outcome::Indeterminate if self.settings.has(Safeguard::Settling) => {}
+                    Outcome::Indeterminate => self.clients.count_again(),
+                    Outcome::Unavailable(reason) => {
+                        self.peers.clear_proposals();
+                        self.clients.give_up_all(cx, &reason);
+                    }
                 }
-            },
-            Event::Timer(Timer::Retry(number)) => self.alarm.fired(number),
+            }
+            Event::Timer(Timer::Retry(number)) => self.alarm.on_timer(number),
             Event::Timer(_) | Event::Durable { .. } => {}
         }
 

@@ -35,9 +35,9 @@ impl Helper {
 
 impl Peers {
     pub(super) fn new(cx: &Cx<'_>) -> Self {
-        let before = cx.nodes().iter().take_while(|node| *node != cx.me());
+        let predecessors = cx.nodes().iter().take_while(|node| *node != cx.me());
         Self {
-            helpers: before
+            helpers: predecessors
                 .map(|node| Helper {
                     id: node.clone(),
                     awaited_since: None,
@@ -53,12 +53,12 @@ impl Peers {
     }
 
     /// Returns true if this node has any helpers, responsive or not.
-    pub(super) const fn may_have_helpers(&self) -> bool {
+    pub(super) const fn has_helpers(&self) -> bool {
         !self.helpers.is_empty()
     }
 
-    /// Returns true if any helper is expected to answer.
-    pub(super) fn has_helper(&self, now: Time, help_timeout: Duration) -> bool {
+    /// Returns true if some helper has not exceeded `help_timeout`.
+    pub(super) fn has_responsive_helper(&self, now: Time, help_timeout: Duration) -> bool {
         self.helpers
             .iter()
             .any(|helper| helper.is_responsive(now, help_timeout))
@@ -66,7 +66,7 @@ impl Peers {
 
     /// Sends the proposal to the first responsive helper, and to the unresponsive helpers before it, which may have
     /// recovered. Returns false if there are no helpers.
-    pub(super) fn ask(
+    pub(super) fn send_proposal(
         &mut self,
         cx: &mut Cx<'_>,
         proposal: &Proposal,
@@ -96,15 +96,15 @@ impl Peers {
         !self.helpers.is_empty()
     }
 
-    /// Records that a helper has answered. If `is_still_waiting` is true, more requests are outstanding, and the
-    /// helper's timeout restarts.
+    /// Marks `from` as responsive, if it is a helper. If `is_still_waiting` is true, more requests are outstanding, and
+    /// the helper's timeout restarts.
     pub(super) fn on_message_from(&mut self, now: Time, from: &NodeId, is_still_waiting: bool) {
         if let Some(helper) = self.helpers.iter_mut().find(|helper| helper.id == *from) {
             helper.awaited_since = is_still_waiting.then_some(now);
         }
     }
 
-    /// Adds the proposal of another node.
+    /// Stores the proposal of another node, replacing its previous one.
     pub(super) fn add_proposal(&mut self, from: &NodeId, proposal: Proposal) {
         self.proposals.insert(from.to_text(), proposal);
     }

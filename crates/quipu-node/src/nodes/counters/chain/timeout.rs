@@ -39,7 +39,8 @@ impl AdaptiveTimeout {
         self.has_timed_out = true;
     }
 
-    /// The timeout of the next RPC.
+    /// The timeout of the next RPC: five round trips plus [`MIN_TIMEOUT`], up to `max`. It is `max` before the first
+    /// answer and after a timeout.
     pub(in crate::nodes::counters) fn current(&self) -> Duration {
         match self.average {
             Some(average) if !self.has_timed_out => (MIN_TIMEOUT + average * 5).min(self.max),

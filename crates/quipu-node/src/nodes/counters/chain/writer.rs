@@ -9,7 +9,7 @@ use crate::nodes::settings::Settings;
 use crate::{Answer, Cx, KvError, KvRequest, RpcId, Service, Time, Value};
 
 /// The shortest time between two pipelined swaps. A store with low latency has answered the first swap by then.
-const MIN_PAUSE: Duration = Duration::from_millis(10);
+const MIN_BATCHING_DELAY: Duration = Duration::from_millis(10);
 
 /// The pipeline depth: the maximum number of unconfirmed links, each derived from the previous link. Their swaps are
 /// spread evenly over one round trip, so a request waits at most an eighth of a round trip for the next swap.
@@ -21,11 +21,11 @@ pub(in crate::nodes::counters) struct Writer {
     key: Value,
     /// The node's own key. Writing to it moves the node to the store's newest state.
     barrier: Value,
-    /// The number of consecutive failures after which the store counts as unavailable.
+    /// The number of failed RPCs without a successful swap after which the store counts as unavailable.
     attempts: u32,
     /// The last link known to be in the chain. `None` means that the chain is assumed to be empty.
-    seen: Option<Link>,
-    /// True if `seen` may be outdated, so that the chain must be read.
+    last_link: Option<Link>,
+    /// True if `last_link` may be outdated, so that the chain must be read.
     is_stale: bool,
     /// The read of the chain that is in flight, and the time at which it was sent.
     read: Option<(RpcId, Time)>,
@@ -33,7 +33,7 @@ pub(in crate::nodes::counters) struct Writer {
     swaps: Vec<Swap>,
     /// The time since which proposals have been waiting for the next swap.
     pending_since: Option<Time>,
-    /// The number of consecutive RPCs without progress.
+    /// The number of failed RPCs since the last successful swap.
     failures: u32,
     timeout: AdaptiveTimeout,
 }
@@ -42,7 +42,7 @@ pub(in crate::nodes::counters) struct Writer {
 #[derive(Debug)]
 struct Swap {
     rpc: RpcId,
-    sent: Time,
+    sent_at: Time,
     to: Link,
 }
 
@@ -53,10 +53,10 @@ pub(in crate::nodes::counters) enum Outcome {
     Unrelated,
     /// There is no result yet.
     Pending,
-    /// The writer has read the chain, or its swap has succeeded. [`Writer::seen`] returns the latest link.
-    Seen,
-    /// A swap has timed out, so its outcome is unknown.
-    Lost,
+    /// The writer has read the chain, or its swap has succeeded. [`Writer::last_link`] returns the latest link.
+    Updated,
+    /// A swap has timed out or got a malformed answer, so it may or may not have succeeded.
+    Indeterminate,
     /// The store cannot be used. The text is a human-readable message.
     Unavailable(Arc<str>),
 }
@@ -78,7 +78,7 @@ impl Writer {
             key: key.into(),
             barrier: format!("{key}-{me}").as_str().into(),
             attempts: settings.attempts,
-            seen: None,
+            last_link: None,
             is_stale: false,
             read: None,
             swaps: Vec::new(),
@@ -89,8 +89,8 @@ impl Writer {
     }
 
     /// The last link known to be in the chain.
-    pub(in crate::nodes::counters) const fn seen(&self) -> Option<&Link> {
-        self.seen.as_ref()
+    pub(in crate::nodes::counters) const fn last_link(&self) -> Option<&Link> {
+        self.last_link.as_ref()
     }
 
     /// The average round-trip time to the store.
@@ -103,14 +103,15 @@ impl Writer {
         self.timeout.current()
     }
 
-    /// Records a link that is in the chain.
+    /// Records a link that another node has found in the chain, and forgets the swaps in flight. Ignores the link
+    /// unless it is newer than `last_link`.
     pub(in crate::nodes::counters) fn learn(&mut self, link: Link) {
         if self
-            .seen
+            .last_link
             .as_ref()
-            .is_none_or(|seen| seen.count() < link.count())
+            .is_none_or(|last_link| last_link.count() < link.count())
         {
-            self.seen = Some(link);
+            self.last_link = Some(link);
             self.is_stale = false;
             // These swaps start from links that are no longer in the store.
             self.swaps.clear();
@@ -128,12 +129,12 @@ impl Writer {
         cx: &mut Cx<'_>,
         proposals: impl Iterator<Item = (&'w Arc<str>, &'w Proposal)> + Clone,
     ) -> Progress {
-        // Wait for a read in flight. If `seen` is stale, wait for the swaps in flight to end before reading.
+        // Wait for a read in flight. If `last_link` is stale, wait for the swaps in flight to end before reading.
         if self.read.is_some() || (self.is_stale && !self.swaps.is_empty()) {
             return Progress::Waiting;
         }
         if self.is_stale {
-            self.read(cx);
+            self.start_read(cx);
             return Progress::Waiting;
         }
 
@@ -142,7 +143,7 @@ impl Writer {
             .swaps
             .last()
             .map(|swap| &swap.to)
-            .or(self.seen.as_ref());
+            .or(self.last_link.as_ref());
         let Some(next) = Link::after(newest, proposals) else {
             return Progress::Waiting;
         };
@@ -152,7 +153,7 @@ impl Writer {
             return Progress::Waiting;
         }
 
-        let send_at = *self.pending_since.get_or_insert(cx.now()) + self.pause();
+        let send_at = *self.pending_since.get_or_insert(cx.now()) + self.batching_delay();
         if cx.now() < send_at {
             return Progress::Until(send_at);
         }
@@ -160,23 +161,23 @@ impl Writer {
         // Swaps in flight may be lost or reordered, so send one swap from each value that the key may hold. At most one
         // of these swaps can succeed.
         for from in bases {
-            self.swap(cx, from.as_ref(), next.clone());
+            self.send_swap(cx, from.as_ref(), next.clone());
         }
         self.pending_since = None;
         Progress::Sent
     }
 
     /// The batching delay before the next swap. It is zero unless a swap is in flight.
-    fn pause(&self) -> Duration {
+    fn batching_delay(&self) -> Duration {
         if self.swaps.is_empty() {
             Duration::ZERO
         } else {
-            MIN_PAUSE.max(self.timeout.average() / MAX_LINKS_IN_FLIGHT)
+            MIN_BATCHING_DELAY.max(self.timeout.average() / MAX_LINKS_IN_FLIGHT)
         }
     }
 
     /// Handles an answer, if its RPC came from this writer.
-    pub(in crate::nodes::counters) fn answer(
+    pub(in crate::nodes::counters) fn on_answer(
         &mut self,
         cx: &Cx<'_>,
         rpc: RpcId,
@@ -190,8 +191,8 @@ impl Writer {
         let Some(index) = self.swaps.iter().position(|swap| swap.rpc == rpc) else {
             return Outcome::Unrelated;
         };
-        let Swap { sent, to, .. } = self.swaps.remove(index);
-        self.record_round_trip(cx, sent, result);
+        let Swap { sent_at, to, .. } = self.swaps.remove(index);
+        self.record_round_trip(cx, sent_at, result);
         self.on_swap(&to, result.clone())
     }
 
@@ -205,7 +206,7 @@ impl Writer {
 
     /// Handles the result of reading the chain.
     fn on_read(&mut self, result: Result<Answer, KvError>) -> Outcome {
-        let seen = match result {
+        let last_link = match result {
             Ok(Answer::Value(value)) => Link::parse(value).map(Some),
             Ok(other) => Err(KvError::Malformed(
                 format!("expected a value, got {other}").into(),
@@ -214,11 +215,11 @@ impl Writer {
             Err(error) => Err(error),
         };
 
-        match seen {
-            Ok(seen) => {
-                self.seen = seen;
+        match last_link {
+            Ok(last_link) => {
+                self.last_link = last_link;
                 self.is_stale = false;
-                Outcome::Seen
+                Outcome::Updated
             }
             Err(error @ KvError::Unknown(_)) => self.record_failure(&error, Outcome::Pending),
             Err(error) => Outcome::Unavailable(error.to_string().into()),
@@ -229,10 +230,10 @@ impl Writer {
     fn on_swap(&mut self, to: &Link, result: Result<Answer, KvError>) -> Outcome {
         let Err(error) = result else {
             self.swaps.retain(|swap| swap.to.count() > to.count());
-            self.seen = Some(to.clone());
+            self.last_link = Some(to.clone());
             self.is_stale = false;
             self.failures = 0;
-            return Outcome::Seen;
+            return Outcome::Updated;
         };
 
         // Several swaps may lead to the same link. The link has failed only when all of those swaps have failed.
@@ -249,12 +250,12 @@ impl Writer {
         let outcome = if error.is_definite() {
             Outcome::Pending
         } else {
-            Outcome::Lost
+            Outcome::Indeterminate
         };
         self.record_failure(&error, outcome)
     }
 
-    /// Counts an RPC that brought no progress.
+    /// Counts a failed RPC. Returns `outcome`, or [`Outcome::Unavailable`] if the attempts are used up.
     fn record_failure(&mut self, error: &KvError, outcome: Outcome) -> Outcome {
         self.failures += 1;
         if self.failures < self.attempts {
@@ -265,10 +266,10 @@ impl Writer {
         Outcome::Unavailable(error.to_string().into())
     }
 
-    /// Reads the key. A sequentially consistent store may return an old state to callers that only read. Maelstrom's
-    /// store moves callers that change something to the newest state, so the node first writes a new value to its own
-    /// key. If that write fails, the read may be stale. Then the next swap is refused, which does no harm.
-    fn read(&mut self, cx: &mut Cx<'_>) {
+    /// Sends a read of the key. A sequentially consistent store may return an old state to callers that only read.
+    /// Maelstrom's store moves callers that change something to the newest state, so the node first writes a new value
+    /// to its own key. If that write fails, the read may be stale. Then the next swap is refused, which does no harm.
+    fn start_read(&mut self, cx: &mut Cx<'_>) {
         let timeout = self.timeout.current();
 
         let unique = format!("{:x}-{}", cx.boot(), cx.next_rpc_id().0);
@@ -286,9 +287,10 @@ impl Writer {
     }
 
     /// The values that the key can hold if no other node has changed it: the last link seen, and the links in flight.
+    /// `None` stands for a missing key.
     fn bases(&self) -> Vec<Option<Link>> {
-        let mut bases = vec![self.seen.clone()];
-        let mut newest_count = self.seen.as_ref().map(Link::count);
+        let mut bases = vec![self.last_link.clone()];
+        let mut newest_count = self.last_link.as_ref().map(Link::count);
         for Swap { to, .. } in &self.swaps {
             // Several swaps may lead to the same link. List it once.
             if newest_count.is_none_or(|count| count < to.count()) {
@@ -299,7 +301,8 @@ impl Writer {
         bases
     }
 
-    fn swap(&mut self, cx: &mut Cx<'_>, from: Option<&Link>, to: Link) {
+    /// Sends a compare-and-swap from `from` to `to`. Without `from`, the swap creates the key.
+    fn send_swap(&mut self, cx: &mut Cx<'_>, from: Option<&Link>, to: Link) {
         let request = KvRequest::CompareAndSwap {
             key: self.key.clone(),
             // If the chain is empty, no stored value can match this text.
@@ -311,7 +314,7 @@ impl Writer {
         let rpc = cx.ask(Service::SeqKv, request, self.timeout.current());
         self.swaps.push(Swap {
             rpc,
-            sent: cx.now(),
+            sent_at: cx.now(),
             to,
         });
     }

@@ -1,7 +1,7 @@
 //! Messages between a leader and the other nodes, as short lists of numbers.
 //!
-//! Every message may be lost. An unanswered request times out with its operation and is never resent, so nothing is
-//! applied twice.
+//! Every message may be lost. An unanswered request times out with its operation and is never resent. If the network
+//! duplicates a request, the leader detects that only for `Apply`.
 
 use std::fmt;
 

@@ -61,7 +61,7 @@ impl Default for LeaderSettings {
 }
 
 impl LeaderSettings {
-    /// Creates the settings for a protocol. The lease, fencing and deadline come from `settings`.
+    /// Creates the settings for a protocol. The lease, fencing and timeout come from `settings`.
     pub fn new(conversation: Conversation, settings: &Settings) -> Self {
         Self {
             conversation,
@@ -77,7 +77,8 @@ impl LeaderSettings {
 
 /// A node of a cluster whose first node keeps the counters.
 ///
-/// A node that cannot reach the leader serves nobody. If the answer to a change is lost, its outcome is unknown.
+/// A node that cannot reach the leader cannot serve any request. If the answer to a change is lost, its outcome is
+/// unknown.
 ///
 /// *Restart.* The leader's values are durable. Each node also records every start, and numbers its operations and
 /// tokens above those of its earlier incarnations. A late answer to an earlier incarnation therefore has no effect.
@@ -109,13 +110,13 @@ struct Op {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// Waiting for the value or for the lock.
-    Asked,
+    AwaitingValue,
     /// Computing the new value from `value`. `token` is the lock's fencing token, or 0 without a lock.
     Computing { value: i64, token: u64 },
     /// Waiting for the end of a back-off.
     BackingOff,
     /// Waiting for the answer to a request that may change the counter.
-    Sent,
+    AwaitingResult,
 }
 
 impl Leader {
@@ -136,7 +137,7 @@ impl Leader {
         self.store.start(recovered, self.last_op);
     }
 
-    fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
+    fn on_request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
         let count = match Count::of_any(request) {
             Ok(count) => count,
             Err(reply) => return cx.reply(from, reply),
@@ -151,20 +152,20 @@ impl Leader {
                 count,
                 is_unkeyed_add,
                 rejections: 0,
-                stage: Stage::Asked,
+                stage: Stage::AwaitingValue,
             },
         );
 
         cx.set_timer(self.settings.answer_within, Timer::Deadline(self.last_op));
-        self.begin(cx, self.last_op);
+        self.start_attempt(cx, self.last_op);
     }
 
     /// Starts an operation, or restarts it after a rejection, by sending its first message.
-    fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
+    fn start_attempt(&mut self, cx: &mut Cx<'_>, op: u64) {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        operation.stage = Stage::Asked;
+        operation.stage = Stage::AwaitingValue;
 
         let Count { key, delta } = operation.count;
         let message = match self.settings.conversation {
@@ -172,7 +173,7 @@ impl Leader {
             Conversation::Write | Conversation::Swap => LeaderMessage::Read { op, key },
             Conversation::Lock => LeaderMessage::Lock { op, key },
             Conversation::Add => {
-                operation.stage = Stage::Sent;
+                operation.stage = Stage::AwaitingResult;
                 LeaderMessage::Apply { op, key, delta }
             }
         };
@@ -199,8 +200,8 @@ impl Leader {
             LeaderMessage::Value { op, value } => self.on_value(cx, op, value, 0),
             // If the operation has timed out, its `Leave` is already on the way and will release the lock.
             LeaderMessage::Granted { op, token, value } => self.on_value(cx, op, value, token),
-            LeaderMessage::Done { op, value } => self.end(cx, op, Outcome::Done(value)),
-            LeaderMessage::Empty { op } => self.end(cx, op, Outcome::OutOfRange),
+            LeaderMessage::Done { op, value } => self.finish(cx, op, Outcome::Done(value)),
+            LeaderMessage::Empty { op } => self.finish(cx, op, Outcome::OutOfRange),
             LeaderMessage::Refused { op } => self.on_rejection(cx, op),
             to_leader if cx.nodes()[0] == *cx.me() => {
                 for (to, answer) in self.store.on_message(cx, from, to_leader) {
@@ -216,27 +217,27 @@ impl Leader {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        if operation.stage != Stage::Asked {
+        if operation.stage != Stage::AwaitingValue {
             return;
         }
 
         if operation.count.delta == 0 {
-            return self.end(cx, op, Outcome::Done(value));
+            return self.finish(cx, op, Outcome::Done(value));
         }
 
         operation.stage = Stage::Computing { value, token };
         cx.set_timer(self.settings.compute, Timer::Retry(op));
     }
 
-    /// Continues after the computation or the back-off.
+    /// Sends the change once the computing time is over, or starts a new attempt after a back-off.
     fn resume(&mut self, cx: &mut Cx<'_>, op: u64) {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
         let (from, token) = match operation.stage {
             Stage::Computing { value, token } => (value, token),
-            Stage::BackingOff => return self.begin(cx, op),
-            Stage::Asked | Stage::Sent => return,
+            Stage::BackingOff => return self.start_attempt(cx, op),
+            Stage::AwaitingValue | Stage::AwaitingResult => return,
         };
 
         let key = operation.count.key;
@@ -244,10 +245,10 @@ impl Leader {
             if self.settings.conversation == Conversation::Lock {
                 self.send_to_leader(cx, LeaderMessage::Leave { op, key });
             }
-            return self.end(cx, op, Outcome::OutOfRange);
+            return self.finish(cx, op, Outcome::OutOfRange);
         };
 
-        operation.stage = Stage::Sent;
+        operation.stage = Stage::AwaitingResult;
         let message = match self.settings.conversation {
             Conversation::Swap => LeaderMessage::Swap { op, key, from, to },
             Conversation::Lock => LeaderMessage::Commit {
@@ -266,26 +267,26 @@ impl Leader {
         let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        if operation.stage != Stage::Sent {
+        if operation.stage != Stage::AwaitingResult {
             return;
         }
 
         operation.stage = Stage::BackingOff;
-        let span = self
+        let max_backoff = self
             .settings
             .backoff
             .saturating_mul(1 << operation.rejections.min(16));
         operation.rejections += 1;
 
-        // Full jitter: uniform between zero and the whole span. `uniform` takes the mean.
+        // Full jitter: uniform between zero and the capped maximum. `uniform` takes the mean.
         let pause = cx
             .rng()
-            .uniform(span.min(self.settings.backoff_at_most) / 2);
+            .uniform(max_backoff.min(self.settings.backoff_at_most) / 2);
         cx.set_timer(pause, Timer::Retry(op));
     }
 
     /// Answers the client and removes the operation, so that later messages for it are ignored.
-    fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
+    fn finish(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
         if let Some(Op {
             from,
             is_unkeyed_add,
@@ -305,16 +306,19 @@ impl Leader {
         let stage = operation.stage;
 
         // Release the lock, or leave its queue.
-        if self.settings.conversation == Conversation::Lock && delta != 0 && stage != Stage::Sent {
+        if self.settings.conversation == Conversation::Lock
+            && delta != 0
+            && stage != Stage::AwaitingResult
+        {
             self.send_to_leader(cx, LeaderMessage::Leave { op, key });
         }
 
-        let outcome = if stage == Stage::Sent {
+        let outcome = if stage == Stage::AwaitingResult {
             Outcome::Unknown
         } else {
             Outcome::Failed
         };
-        self.end(cx, op, outcome);
+        self.finish(cx, op, outcome);
     }
 }
 
@@ -322,7 +326,7 @@ impl Node for Leader {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { recovered } => self.start(cx, &recovered),
-            Event::Request { from, request } => self.request(cx, from, &request),
+            Event::Request { from, request } => self.on_request(cx, from, &request),
             Event::Peer { from, message } => {
                 if cx.nodes().contains(&from)
                     && let Some(message) = LeaderMessage::of_message(&message)
@@ -332,8 +336,9 @@ impl Node for Leader {
             }
             Event::Timer(Timer::Retry(op)) => self.resume(cx, op),
             Event::Timer(Timer::Deadline(op)) => self.give_up(cx, op),
+            // The store sets this timer for the lease of each lock that it grants.
             Event::Timer(Timer::Round(token)) => {
-                for (to, answer) in self.store.lease_ended(cx, token) {
+                for (to, answer) in self.store.on_lease_end(cx, token) {
                     self.send(cx, &to, answer);
                 }
             }

@@ -31,7 +31,7 @@ struct Lock {
     waiting: VecDeque<Claim>,
 }
 
-/// A node that waits for a lock, with its operation.
+/// A node that holds or waits for a lock, with the number of its operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Claim {
     node: NodeId,
@@ -50,10 +50,10 @@ impl LeaderStore {
         }
     }
 
-    /// Recovers the values from the durable records, and grants tokens after `first`.
-    pub(super) fn start(&mut self, recovered: &[Record], first: u64) {
+    /// Recovers the values from the durable records, and grants tokens above `token_base`.
+    pub(super) fn start(&mut self, recovered: &[Record], token_base: u64) {
         self.values.extend(recovered.iter().filter_map(decode));
-        self.last_token = first;
+        self.last_token = token_base;
     }
 
     /// Carries out a message and returns the answers, which the caller sends.
@@ -79,7 +79,7 @@ impl LeaderStore {
                 self.put(cx, key, value);
                 answer(Message::Done { op, value });
             }
-            Message::Apply { op, key, delta } if self.applied.is_new(from, op) => {
+            Message::Apply { op, key, delta } if self.applied.insert(from, op) => {
                 match (Count { key, delta }).applied_to(self.value(key)) {
                     Some(value) => {
                         self.put(cx, key, value);
@@ -115,8 +115,9 @@ impl LeaderStore {
         answers
     }
 
-    /// Handles the end of a lease. The timer carries its token.
-    pub(super) fn lease_ended(&mut self, cx: &mut Cx<'_>, token: u64) -> Vec<Answer> {
+    /// Releases the lock that was granted with `token`, if it is still held, and grants it to the next waiter. Returns
+    /// the messages to send.
+    pub(super) fn on_lease_end(&mut self, cx: &mut Cx<'_>, token: u64) -> Vec<Answer> {
         let mut answers = Vec::new();
         let held = self
             .locks
@@ -129,7 +130,8 @@ impl LeaderStore {
         answers
     }
 
-    /// Writes the value of a lock's holder and releases the lock. With fencing, an expired token is refused.
+    /// Writes the value of a lock's holder and releases the lock. A write with an expired token is refused with
+    /// fencing, and applied without it.
     fn commit(
         &mut self,
         cx: &mut Cx<'_>,
@@ -150,7 +152,7 @@ impl LeaderStore {
         self.grant(cx, key, answers);
     }
 
-    /// Grants a free lock to the node that has waited longest.
+    /// Grants the lock to the node that has waited longest, if it is free, and starts the timer of its lease.
     fn grant(&mut self, cx: &mut Cx<'_>, key: u64, answers: &mut Vec<Answer>) {
         let value = self.value(key);
         let lock = self.locks.entry(key).or_default();
@@ -212,8 +214,9 @@ pub(in crate::nodes::counters) struct Deduplicator(BTreeMap<NodeId, VecDeque<u64
 const WINDOW: usize = 256;
 
 impl Deduplicator {
-    /// Records an operation. Returns false if it is a duplicate, or too old to tell.
-    pub(in crate::nodes::counters) fn is_new(&mut self, from: &NodeId, op: u64) -> bool {
+    /// Records an operation, and returns true if it is new. Returns false for a duplicate, and for an operation that is
+    /// older than the window.
+    pub(in crate::nodes::counters) fn insert(&mut self, from: &NodeId, op: u64) -> bool {
         let seen = self.0.entry(from.clone()).or_default();
         if seen.len() == WINDOW && seen.front().is_some_and(|first| op < *first) {
             return false;

@@ -9,17 +9,17 @@ use crate::{Clock, Kv, KvError, Time, Value};
 const KEY: &str = "lock";
 const FREE: &str = "free";
 
-/// The mean of the first back-off. It doubles each time, up to [`MAX_PAUSE`].
-const MIN_PAUSE: Duration = Duration::from_millis(2);
-const MAX_PAUSE: Duration = Duration::from_millis(100);
+/// The mean of the first back-off. It doubles each time, up to [`MAX_BACKOFF`].
+const INITIAL_BACKOFF: Duration = Duration::from_millis(2);
+const MAX_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The value under the lock's key while the lock is held.
-pub(super) struct Record {
+pub(super) struct LockRecord {
     value: Value,
     holder: Arc<str>,
 }
 
-impl Record {
+impl LockRecord {
     /// Creates a record of `holder`. The nonce must never have been used before.
     pub(super) fn new(holder: Arc<str>, nonce: &str) -> Self {
         let fields = [
@@ -42,15 +42,16 @@ pub(super) struct Acquire<'a, K, C> {
 }
 
 impl<K: Kv, C: Clock> Acquire<'_, K, C> {
-    /// Retries until the store contains `record` or the time is over.
-    pub(super) async fn run(self, record: Record) -> Result<Record, Failure> {
+    /// Acquires the lock by storing `record`, and returns the record. Retries until the deadline.
+    pub(super) async fn run(self, record: LockRecord) -> Result<LockRecord, Failure> {
         let free = Value::from(FREE);
         let mut from = free.clone();
         // The lock record of another node that was last read, and the time at which it was first seen.
         let mut watched: Option<(Value, Time)> = None;
-        let mut mean = MIN_PAUSE;
+        let mut mean = INITIAL_BACKOFF;
 
         for attempt in 0_u64.. {
+            // The first retry is immediate; later ones back off.
             if attempt > 1 {
                 self.back_off(&mut mean).await?;
             }
@@ -86,10 +87,10 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
     }
 
     /// Returns true if the lock may be broken: its record is left over from this node, or has not changed for the
-    /// duration of a lease.
+    /// duration of a lease. Updates `watched` when it sees a new record of another node.
     fn may_break(
         &self,
-        record: &Record,
+        record: &LockRecord,
         stored: &Value,
         watched: &mut Option<(Value, Time)>,
     ) -> bool {
@@ -110,25 +111,25 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
     /// until the deadline and fails.
     async fn back_off(&self, mean: &mut Duration) -> Result<(), Failure> {
         let bound = u64::try_from(mean.as_nanos().saturating_mul(2)).unwrap_or(u64::MAX);
-        let span = Duration::from_nanos(1 + self.clock.random_below(bound));
-        *mean = (*mean * 2).min(MAX_PAUSE);
+        let delay = Duration::from_nanos(1 + self.clock.random_below(bound));
+        *mean = (*mean * 2).min(MAX_BACKOFF);
 
-        if self.clock.now() + span >= self.give_up_at {
-            let left = self.give_up_at.since(self.clock.now());
-            self.clock.pause(left).await;
+        if self.clock.now() + delay >= self.give_up_at {
+            let remaining = self.give_up_at.since(self.clock.now());
+            self.clock.pause(remaining).await;
             return Err(Failure::NotDone(
                 "other nodes held the lock until the deadline".into(),
             ));
         }
 
-        self.clock.pause(span).await;
+        self.clock.pause(delay).await;
         Ok(())
     }
 }
 
 /// Releases the lock, with at most two attempts. If both fail, the lock stays held until this node acquires it again or
 /// its lease expires.
-pub(super) async fn release<K: Kv>(kv: &K, record: Record) {
+pub(super) async fn release<K: Kv>(kv: &K, record: LockRecord) {
     for _ in 0..2 {
         let released = kv
             .compare_and_swap(KEY, record.value.clone(), FREE.into(), false)

@@ -6,6 +6,7 @@
 //! clock, may break the lock by a swap from that record to its own. A record with the node's own name is replaced at
 //! once: a node does one thing at a time, so the record is left over from a lost answer or an earlier incarnation.
 //! Waiting uses back-off with jitter. A node collects requests while it waits, and carries them all out under one lock.
+//! After releasing the lock, it *rests*: it pauses so that other nodes can acquire the lock.
 //!
 //! A lease cannot stop a holder that was paused, or whose message was slow, from writing after the lock was broken.
 //! **Fencing** can. The holder draws a token from the timestamp oracle, and the data record is `{value, token}`. A
@@ -25,7 +26,7 @@ mod work;
 use std::fmt;
 use std::time::Duration;
 
-use self::hold::{Acquire, Record, release};
+use self::hold::{Acquire, LockRecord, release};
 use self::work::Work;
 use super::batch::Batch;
 use crate::nodes::failure::Failure;
@@ -35,11 +36,12 @@ use crate::{Coroutines, Cx, Event, KvClient, Line, Node, Service, Time};
 /// The minimum time to wait for answers to messages that must be sent even after the deadline.
 const GRACE: Duration = Duration::from_millis(100);
 
-/// The longest pause between releasing the lock and trying to acquire it again.
+/// The cap on the measured time under the lock, from which the rest and the average work time are derived. With jitter,
+/// a rest lasts up to 1.5 times as long.
 const MAX_REST: Duration = Duration::from_millis(500);
 
-/// After a timeout, a request waits for the next attempt at the lock only if it has enough time left. This constant
-/// caps how much time is required.
+/// When acquiring the lock times out, requests with less than four times the average work time left fail too. This
+/// constant caps that threshold.
 const MAX_ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// The counter with a lock. See the [module documentation](self).
@@ -60,9 +62,9 @@ pub struct Locked {
 
 /// The result of a coroutine. The coroutines form a cycle: acquire, work, release, rest.
 enum Ended {
-    Acquired(Result<Record, Failure>),
+    Acquired(Result<LockRecord, Failure>),
     Worked {
-        record: Record,
+        record: LockRecord,
         batch: Batch,
         result: Result<i64, Failure>,
     },
@@ -83,7 +85,8 @@ impl Locked {
         }
     }
 
-    /// Starts to acquire the lock if requests are waiting and no coroutine is running.
+    /// Starts to acquire the lock if requests are waiting and no coroutine is running. Like the other `start_*`
+    /// methods, returns the coroutine's result if it ended without waiting.
     fn start_acquire(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
         if !self.coroutines.is_empty() {
             return None;
@@ -91,7 +94,7 @@ impl Locked {
         let give_up_at = self.waiting.give_up_at(&self.settings)?;
 
         self.nonces += 1;
-        let record = Record::new(
+        let record = LockRecord::new(
             cx.me().to_text(),
             &format!("{:x}-{}", cx.boot(), self.nonces),
         );
@@ -113,8 +116,9 @@ impl Locked {
         })
     }
 
-    /// Carries out all waiting requests under the lock.
-    fn start_work(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
+    /// Starts to carry out the waiting requests under the lock. Requests with too little time left fail first. If none
+    /// remains, starts to release the lock instead.
+    fn start_work(&mut self, cx: &mut Cx<'_>, record: LockRecord) -> Option<Ended> {
         // Refuse the requests that the work would not finish in time.
         let mut late = self
             .waiting
@@ -153,8 +157,8 @@ impl Locked {
         })
     }
 
-    /// Releases the lock. The requests that arrive meanwhile must still be answered in time.
-    fn start_release(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
+    /// Starts to release the lock, with a deadline early enough to answer the waiting requests in time.
+    fn start_release(&mut self, cx: &mut Cx<'_>, record: LockRecord) -> Option<Ended> {
         let latest = cx.now() + self.settings.question_timeout * 2;
         let give_up_at = match self.waiting.give_up_at(&self.settings) {
             Some(first) => first.min(latest),
@@ -172,10 +176,11 @@ impl Locked {
     /// Leaves the lock to other nodes for about as long as this node held it. Otherwise the last holder would always
     /// win.
     fn start_rest(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
-        let held = cx.now().since(self.acquired_at).min(MAX_REST);
+        let hold_time = cx.now().since(self.acquired_at).min(MAX_REST);
 
         // Between 0.5 and 1.5 times as long, at random.
-        let mut rest = held / 2 + held * u32::try_from(cx.rng().below(1000)).unwrap_or(500) / 1000;
+        let mut rest =
+            hold_time / 2 + hold_time * u32::try_from(cx.rng().below(1000)).unwrap_or(500) / 1000;
         if let Some(give_up_at) = self.waiting.give_up_at(&self.settings) {
             // Waiting requests must still be answered in time.
             rest = rest.min(give_up_at.since(cx.now()) / 2);
@@ -190,7 +195,8 @@ impl Locked {
         })
     }
 
-    /// Starts the coroutine that follows `ended` in the cycle. That coroutine may end without waiting, hence the loop.
+    /// Answers the requests that `ended` completes, and starts the next coroutine of the cycle. That coroutine may end
+    /// without waiting, hence the loop.
     fn finish(&mut self, cx: &mut Cx<'_>, ended: Option<Ended>) {
         let mut next = ended;
         while let Some(ended) = next.take() {
@@ -202,7 +208,7 @@ impl Locked {
                 Ended::Acquired(Err(failure)) => {
                     let timed_out = matches!(failure, Failure::NotDone(_))
                         && self.has_overdue_request(cx.now());
-                    let mut overdue = if timed_out {
+                    let mut failed = if timed_out {
                         // Requests with little time left would make the next attempt too short as well.
                         let too_late = cx.now() + (self.average_work_time * 4).min(MAX_ALLOWANCE);
                         self.waiting.take_overdue(&self.settings, too_late)
@@ -210,8 +216,8 @@ impl Locked {
                         std::mem::take(&mut self.waiting)
                     };
 
-                    overdue.answer_adds::<()>(cx, &Err(failure.clone()));
-                    overdue.answer_reads(cx, &Err(failure));
+                    failed.answer_adds::<()>(cx, &Err(failure.clone()));
+                    failed.answer_reads(cx, &Err(failure));
                     self.start_acquire(cx)
                 }
                 Ended::Worked {
@@ -219,8 +225,8 @@ impl Locked {
                     mut batch,
                     result,
                 } => {
-                    let took = cx.now().since(self.acquired_at).min(MAX_REST);
-                    self.average_work_time = (self.average_work_time + took) / 2;
+                    let work_time = cx.now().since(self.acquired_at).min(MAX_REST);
+                    self.average_work_time = (self.average_work_time + work_time) / 2;
 
                     batch.answer_adds(cx, &result);
                     batch.answer_reads(cx, &result.map(i128::from));
@@ -266,6 +272,7 @@ impl fmt::Debug for Ended {
     }
 }
 
+/// Creates a client whose calls end by `give_up_at`.
 fn client(line: &Line, service: Service, settings: &Settings, give_up_at: Time) -> KvClient {
     KvClient::new(line.clone(), service, settings.question_timeout).until(give_up_at)
 }

@@ -14,8 +14,9 @@ pub(super) struct Work<'a, K> {
 }
 
 impl<K: Kv> Work<'_, K> {
-    /// Reads the sum and overwrites it. The write uses `late`, a client that may send requests after the deadline.
-    pub(super) async fn run_unfenced(&mut self, late: &K) -> Result<i64, Failure> {
+    /// Reads the sum and, if the batch has adds, overwrites it. The write uses `kv_with_grace`, a client that may send
+    /// requests after the deadline.
+    pub(super) async fn run_unfenced(&mut self, kv_with_grace: &K) -> Result<i64, Failure> {
         let sum = read_int_with_retries(self.kv, KEY, self.attempts)
             .await
             .map_err(Failure::before_change)?;
@@ -23,43 +24,49 @@ impl<K: Kv> Work<'_, K> {
             return Ok(sum);
         }
 
-        let increased = self.batch.apply(sum, false);
-        late.write(KEY, increased.into())
+        let new_sum = self.batch.apply(sum, false);
+        kv_with_grace
+            .write(KEY, new_sum.into())
             .await
             .map_err(Failure::of_change)?;
-        Ok(increased)
+        Ok(new_sum)
     }
 
-    /// Draws a token, reads the record, and swaps it for one with this token.
+    /// Draws a fencing token, reads the data record, and swaps it for one with the new sum and this token. Fails if the
+    /// record has a newer token.
     pub(super) async fn run_fenced<O: Oracle>(&mut self, oracle: &O) -> Result<i64, Failure> {
-        let token = self.token(oracle).await.map_err(Failure::before_change)?;
+        let token = self
+            .draw_token(oracle)
+            .await
+            .map_err(Failure::before_change)?;
 
         // True once a swap was sent whose outcome is unknown.
         let mut indeterminate = false;
-        // True from a rejection until the record was read again. The refused swap may be a duplicate of one that
-        // succeeded.
-        let mut refused = false;
+        // True if the last swap was rejected. The rejection may be that of a duplicate whose original succeeded.
+        let mut was_rejected = false;
         let mut last_error = KvError::Refused("no attempt was allowed".into());
 
         for _ in 0..self.attempts {
-            let after = |error| Failure::after(error, indeterminate || refused);
+            let to_failure = |error| Failure::new(error, indeterminate || was_rejected);
             let stored = read_with_retries(self.kv, KEY, self.attempts)
                 .await
-                .map_err(after)?;
-            let (sum, newest) = parse(stored.as_ref()).map_err(after)?;
+                .map_err(to_failure)?;
+            let (sum, stored_token) = parse(stored.as_ref()).map_err(to_failure)?;
 
             // The record carries this token if an earlier swap succeeded. A batch of reads needs no swap.
-            if newest == Some(token) || (newest <= Some(token) && self.batch.adds.is_empty()) {
+            if stored_token == Some(token)
+                || (stored_token <= Some(token) && self.batch.adds.is_empty())
+            {
                 return Ok(sum);
             }
-            if newest > Some(token) {
-                return Err(after(KvError::Refused(
+            if stored_token > Some(token) {
+                return Err(to_failure(KvError::Refused(
                     "the lock was broken and a newer holder has written".into(),
                 )));
             }
 
-            let increased = self.batch.apply(sum, indeterminate);
-            let next = Value::map([("value", Value::from(increased)), ("token", token.into())]);
+            let new_sum = self.batch.apply(sum, indeterminate);
+            let next = Value::map([("value", Value::from(new_sum)), ("token", token.into())]);
             let create = stored.is_none();
             let swapped = self
                 .kv
@@ -67,19 +74,19 @@ impl<K: Kv> Work<'_, K> {
                 .await;
 
             match swapped {
-                Ok(()) => return Ok(increased),
+                Ok(()) => return Ok(new_sum),
                 Err(error @ KvError::Refused(_)) => {
-                    return Err(Failure::after(error, indeterminate));
+                    return Err(Failure::new(error, indeterminate));
                 }
                 Err(error) => {
-                    refused = error.is_definite();
-                    indeterminate |= !refused;
+                    was_rejected = error.is_definite();
+                    indeterminate |= !was_rejected;
                     last_error = error;
                 }
             }
         }
 
-        Err(Failure::after(last_error, indeterminate || refused))
+        Err(Failure::new(last_error, indeterminate || was_rejected))
     }
 
     /// Draws a fencing token. Retries after a timeout, because a skipped token does no harm.
@@ -95,7 +102,8 @@ impl<K: Kv> Work<'_, K> {
     }
 }
 
-/// Parses a data record. A missing record has the sum 0 and no token, which is older than any token.
+/// Parses a data record into its sum and its token. A missing record has the sum 0 and no token, which is older than
+/// any token.
 fn parse(record: Option<&Value>) -> Result<(i64, Option<u64>), KvError> {
     let Some(record) = record else {
         return Ok((0, None));
