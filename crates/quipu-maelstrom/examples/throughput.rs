@@ -1,10 +1,10 @@
-//! Measures the throughput of the stdin/stdout world, and the time until a node answers `init`.
+//! Measures the throughput of the stdin/stdout runtime, and the time until a node answers `init`.
 //!
 //! `cargo run --release -p quipu-maelstrom --example throughput [-- REQUESTS]`
 //!
 //! The program starts itself as a child process with a node that answers from local state. It sends adds and reads in
-//! equal parts and counts the answers. It prints medians of five runs, and the child's CPU time. From that
-//! follows the throughput of a core that does nothing else; in this measurement, the writer and the reader share it.
+//! equal parts and counts the answers. It prints medians of five runs, and the child's CPU time. The CPU time gives the
+//! throughput on a dedicated core; the wall time also includes this program's writer and reader.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdout, Command, ExitCode, Stdio};
@@ -38,8 +38,11 @@ impl Node for LocalCounter {
 
 #[derive(Debug, Clone, Copy)]
 struct Measured {
+    /// The time from starting the child to its `init_ok`.
     init: Duration,
+    /// The time until all requests were answered.
     wall: Duration,
+    /// The CPU time that the child used for the requests.
     cpu: Option<Duration>,
 }
 
@@ -146,6 +149,7 @@ fn measure(input: &[u8], requests: usize) -> Measured {
     Measured { init, wall, cpu }
 }
 
+/// Starts the child, and waits until it has answered `init`.
 fn start() -> (Child, BufReader<ChildStdout>) {
     let program = std::env::current_exe().expect("a running program has a path");
     let mut child = Command::new(program)

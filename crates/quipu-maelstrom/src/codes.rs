@@ -1,7 +1,7 @@
-//! Maelstrom's error codes: the closed table, and whether each code means that the request did not happen.
+//! Maelstrom's error codes, and their mapping to [`ErrorKind`].
 //!
-//! After a **definite** error the request did not happen and never will. After an indefinite one it may have
-//! happened; see [`ErrorKind::is_definite`]. Codes outside the table belong to the program. Maelstrom treats them as
+//! After a **definite** error the request did not happen and never will. After an indefinite one it may have happened;
+//! see [`ErrorKind::is_definite`]. Codes outside the table are application-defined. Maelstrom treats them as
 //! indefinite, and so does [`kind_of_code`].
 
 use quipu_node::ErrorKind;
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn only_timeout_and_crash_leave_it_open_whether_the_request_happened() {
+    fn only_timeout_and_crash_are_indefinite() {
         let indefinite: Vec<i64> = ERROR_CODES
             .iter()
             .filter(|row| !row.0.is_definite())

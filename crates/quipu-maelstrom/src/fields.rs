@@ -1,8 +1,8 @@
 //! A message as a node reads it: decoded in two steps, without building a JSON tree.
 //!
-//! The sender decides how a body is read (as a client's, a peer's or a service's), and the sender may follow the body
-//! on the line. So a [`Frame`] keeps the body as text, and [`Fields`] then parses it in one pass: the reserved keys
-//! separately, all others as values.
+//! A body is parsed according to its sender (a client, a peer or a service), but `src` may come after `body` on the
+//! line. So a [`RawEnvelope`] keeps the body as text, and [`Fields`] then parses it in one pass. The *reserved* keys
+//! `type`, `msg_id` and `in_reply_to` get their own fields, and all others become values.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -17,7 +17,7 @@ use crate::value::has_long_integer;
 
 /// A message whose body is not parsed yet. Other fields of the line are skipped.
 #[derive(Debug, serde::Deserialize)]
-pub(crate) struct Frame<'a> {
+pub(crate) struct RawEnvelope<'a> {
     /// The sender.
     #[serde(borrow)]
     pub(crate) src: Text<'a>,
@@ -63,7 +63,8 @@ impl<'a> Fields<'a> {
         Self::salvage(body, "msg_id")
     }
 
-    /// The last integer under `key` of a body that [`Fields::parse`] rejected.
+    /// Returns the integer under `key` without parsing the other values, so it also works on a body that
+    /// [`Fields::parse`] rejects. The last of several equal keys counts.
     pub(crate) fn salvage(body: &str, key: &'static str) -> Option<i64> {
         serde_json::Deserializer::from_str(body)
             .deserialize_map(SalvageVisitor { key })

@@ -6,7 +6,7 @@ use quipu_node::{LogMessages, LogOffsets, LogReply, LogRequest, Value};
 
 use crate::fields::Fields;
 use crate::reply_shape::{ReplyShape, list};
-use crate::request::{MalformedRequest, required, text, wrong_type};
+use crate::request::{MalformedRequest, take_required, take_text, wrong_type};
 
 /// The fields of a request.
 pub(crate) fn request_fields(request: &LogRequest) -> Vec<(&'static str, Value)> {
@@ -27,19 +27,19 @@ pub(crate) fn request_fields(request: &LogRequest) -> Vec<(&'static str, Value)>
     }
 }
 
-/// Reads a request to logs.
+/// Parses a request to logs. The type of the body must be one of the four log requests.
 pub(crate) fn parse_request(body: &mut Fields<'_>) -> Result<LogRequest, MalformedRequest> {
     let kind = body.kind().to_owned();
     Ok(match &*kind {
         "send" => {
-            let key = text(body, &kind, "key")?;
+            let key = take_text(body, &kind, "key")?;
             LogRequest::Send {
                 key,
-                message: required(body, &kind, "msg")?,
+                message: take_required(body, &kind, "msg")?,
             }
         }
         "list_committed_offsets" => {
-            let keys = required(body, &kind, "keys")?;
+            let keys = take_required(body, &kind, "keys")?;
             let names = list(&keys).and_then(|keys| {
                 let name = |key: &Value| key.as_text().map(Arc::from);
                 keys.iter().map(name).collect()
@@ -49,10 +49,10 @@ pub(crate) fn parse_request(body: &mut Fields<'_>) -> Result<LogRequest, Malform
             )
         }
         _ => {
-            let value = required(body, &kind, "offsets")?;
+            let value = take_required(body, &kind, "offsets")?;
             let expected = "an object from keys to offsets";
-            let offsets =
-                offsets(&value).ok_or_else(|| wrong_type(&kind, "offsets", expected, &value))?;
+            let offsets = parse_offsets(&value)
+                .ok_or_else(|| wrong_type(&kind, "offsets", expected, &value))?;
             if kind == "poll" {
                 LogRequest::Poll(offsets)
             } else {
@@ -86,23 +86,24 @@ pub(crate) fn reply_parts(reply: &LogReply) -> (ReplyShape, Vec<Value>) {
     }
 }
 
-/// Reads an object from keys to offsets. A negative offset means that there is none.
-pub(crate) fn offsets(value: &Value) -> Option<LogOffsets> {
+/// Parses an object from keys to integer offsets. Offsets outside `u64` are left out: a negative one means that the log
+/// has none. Returns `None` for any other shape.
+pub(crate) fn parse_offsets(value: &Value) -> Option<LogOffsets> {
     let Value::Map(offsets) = value else {
         return None;
     };
 
-    let mut read = LogOffsets::new();
+    let mut parsed = LogOffsets::new();
     for (key, offset) in offsets.iter() {
         if let Ok(offset) = u64::try_from(offset.as_int()?) {
-            read.insert(Arc::clone(key), offset);
+            parsed.insert(Arc::clone(key), offset);
         }
     }
-    Some(read)
+    Some(parsed)
 }
 
-/// True for an object from keys to offsets that [`LogOffsets`] can hold, or -1 for none.
-pub(crate) fn fit_log_offsets(offsets: &Value) -> bool {
+/// Returns true for an object whose integers all fit into `u64` or are -1, which stands for no offset.
+pub(crate) fn offsets_are_in_range(offsets: &Value) -> bool {
     let Value::Map(offsets) = offsets else {
         return false;
     };
@@ -111,7 +112,7 @@ pub(crate) fn fit_log_offsets(offsets: &Value) -> bool {
 }
 
 /// True for an object from keys to lists of pairs: offset and message. Offsets may be any integers.
-pub(crate) fn are_messages(value: &Value) -> bool {
+pub(crate) fn is_poll_result(value: &Value) -> bool {
     let Value::Map(logs) = value else {
         return false;
     };
@@ -121,8 +122,9 @@ pub(crate) fn are_messages(value: &Value) -> bool {
         .all(|log| list(log).is_some_and(|log| log.iter().all(is_pair)))
 }
 
-/// Reads an object from keys to lists of pairs: offset and message.
-pub(crate) fn messages(value: &Value) -> Option<LogMessages> {
+/// Parses an object from keys to lists of `[offset, message]`. Returns `None` for any other shape, and if an offset
+/// does not fit into `u64`.
+pub(crate) fn parse_messages(value: &Value) -> Option<LogMessages> {
     let Value::Map(logs) = value else { return None };
     let pair = |pair: &Value| {
         let [offset, message] = pair.as_list()? else {

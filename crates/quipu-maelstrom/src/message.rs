@@ -81,7 +81,7 @@ pub fn body_text(body: Body) -> String {
 /// A message on the network.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message {
-    /// The harness's number for the message. It overwrites the number that a node writes.
+    /// The line's `id`, if it has one that fits into 64 bits. A harness ignores a node's `id` and assigns its own.
     pub id: Option<i64>,
     /// The sender's name.
     pub src: Arc<str>,
@@ -177,8 +177,8 @@ pub fn parse_line(line: &str) -> Result<Message, LineError> {
         }
     };
 
-    let src = text(&mut fields, "src")?;
-    let dest = text(&mut fields, "dest")?;
+    let src = take_text(&mut fields, "src")?;
+    let dest = take_text(&mut fields, "dest")?;
     let body = match fields.remove("body") {
         Some(Value::Map(body)) => Arc::unwrap_or_clone(body),
         other => return Err(type_error("body", "an object", other.as_ref())),
@@ -215,11 +215,11 @@ pub struct RawMessage<'a> {
 
 /// Reads one line as strictly as [`parse_line`], but keeps the body as text. Several times as fast.
 pub fn parse_raw_line(line: &str) -> Result<RawMessage<'_>, LineError> {
-    match serde_json::from_str::<StrictFrame<'_>>(line) {
-        Ok(frame) if frame.body.get().starts_with('{') => Ok(RawMessage {
-            src: frame.src.0,
-            dest: frame.dest.0,
-            body: frame.body.get().into(),
+    match serde_json::from_str::<StrictEnvelope<'_>>(line) {
+        Ok(envelope) if envelope.body.get().starts_with('{') => Ok(RawMessage {
+            src: envelope.src.0,
+            dest: envelope.dest.0,
+            body: envelope.body.get().into(),
         }),
         // The slow path finds the exact error. It may also accept the line, because it allows duplicate keys.
         _ => {
@@ -254,7 +254,7 @@ pub fn write_raw_line(out: &mut Vec<u8>, id: u64, src: &str, dest: &str, body: &
 /// A well-formed message, for the fast path of [`parse_raw_line`].
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
-struct StrictFrame<'a> {
+struct StrictEnvelope<'a> {
     #[serde(borrow)]
     src: Text<'a>,
     #[serde(borrow)]
@@ -291,13 +291,14 @@ fn describe_json_error(error: &serde_json::Error) -> String {
     format!("{why}{hint}")
 }
 
-fn text(fields: &mut Body, field: &'static str) -> Result<Arc<str>, LineError> {
+fn take_text(fields: &mut Body, field: &'static str) -> Result<Arc<str>, LineError> {
     match fields.remove(field) {
         Some(Value::Text(text)) => Ok(text),
         other => Err(type_error(field, "a string", other.as_ref())),
     }
 }
 
+/// Returns the error for a field that has the wrong type or, if `got` is `None`, is missing.
 fn type_error(field: &'static str, expected: &'static str, got: Option<&Value>) -> LineError {
     match got {
         None => LineError::Missing { field },
@@ -314,7 +315,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_taken_apart() {
+    fn a_line_is_parsed_into_its_fields() {
         let line = r#"{"id":7,"src":"n1","dest":"c2","body":{"in_reply_to":1,"type":"add_ok"}}"#;
         let message = parse_line(line).unwrap();
         assert_eq!(
@@ -334,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_can_be_handed_on_as_it_stands() {
+    fn a_raw_body_is_forwarded_unchanged() {
         let body = r#"{"b":1.0,"a":123456789012345678901234567890, "a":"\u00e9"}"#;
         let line = format!(r#"{{"dest":"n\u0032","body":{body},"src":"n1","id":-3}}"#);
         let message = parse_raw_line(&line).unwrap();

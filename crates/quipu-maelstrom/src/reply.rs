@@ -28,16 +28,16 @@ pub fn encode_reply(
     write_body(kind, ("in_reply_to", in_reply_to), fields, out)
 }
 
-/// Appends a body: its type, the number under `number.0`, and the other fields.
+/// Appends a body: its type, `id` under `id_key` (`msg_id` or `in_reply_to`), and the other fields.
 pub(crate) fn write_body(
     kind: &str,
-    number: (&str, i64),
+    (id_key, id): (&str, i64),
     fields: Vec<(&str, Value)>,
     out: &mut Vec<u8>,
 ) -> Result<(), serde_json::Error> {
     out.extend_from_slice(b"{\"type\":");
     serde_json::to_writer(&mut *out, kind)?;
-    for (name, value) in [(number.0, number.1.into())].into_iter().chain(fields) {
+    for (name, value) in [(id_key, id.into())].into_iter().chain(fields) {
         out.push(b',');
         serde_json::to_writer(&mut *out, name)?;
         out.push(b':');
@@ -80,7 +80,7 @@ impl fmt::Display for MalformedReply {
 
 impl std::error::Error for MalformedReply {}
 
-/// Checks the body of a reply.
+/// Checks the body of a reply against `shape`, and decodes it. An error body is valid for every shape.
 ///
 /// `null` counts as the empty list, as in Maelstrom. An error with a code outside the table comes back as
 /// [`ErrorKind::Crash`], which is also indefinite, with the code in its text. `init_ok` comes back as
@@ -145,7 +145,7 @@ pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedRep
     }
 
     shape
-        .reply(&values)
+        .decode(&values)
         .ok_or_else(|| malformed("not of the documented form".into()))
 }
 

@@ -1,7 +1,7 @@
 //! The documented shapes of replies: type, fields, and the content of each field.
 //!
 //! Each reply has one match arm in [`ReplyShape::schema`], one in [`parts`] for encoding, and one in
-//! [`ReplyShape::reply`] for decoding.
+//! [`ReplyShape::decode`] for decoding.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -68,7 +68,7 @@ pub enum ReplyShape {
     ListCommittedOffsets,
 }
 
-/// A field and what it may hold.
+/// A field's name and its allowed content.
 type Field = (&'static str, Content);
 
 impl ReplyShape {
@@ -126,24 +126,26 @@ impl ReplyShape {
         self.schema().1
     }
 
-    /// The reply with this content: the value of its only field, or a map of its fields. `None` if it has another shape.
+    /// Builds a reply of this shape from the value of its only field, or from a map of its fields. Returns `None` if
+    /// the content does not match the shape.
     ///
     /// It is the reverse of [`reply_fields`], for reading recorded histories.
     pub fn of_content(self, content: &Value) -> Option<Reply> {
         match self.fields() {
-            [] => self.reply(&[]),
-            [(_, allowed)] if allowed.fits(content) => self.reply(&[content]),
+            [] => self.decode(&[]),
+            [(_, allowed)] if allowed.fits(content) => self.decode(&[content]),
             [_] => None,
             fields => {
                 let values: Option<Vec<_>> =
                     fields.iter().map(|(name, _)| content.get(name)).collect();
-                self.reply(&values?)
+                self.decode(&values?)
             }
         }
     }
 
-    /// The reply with these values in its fields. None if a value is of the wrong type.
-    pub(crate) fn reply(self, values: &[&Value]) -> Option<Reply> {
+    /// Builds a reply from the values of its fields, in the order of the schema. Returns `None` if a value has the
+    /// wrong type, and for [`ReplyShape::Init`].
+    pub(crate) fn decode(self, values: &[&Value]) -> Option<Reply> {
         Some(match (self, values) {
             (Self::Echo, [payload]) => Reply::Echo((*payload).clone()),
             (Self::Generate, [id]) => Reply::Id((*id).clone()),
@@ -180,16 +182,16 @@ impl ReplyShape {
                 Ok(offset) => Reply::Log(LogReply::Sent(offset)),
                 Err(_) => self.custom(values),
             },
-            (Self::Poll, [messages]) => match logs::messages(messages) {
+            (Self::Poll, [messages]) => match logs::parse_messages(messages) {
                 Some(messages) => Reply::Log(LogReply::Polled(messages)),
                 None => self.custom(values),
             },
             (Self::CommitOffsets, []) => Reply::Log(LogReply::OffsetsCommitted),
-            (Self::ListCommittedOffsets, [offsets]) if !logs::fit_log_offsets(offsets) => {
+            (Self::ListCommittedOffsets, [offsets]) if !logs::offsets_are_in_range(offsets) => {
                 self.custom(values)
             }
             (Self::ListCommittedOffsets, [offsets]) => {
-                Reply::Log(LogReply::CommittedOffsets(logs::offsets(offsets)?))
+                Reply::Log(LogReply::CommittedOffsets(logs::parse_offsets(offsets)?))
             }
             _ => return None,
         })
@@ -259,6 +261,7 @@ pub(crate) fn parts(reply: &Reply) -> (&str, Vec<(&str, Value)>) {
         Reply::Kv(Answer::Swapped) => (ReplyShape::SwapKey, vec![]),
         Reply::Kv(Answer::Timestamp(ts)) => (ReplyShape::Timestamp, vec![(*ts).into()]),
         Reply::Log(reply) => logs::reply_parts(reply),
+        // Both transaction shapes have the same type and field, so either serves for encoding.
         Reply::Transacted(results) => (
             ReplyShape::TransactRegisters,
             vec![MicroOperation::to_value(results)],
@@ -328,8 +331,8 @@ impl Content {
             Self::List => list(value).is_some(),
             Self::Names => names(value).is_some(),
             Self::Quantities => quantities(value).is_some(),
-            Self::Messages => logs::are_messages(value),
-            Self::Offsets => logs::offsets(value).is_some(),
+            Self::Messages => logs::is_poll_result(value),
+            Self::Offsets => logs::parse_offsets(value).is_some(),
             Self::OnLists => has_operations(value, MicroKind::Append),
             Self::OnRegisters => has_operations(value, MicroKind::Write),
         }
@@ -354,7 +357,7 @@ impl fmt::Display for Content {
     }
 }
 
-/// One character, or null for none.
+/// Parses a string of one character, or null as `Some(None)`. Returns `None` for any other value.
 #[expect(
     clippy::option_option,
     reason = "a field may hold null, or be of the wrong type"
@@ -377,6 +380,7 @@ pub(crate) fn list(value: &Value) -> Option<Arc<[Value]>> {
     }
 }
 
+/// Parses a list of strings.
 fn names(value: &Value) -> Option<Arc<[Arc<str>]>> {
     match value {
         Value::List(items) => items.iter().map(shared_text).collect(),
@@ -391,7 +395,8 @@ fn shared_text(value: &Value) -> Option<Arc<str>> {
     }
 }
 
-/// True for a list of reads and operations of the kind `change`. Reads of lists must show lists.
+/// Returns true for a transaction whose operations are reads or of the kind `change`. If `change` is an append, each
+/// read must return a list or null.
 fn has_operations(value: &Value, change: MicroKind) -> bool {
     let fits = |operation: &MicroOperation| match operation.kind {
         MicroKind::Read => change == MicroKind::Write || list(&operation.value).is_some(),
@@ -400,6 +405,7 @@ fn has_operations(value: &Value, change: MicroKind) -> bool {
     MicroOperation::from_value(value).is_some_and(|operations| operations.iter().all(fits))
 }
 
+/// Parses an object from products to quantities.
 fn quantities(value: &Value) -> Option<BTreeMap<Arc<str>, u64>> {
     let Value::Map(lines) = value else {
         return None;

@@ -52,8 +52,8 @@ pub struct Init {
 /// Reads a client's body.
 ///
 /// `add` with an `element` is [`Request::AddElement`], and with an integer `delta` of 64 bits [`Request::Add`]; `1.0`
-/// is not an integer. A `read` or `write` with a `key` is [`Request::Kv`]. Every type that this crate does not know is
-/// [`Request::Custom`]. Unknown fields of known requests are ignored.
+/// is not an integer. A `read`, `write` or `cas` with a `key` is [`Request::Kv`]. Every type that this crate does not
+/// know is [`Request::Custom`]. Unknown fields of known requests are ignored.
 pub fn decode_request(body: &str) -> Incoming {
     match Fields::parse(body) {
         Ok(fields) => Incoming {
@@ -73,12 +73,12 @@ pub fn decode_init(body: &str) -> Result<(i64, Init), MalformedRequest> {
     let msg_id = fields
         .msg_id
         .ok_or_else(|| malformed("`init` needs an integer `msg_id`"))?;
-    let node = match required(&mut fields, "init", "node_id")? {
+    let node = match take_required(&mut fields, "init", "node_id")? {
         Value::Text(name) => NodeId::new(name),
         other => return Err(wrong_type("init", "node_id", "a string", &other)),
     };
-    let node_ids = required(&mut fields, "init", "node_ids")?;
-    let nodes: Arc<[NodeId]> = names("init", "node_ids", &node_ids)?.into();
+    let node_ids = take_required(&mut fields, "init", "node_ids")?;
+    let nodes: Arc<[NodeId]> = parse_names("init", "node_ids", &node_ids)?.into();
 
     if !nodes.contains(&node) {
         return Err(malformed(format!(
@@ -174,46 +174,45 @@ fn name_list(nodes: &[NodeId]) -> Value {
 fn parse_request(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
     match body.kind() {
         "" => Err(malformed("`type` is missing")),
-        "echo" => Ok(Request::Echo(required(&mut body, "echo", "echo")?)),
+        "echo" => Ok(Request::Echo(take_required(&mut body, "echo", "echo")?)),
         "generate" => Ok(Request::Generate),
-        "topology" => {
-            topology(&required(&mut body, "topology", "topology")?).map(Request::Topology)
-        }
-        "broadcast" => required(&mut body, "broadcast", "message").map(Request::Broadcast),
-        "add" => add(&mut body),
-        "remove" => required(&mut body, "remove", "element").map(Request::RemoveElement),
-        "read" | "write" | "cas" if body.has("key") => key_value(&mut body).map(Request::Kv),
+        "topology" => parse_topology(&take_required(&mut body, "topology", "topology")?)
+            .map(Request::Topology),
+        "broadcast" => take_required(&mut body, "broadcast", "message").map(Request::Broadcast),
+        "add" => parse_add(&mut body),
+        "remove" => take_required(&mut body, "remove", "element").map(Request::RemoveElement),
+        "read" | "write" | "cas" if body.has("key") => parse_kv_request(&mut body).map(Request::Kv),
         "write" => {
-            let value = required(&mut body, "write", "value")?;
+            let value = take_required(&mut body, "write", "value")?;
             let context = body.take("context");
             Ok(Request::Write { value, context })
         }
         "insert" => {
-            let position = count(&mut body, "insert", "position")?;
-            let text = text(&mut body, "insert", "text")?;
+            let position = take_u64(&mut body, "insert", "position")?;
+            let text = take_text(&mut body, "insert", "text")?;
             Ok(Request::Insert { position, text })
         }
         "delete" => {
-            let position = count(&mut body, "delete", "position")?;
-            let length = count(&mut body, "delete", "length")?;
+            let position = take_u64(&mut body, "delete", "position")?;
+            let length = take_u64(&mut body, "delete", "length")?;
             Ok(Request::Delete { position, length })
         }
         "add_item" => {
-            let (product, quantity) = item(&mut body, "add_item")?;
+            let (product, quantity) = take_item(&mut body, "add_item")?;
             Ok(Request::AddItem { product, quantity })
         }
         "set_quantity" => {
-            let (product, quantity) = item(&mut body, "set_quantity")?;
+            let (product, quantity) = take_item(&mut body, "set_quantity")?;
             Ok(Request::SetQuantity { product, quantity })
         }
-        "remove_item" => text(&mut body, "remove_item", "product").map(Request::RemoveItem),
+        "remove_item" => take_text(&mut body, "remove_item", "product").map(Request::RemoveItem),
         "checkout" => Ok(Request::Checkout),
         "read" => Ok(Request::Read),
         "send" | "poll" | "commit_offsets" | "list_committed_offsets" => {
             logs::parse_request(&mut body).map(Request::Log)
         }
         "txn" => {
-            let operations = required(&mut body, "txn", "txn")?;
+            let operations = take_required(&mut body, "txn", "txn")?;
             let expected = "a list of operations like [\"r\", 1, null]";
             MicroOperation::from_value(&operations)
                 .map(Request::Transact)
@@ -229,7 +228,7 @@ fn parse_request(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
     }
 }
 
-fn add(body: &mut Fields<'_>) -> Result<Request, MalformedRequest> {
+fn parse_add(body: &mut Fields<'_>) -> Result<Request, MalformedRequest> {
     if let Some(element) = body.take("element") {
         return Ok(Request::AddElement(element));
     }
@@ -243,58 +242,62 @@ fn add(body: &mut Fields<'_>) -> Result<Request, MalformedRequest> {
         .ok_or_else(|| wrong_type("add", "delta", "an integer of 64 bits", &delta))
 }
 
-fn key_value(body: &mut Fields<'_>) -> Result<KvRequest, MalformedRequest> {
+fn parse_kv_request(body: &mut Fields<'_>) -> Result<KvRequest, MalformedRequest> {
     let key = body.take("key").unwrap_or(Value::Null);
     Ok(match body.kind() {
         "read" => KvRequest::Read { key },
         "write" => KvRequest::Write {
             key,
-            value: required(body, "write", "value")?,
+            value: take_required(body, "write", "value")?,
         },
         _ => KvRequest::CompareAndSwap {
             key,
-            from: required(body, "cas", "from")?,
-            to: required(body, "cas", "to")?,
+            from: take_required(body, "cas", "from")?,
+            to: take_required(body, "cas", "to")?,
             create_if_not_exists: body.take("create_if_not_exists") == Some(Value::Bool(true)),
         },
     })
 }
 
-fn item(body: &mut Fields<'_>, kind: &str) -> Result<(Arc<str>, u64), MalformedRequest> {
-    Ok((text(body, kind, "product")?, count(body, kind, "quantity")?))
+/// Takes the fields `product` and `quantity`.
+fn take_item(body: &mut Fields<'_>, kind: &str) -> Result<(Arc<str>, u64), MalformedRequest> {
+    Ok((
+        take_text(body, kind, "product")?,
+        take_u64(body, kind, "quantity")?,
+    ))
 }
 
-pub(crate) fn text(
+pub(crate) fn take_text(
     body: &mut Fields<'_>,
     kind: &str,
     field: &str,
 ) -> Result<Arc<str>, MalformedRequest> {
-    match required(body, kind, field)? {
+    match take_required(body, kind, field)? {
         Value::Text(text) => Ok(text),
         other => Err(wrong_type(kind, field, "a string", &other)),
     }
 }
 
-fn count(body: &mut Fields<'_>, kind: &str, field: &str) -> Result<u64, MalformedRequest> {
-    let value = required(body, kind, field)?;
+fn take_u64(body: &mut Fields<'_>, kind: &str, field: &str) -> Result<u64, MalformedRequest> {
+    let value = take_required(body, kind, field)?;
     let count = value.as_int().and_then(|int| u64::try_from(int).ok());
     count.ok_or_else(|| wrong_type(kind, field, "an integer from 0 to 2^64 - 1", &value))
 }
 
-fn topology(value: &Value) -> Result<BTreeMap<NodeId, Vec<NodeId>>, MalformedRequest> {
+fn parse_topology(value: &Value) -> Result<BTreeMap<NodeId, Vec<NodeId>>, MalformedRequest> {
     let Value::Map(entries) = value else {
         return Err(wrong_type("topology", "topology", "an object", value));
     };
 
     let mut neighbours = BTreeMap::new();
     for (node, list) in entries.iter() {
-        let list = names("topology", "topology", list)?;
+        let list = parse_names("topology", "topology", list)?;
         neighbours.insert(NodeId::new(Arc::clone(node)), list);
     }
     Ok(neighbours)
 }
 
-fn names(kind: &str, field: &str, list: &Value) -> Result<Vec<NodeId>, MalformedRequest> {
+fn parse_names(kind: &str, field: &str, list: &Value) -> Result<Vec<NodeId>, MalformedRequest> {
     let Value::List(items) = list else {
         return Err(wrong_type(kind, field, "a list of names", list));
     };
@@ -305,7 +308,8 @@ fn names(kind: &str, field: &str, list: &Value) -> Result<Vec<NodeId>, Malformed
     items.iter().map(name).collect()
 }
 
-pub(crate) fn required(
+/// Removes a field from the body, or fails if it is missing. `kind` is the request type, for the error message.
+pub(crate) fn take_required(
     body: &mut Fields<'_>,
     kind: &str,
     field: &str,

@@ -114,7 +114,7 @@ fn malformed(why: impl Into<Arc<str>>) -> KvError {
     KvError::Malformed(why.into())
 }
 
-/// Reads an RPC as a service does. None if the service does not know the type; it then sends no answer.
+/// Reads an RPC as a service does. Returns `None` if the service does not support the type; it then sends no answer.
 ///
 /// A missing field counts as null, and `create_if_not_exists` as true unless it is null or false, as in Maelstrom.
 pub fn decode_kv_request(service: Service, body: &Body) -> Option<KvRequest> {

@@ -32,7 +32,8 @@ impl Block {
     }
 }
 
-/// Starts the reader. The channel closes when the input has ended; a last line without line feed counts.
+/// Starts the reader thread. The channel closes when the input ends or fails. A last line without a line feed is
+/// delivered too.
 pub(super) fn read_in_background(
     input: impl Read + Send + 'static,
     clock: Clock,
@@ -47,7 +48,7 @@ fn read(mut input: impl Read, clock: Clock, blocks: &SyncSender<Block>) {
     // The beginning of an incomplete line. Only new bytes are searched for line feeds.
     let mut partial_line = Vec::new();
     loop {
-        let fresh = match input.read(&mut buffer) {
+        let new_bytes = match input.read(&mut buffer) {
             Ok(count) => &buffer[..count],
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(_) => &[],
@@ -55,22 +56,22 @@ fn read(mut input: impl Read, clock: Clock, blocks: &SyncSender<Block>) {
         let arrived = clock.now();
 
         // Send everything up to the last line feed. At the end of the input, send the incomplete line too.
-        let whole = match fresh.iter().rposition(|byte| *byte == b'\n') {
+        let complete_len = match new_bytes.iter().rposition(|byte| *byte == b'\n') {
             Some(last) => last + 1,
-            None if !fresh.is_empty() => {
-                partial_line.extend_from_slice(fresh);
+            None if !new_bytes.is_empty() => {
+                partial_line.extend_from_slice(new_bytes);
                 continue;
             }
             None => 0,
         };
 
-        let mut bytes = mem::replace(&mut partial_line, fresh[whole..].to_vec());
-        bytes.extend_from_slice(&fresh[..whole]);
+        let mut bytes = mem::replace(&mut partial_line, new_bytes[complete_len..].to_vec());
+        bytes.extend_from_slice(&new_bytes[..complete_len]);
 
         if !bytes.is_empty() && blocks.send(Block { arrived, bytes }).is_err() {
             return;
         }
-        if fresh.is_empty() {
+        if new_bytes.is_empty() {
             return;
         }
     }

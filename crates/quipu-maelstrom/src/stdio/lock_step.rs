@@ -17,7 +17,8 @@ pub(super) fn is_requested() -> bool {
     env::var_os(hint::black_box("QUIPU_LOCK_STEP")).is_some()
 }
 
-/// Answers commands until they end. `session` creates the session from the seed.
+/// Answers the simulator's commands until they end. The first command sets the working directory of the process, and
+/// gives the seed from which `session` creates the session.
 pub(super) fn run<M>(
     commands: &mut dyn BufRead,
     answers: &mut dyn Write,
@@ -31,7 +32,7 @@ where
     let Some(line) = lines.next().transpose()? else {
         return Ok(());
     };
-    let (seed, started, directory) = parse_start(&line).ok_or_else(|| unexpected(&line))?;
+    let (seed, start_nanos, directory) = parse_start(&line).ok_or_else(|| unexpected(&line))?;
     env::set_current_dir(directory)?;
 
     let mut session = if records_in.is_some() {
@@ -47,8 +48,8 @@ where
         // The node's clock starts at zero, as in real time.
         let deadline = session
             .next_due()
-            .map(|due| started.saturating_add(due.as_nanos()));
-        answers.write_all(&answer(log.as_bytes(), &output, deadline))?;
+            .map(|due| start_nanos.saturating_add(due.as_nanos()));
+        answers.write_all(&encode_response(log.as_bytes(), &output, deadline))?;
         answers.flush()?;
 
         let Some(line) = lines.next().transpose()? else {
@@ -56,7 +57,7 @@ where
         };
 
         let (time, message) = parse_step(&line).ok_or_else(|| unexpected(&line))?;
-        let now = Time::from_nanos(time.saturating_sub(started));
+        let now = Time::from_nanos(time.saturating_sub(start_nanos));
         if let Some(message) = message {
             session.line(now, now, message.as_bytes());
         }
@@ -100,8 +101,9 @@ fn unexpected(line: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, message)
 }
 
-/// Encodes an answer. `log` and `output` consist of whole lines.
-fn answer(log: &[u8], output: &[u8], deadline: Option<u64>) -> Vec<u8> {
+/// Encodes the response to a command: the log lines, the output lines, and a final `wait` with the next deadline. `log`
+/// and `output` consist of whole lines.
+fn encode_response(log: &[u8], output: &[u8], deadline: Option<u64>) -> Vec<u8> {
     let mut answer = Vec::new();
     for (prefix, text) in [(b"log ", log), (b"out ", output)] {
         for line in text.split_inclusive(|byte| *byte == b'\n') {
@@ -135,7 +137,7 @@ mod tests {
         Reply::AddOk
     }
 
-    fn converse(commands: &str) -> io::Result<String> {
+    fn run_commands(commands: &str) -> io::Result<String> {
         let make = |_: &Identity| -> Box<dyn Node> { Box::new(PerRequest::new(slow)) };
         let mut answers = Vec::new();
         run(
@@ -151,7 +153,7 @@ mod tests {
     fn a_timer_becomes_a_deadline_on_the_simulators_clock() {
         let commands =
             format!("start 1 1000 .\nstep 1000 {INIT}\nstep 2000 {ADD}\nstep 2499 ?\nstep 2500\n");
-        let answers = converse(&commands).unwrap();
+        let answers = run_commands(&commands).unwrap();
         let starts = [
             "wait",
             "out {",
@@ -175,7 +177,7 @@ mod tests {
     #[test]
     fn arbitrary_commands_end_without_a_panic() {
         assert!(
-            converse(INIT)
+            run_commands(INIT)
                 .unwrap_err()
                 .to_string()
                 .contains("not a lock-step command")
@@ -195,7 +197,7 @@ mod tests {
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
             let noise: String = (0..8).map(|_| pieces[rng.index(pieces.len())]).collect();
-            let answers = converse(&format!("start 1 9 .\nstep {noise}"));
+            let answers = run_commands(&format!("start 1 9 .\nstep {noise}"));
             assert!(
                 answers.is_err() || answers.is_ok_and(|text| text.ends_with("wait\n")),
                 "seed {seed}"

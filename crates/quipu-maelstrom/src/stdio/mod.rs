@@ -143,9 +143,9 @@ where
         clock,
     };
 
-    let mut flushed = clock.now();
+    let mut last_flush = clock.now();
     loop {
-        match next_block(&blocks, clock, &session) {
+        match next_wake(&blocks, clock, &session) {
             Wake::Input(block) => {
                 for line in block.lines() {
                     session.line(block.arrived, clock.now(), line);
@@ -158,29 +158,32 @@ where
                     }
                 }
 
-                if session.has_output() && clock.now().since(flushed) >= MAX_OUTPUT_DELAY {
+                if session.has_output() && clock.now().since(last_flush) >= MAX_OUTPUT_DELAY {
                     sinks.flush(&mut session)?;
-                    flushed = clock.now();
+                    last_flush = clock.now();
                 }
             }
             Wake::Due => session.advance(clock.now()),
-            Wake::Idle => sinks.flush(&mut session)?,
+            Wake::Flush => sinks.flush(&mut session)?,
             Wake::End => return sinks.flush(&mut session),
         }
     }
 }
 
-/// The reason why the loop continues.
+/// The next action of the event loop.
 enum Wake {
+    /// Lines have arrived.
     Input(Block),
+    /// A timer or the timeout of an RPC is due.
     Due,
     /// Nothing is due now, and output is waiting.
-    Idle,
+    Flush,
+    /// The input has ended.
     End,
 }
 
-/// Returns the loop's next task. It blocks only if no input is waiting, nothing is due, and all output is written.
-fn next_block<M>(blocks: &Receiver<Block>, clock: Clock, session: &Session<M>) -> Wake
+/// Returns the loop's next action. It blocks only if no input is waiting, nothing is due, and all output is written.
+fn next_wake<M>(blocks: &Receiver<Block>, clock: Clock, session: &Session<M>) -> Wake
 where
     M: FnOnce(&Identity) -> Box<dyn Node>,
 {
@@ -196,7 +199,7 @@ where
         return Wake::Due;
     }
     if session.has_output() {
-        return Wake::Idle;
+        return Wake::Flush;
     }
 
     match due {
@@ -209,7 +212,8 @@ where
     }
 }
 
-/// Passes the recovered records to the node, if `init` has arrived. Returns the file for new records.
+/// Opens the node's record file, passes its records to the session, and returns the file. Returns `None` if `init` has
+/// not arrived, because the file is named after the node.
 fn recover<M>(session: &mut Session<M>, directory: &Path) -> io::Result<Option<RecordFile>>
 where
     M: FnOnce(&Identity) -> Box<dyn Node>,
@@ -231,8 +235,8 @@ struct Sinks<O, L> {
 }
 
 impl<O: Write, L: Write> Sinks<O, L> {
-    /// Writes everything that waits. Records come first, so that later output is written only once they are on the
-    /// disk.
+    /// Writes the pending records, log and output, in that order, so that output is written only once the records are
+    /// on the disk.
     fn flush<M>(&mut self, session: &mut Session<M>) -> io::Result<()>
     where
         M: FnOnce(&Identity) -> Box<dyn Node>,

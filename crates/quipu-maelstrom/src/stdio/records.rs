@@ -1,10 +1,10 @@
 //! The file with the records that a node persists, for its next start.
 //!
-//! The first line is followed by frames. Each frame contains all records that were synced together: the length of the
-//! body (4 bytes), a checksum of body and length (8 bytes), and then each record with its length, all little-endian. A
-//! frame is written only once the previous frame is on the disk. So an invalid frame at the end is a torn write. It is
-//! dropped, which is safe because no effect that waited for it has happened. An invalid frame before an intact frame is
-//! corruption, and is reported as an error.
+//! The file consists of a version line and *frames*. Each frame contains all records that were synced together: the
+//! length of the body (4 bytes), a checksum of body and length (8 bytes), and then each record with its length, all
+//! little-endian. A frame is written only once the previous frame is on the disk. So an invalid frame at the end is a
+//! torn write. It is dropped, which is safe because no effect that waited for it has happened. An invalid frame before
+//! an intact frame is corruption, and is reported as an error.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -29,8 +29,8 @@ pub(super) struct RecordFile {
 }
 
 impl RecordFile {
-    /// Opens the file of a node in `directory`, and reads its records. A missing file counts as empty and is not
-    /// created yet.
+    /// Opens the file of a node in `directory`, reads its records, and truncates a torn write at its end. A missing
+    /// file counts as empty and is not created yet.
     pub(super) fn open(directory: &Path, node: &NodeId) -> io::Result<(Self, Vec<Record>)> {
         let path = directory.join(format!("{}.records", escape_file_name(node.as_str())));
         let bytes = match std::fs::read(&path) {
@@ -41,7 +41,7 @@ impl RecordFile {
             Err(error) => return Err(with_path(&path, "cannot be read", &error)),
         };
 
-        let (records, intact_len) = read(&bytes).map_err(|error| {
+        let (records, intact_len) = parse_file(&bytes).map_err(|error| {
             let text = format!(
                 "{} {error}. Replace it by an intact copy, or remove it to start the node without records",
                 path.display()
@@ -51,12 +51,15 @@ impl RecordFile {
 
         // Drop an interrupted write, so that new frames follow intact ones.
         if intact_len < bytes.len() {
-            let cut = OpenOptions::new().write(true).open(&path);
-            cut.and_then(|file| {
-                file.set_len(intact_len as u64)
-                    .and_then(|()| file.sync_all())
-            })
-            .map_err(|error| with_path(&path, "cannot be truncated to its intact part", &error))?;
+            let opened = OpenOptions::new().write(true).open(&path);
+            opened
+                .and_then(|file| {
+                    file.set_len(intact_len as u64)
+                        .and_then(|()| file.sync_all())
+                })
+                .map_err(|error| {
+                    with_path(&path, "cannot be truncated to its intact part", &error)
+                })?;
         }
         Ok((Self { path, file: None }, records))
     }
@@ -84,12 +87,12 @@ impl RecordFile {
             }
         };
 
-        file.write_all(&frame(records)?)?;
+        file.write_all(&encode_frame(records)?)?;
         file.sync_data()
     }
 }
 
-fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
+fn encode_frame(records: &[Record]) -> io::Result<Vec<u8>> {
     let length = |bytes: usize| {
         let length = u32::try_from(bytes).map(u32::to_le_bytes);
         length.map_err(|_| io::Error::new(ErrorKind::InvalidInput, "more than 4 GB at once"))
@@ -138,11 +141,11 @@ impl fmt::Display for FormatError {
 }
 
 /// Returns the records in a file and the length of its intact part.
-fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), FormatError> {
+fn parse_file(bytes: &[u8]) -> Result<(Vec<Record>, usize), FormatError> {
     if !bytes.starts_with(FIRST_LINE) {
         // The very first write may have been interrupted.
-        let is_cut_off = FIRST_LINE.starts_with(bytes);
-        return if is_cut_off {
+        let is_torn = FIRST_LINE.starts_with(bytes);
+        return if is_torn {
             Ok((Vec::new(), 0))
         } else {
             Err(FormatError::UnknownFormat)
@@ -166,11 +169,12 @@ fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), FormatError> {
 /// The body of the frame at a position, if there is an intact one.
 fn body_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
     let (length, rest) = bytes.get(at..)?.split_first_chunk::<4>()?;
-    let (check, rest) = rest.split_first_chunk::<8>()?;
+    let (stored_checksum, rest) = rest.split_first_chunk::<8>()?;
     let body = rest.get(..usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
-    (checksum(body) == u64::from_le_bytes(*check)).then_some(body)
+    (checksum(body) == u64::from_le_bytes(*stored_checksum)).then_some(body)
 }
 
+/// Splits a frame's body into its records. Returns `None` if their lengths do not add up to the body.
 fn parse_records(mut body: &[u8]) -> Option<Vec<Record>> {
     let mut records = Vec::new();
     while let Some((length, rest)) = body.split_first_chunk::<4>() {
@@ -182,7 +186,8 @@ fn parse_records(mut body: &[u8]) -> Option<Vec<Record>> {
     body.is_empty().then_some(records)
 }
 
-/// Converts a node's name for use in a file name. Characters other than letters and digits become their numbers.
+/// Converts a node's name for use in a file name. Characters other than ASCII letters and digits become `_HEX_`, with
+/// their code point.
 fn escape_file_name(node: &str) -> String {
     let escape = |char: char| {
         if char.is_ascii_alphanumeric() {

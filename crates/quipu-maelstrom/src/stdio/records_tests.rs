@@ -35,8 +35,8 @@ fn record(text: &str) -> Record {
     Record(text.into())
 }
 
-/// Writes three syncs: one record, two, and one.
-fn written(directory: &Directory) -> Vec<Record> {
+/// Writes three frames, of one, two and one records, and returns all records.
+fn write_sample(directory: &Directory) -> Vec<Record> {
     let (mut file, recovered) = directory.open().expect("no file is no error");
     assert_eq!(recovered, []);
     assert!(!directory.file().exists(), "nothing was to be written yet");
@@ -50,7 +50,7 @@ fn written(directory: &Directory) -> Vec<Record> {
 #[test]
 fn records_are_recovered_in_order_and_can_be_appended_to() {
     let directory = Directory::new("order");
-    let mut expected = written(&directory);
+    let mut expected = write_sample(&directory);
     let (mut file, recovered) = directory.open().expect("it can be read");
     assert_eq!(recovered, expected);
     file.append(&[record("g")]).expect("it can be written");
@@ -61,7 +61,7 @@ fn records_are_recovered_in_order_and_can_be_appended_to() {
 #[test]
 fn a_torn_write_is_dropped_whole_and_overwritten_by_the_next() {
     let directory = Directory::new("torn");
-    let all = written(&directory);
+    let all = write_sample(&directory);
     let bytes = fs::read(directory.file()).expect("it is there");
     for length in 0..bytes.len() {
         fs::write(directory.file(), &bytes[..length]).expect("it can be written");
@@ -84,7 +84,7 @@ fn a_torn_write_is_dropped_whole_and_overwritten_by_the_next() {
 #[test]
 fn corruption_before_the_end_is_an_error_with_a_hint() {
     let directory = Directory::new("damage");
-    written(&directory);
+    write_sample(&directory);
     let bytes = fs::read(directory.file()).expect("it is there");
     let last_frame = bytes.len() - HEADER_BYTES - 4 - 2;
 
@@ -118,7 +118,7 @@ fn corruption_before_the_end_is_an_error_with_a_hint() {
 }
 
 #[test]
-fn a_name_with_odd_characters_is_no_path() {
+fn path_characters_in_a_node_name_are_escaped() {
     assert_eq!(escape_file_name("n1"), "n1");
     assert_eq!(escape_file_name("../n1"), "_2e__2e__2f_n1");
 }

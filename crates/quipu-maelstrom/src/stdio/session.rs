@@ -23,7 +23,7 @@ use quipu_node::{
 };
 
 use super::error::{InputError, OutputError, Rejection};
-use crate::fields::{Frame, is_json};
+use crate::fields::{RawEnvelope, is_json};
 use crate::reply::encode_reply;
 use crate::request::{Init, decode_init, decode_request};
 use crate::service::{decode_answer, encode_kv_request};
@@ -95,7 +95,8 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
         }
     }
 
-    /// Handles everything that is due at `now`, and then one line of input that arrived at `arrived`.
+    /// Handles everything that is due at `now`, and then one line of input. The deadline of a request counts from
+    /// `arrived`. An invalid line is reported in [`Session::log`].
     pub fn line(&mut self, arrived: Time, now: Time, line: &[u8]) {
         self.advance(now);
         self.lines += 1;
@@ -112,7 +113,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
         }
     }
 
-    /// The time of the next call of [`Session::advance`], if no line arrives earlier.
+    /// The time at which [`Session::advance`] must be called next. `None` if no timer or RPC is pending.
     pub fn next_due(&self) -> Option<Time> {
         self.running.as_ref().and_then(Running::next_due)
     }
@@ -138,7 +139,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
 
     fn handle_line(&mut self, arrived: Time, now: Time, line: &[u8]) -> Result<(), InputError> {
         let text = std::str::from_utf8(line).map_err(InputError::NotUtf8)?;
-        let frame = serde_json::from_str::<Frame<'_>>(text).map_err(|error| {
+        let envelope = serde_json::from_str::<RawEnvelope<'_>>(text).map_err(|error| {
             if is_json(text) {
                 InputError::NotAMessage(error)
             } else {
@@ -148,15 +149,15 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
 
         match &mut self.running {
             Some(running) => {
-                running.handle_frame(arrived, now, &frame, &mut self.output, &mut self.log)
+                running.handle_message(arrived, now, &envelope, &mut self.output, &mut self.log)
             }
-            None => self.init(&frame),
+            None => self.init(&envelope),
         }
     }
 
     /// Handles a message that arrives before the node exists. Only `init` is accepted.
-    fn init(&mut self, frame: &Frame<'_>) -> Result<(), InputError> {
-        let body = frame.body.get();
+    fn init(&mut self, envelope: &RawEnvelope<'_>) -> Result<(), InputError> {
+        let body = envelope.body.get();
         let incoming = decode_request(body);
         if !matches!(&incoming.request, Ok(request) if request.kind() == "init") {
             return Err(InputError::BeforeInit);
@@ -172,14 +173,14 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
                     kind: "init_ok".into(),
                     fields: quipu_node::Value::Null,
                 };
-                running.write_reply(&frame.src.0, msg_id, &ok, &mut self.output)?;
+                running.write_reply(&envelope.src.0, msg_id, &ok, &mut self.output)?;
                 self.running = Some(running);
                 Ok(())
             }
             Err(malformed) => {
                 if let Some(msg_id) = incoming.msg_id {
-                    let prefix = line_prefix(&frame.dest.0);
-                    write_line(&mut self.output, &prefix, &frame.src.0, |out| {
+                    let prefix = line_prefix(&envelope.dest.0);
+                    write_line(&mut self.output, &prefix, &envelope.src.0, |out| {
                         encode_reply(&malformed.to_reply(), msg_id, out)
                     })?;
                 }
@@ -200,9 +201,11 @@ impl<M> std::fmt::Debug for Session<M> {
 /// A node after `init`.
 struct Running {
     host: NodeHost,
+    /// True once the node has received [`Event::Start`].
     started: bool,
     /// The beginning of every line that the node writes: `{"src":"n1","dest":`.
     prefix: Vec<u8>,
+    /// All nodes by name, including this one.
     peers: BTreeMap<Arc<str>, NodeId>,
     rpcs: PendingRpcs,
     /// The message number of RPC 0. It is random for each start, so that a late answer to an earlier process cannot
@@ -218,7 +221,9 @@ struct Running {
     records: Vec<Record>,
     /// The number of records that the node has persisted since its start.
     persisted: u64,
+    /// The events that the node has not handled yet.
     events: VecDeque<Event>,
+    /// Reused between steps to save allocations.
     effects: Vec<Effect>,
 }
 
@@ -230,7 +235,7 @@ impl Running {
         mix_name: bool,
     ) -> Self {
         let seed = if mix_name {
-            mix(seed, init.node.as_str())
+            seed_for_name(seed, init.node.as_str())
         } else {
             seed
         };
@@ -271,15 +276,15 @@ impl Running {
     }
 
     /// Passes one message to the node, after [`Event::Start`] if it is the first.
-    fn handle_frame(
+    fn handle_message(
         &mut self,
         arrived: Time,
         now: Time,
-        frame: &Frame<'_>,
+        envelope: &RawEnvelope<'_>,
         out: &mut Vec<u8>,
         log: &mut String,
     ) -> Result<(), InputError> {
-        let event = self.decode_event(arrived, now, frame, out)?;
+        let event = self.decode_event(arrived, now, envelope, out)?;
         if !self.started {
             self.started = true;
             let recovered = std::mem::take(&mut self.recovered);
@@ -291,16 +296,17 @@ impl Running {
         Ok(())
     }
 
-    /// Converts a message to an event. Returns `None` if the node need not know about it.
+    /// Converts a message to an event, and closes the RPC that it answers, if any. Returns `None` for an answer to no
+    /// pending RPC. A malformed request or a second `init` is answered with an error in `out`, and rejected.
     fn decode_event(
         &mut self,
         arrived: Time,
         now: Time,
-        frame: &Frame<'_>,
+        envelope: &RawEnvelope<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event>, InputError> {
-        let src = &*frame.src.0;
-        let body = frame.body.get();
+        let src = &*envelope.src.0;
+        let body = envelope.body.get();
         let reject = |reason| InputError::Rejected {
             src: src.into(),
             reason,
@@ -389,7 +395,7 @@ impl Running {
             let mut effects = std::mem::take(&mut self.effects);
             self.host.step(now, event, &mut effects);
 
-            let persisted = self.persisted;
+            let persisted_before = self.persisted;
             for effect in effects.drain(..) {
                 if let Err(error) = self.apply_effect(now, effect, out) {
                     let _ = writeln!(log, "not written: {error}");
@@ -398,7 +404,7 @@ impl Running {
             self.effects = effects;
 
             // Without a file, records count as durable at once.
-            if self.persisted > persisted && !self.keeps_records {
+            if self.persisted > persisted_before && !self.keeps_records {
                 self.events.push_back(Event::Durable {
                     records: self.persisted,
                 });
@@ -499,7 +505,7 @@ fn write_line(
 }
 
 /// Derives a different seed for each name, with FNV-1a.
-fn mix(seed: u64, name: &str) -> u64 {
+fn seed_for_name(seed: u64, name: &str) -> u64 {
     name.bytes()
         .fold(seed ^ 0xcbf2_9ce4_8422_2325, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)

@@ -235,7 +235,7 @@ fn a_malformed_request_is_refused_with_the_name_of_the_field() {
 }
 
 #[test]
-fn fields_a_request_does_not_have_are_passed_over_and_the_last_of_equal_keys_counts() {
+fn unknown_fields_are_ignored_and_the_last_duplicate_key_counts() {
     let incoming =
         decode_request(r#"{"delta":1,"more":[1,{"a":null}],"type":"add","msg_id":1,"delta":2}"#);
     assert_eq!(incoming.request, Ok(Request::Add(2)));
@@ -559,7 +559,7 @@ fn a_reply_that_maelstrom_would_refuse_is_refused_with_the_reason() {
 }
 
 #[test]
-fn what_maelstrom_lets_pass_passes() {
+fn a_reply_that_maelstrom_accepts_is_accepted() {
     let allowed = [
         (
             ReplyShape::Add,
@@ -694,7 +694,7 @@ fn integers_of_any_length_reach_services_and_clients_as_they_are() {
 }
 
 #[test]
-fn a_service_stays_silent_at_a_type_it_does_not_know_and_takes_a_missing_field_for_null() {
+fn a_service_ignores_unknown_types_and_treats_a_missing_field_as_null() {
     let silent = [
         (Service::SeqKv, r#"{"type":"ts"}"#),
         (Service::LinTso, r#"{"type":"read","key":1}"#),

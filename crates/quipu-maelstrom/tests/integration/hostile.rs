@@ -19,6 +19,7 @@ const LINES: usize = 300;
 const NODES: [&str; 3] = ["n0", "n1", "n2"];
 const SERVICES: [&str; 4] = ["seq-kv", "lin-kv", "lww-kv", "lin-tso"];
 
+/// A random JSON value: an extreme, or one that resembles the data of a built-in node.
 fn content(rng: &mut Rng) -> Json {
     let text = "x".repeat(rng.index(300));
     let choices = [
@@ -117,12 +118,12 @@ fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
 
     match rng.pick(written) {
         // Answer an RPC of the node, sometimes wrongly.
-        Some(asked) if rng.chance(0.4) && SERVICES.contains(&asked["dest"].as_str().unwrap()) => {
-            message["src"] = asked["dest"].clone();
-            message["body"]["in_reply_to"] = asked["body"]["msg_id"].clone();
+        Some(rpc) if rng.chance(0.4) && SERVICES.contains(&rpc["dest"].as_str().unwrap()) => {
+            message["src"] = rpc["dest"].clone();
+            message["body"]["in_reply_to"] = rpc["body"]["msg_id"].clone();
             if rng.chance(0.5) {
                 message["body"]["type"] =
-                    json!(format!("{}_ok", asked["body"]["type"].as_str().unwrap()));
+                    json!(format!("{}_ok", rpc["body"]["type"].as_str().unwrap()));
             }
         }
         // Return a message of the node as if a peer had sent it, with one field changed.
@@ -199,7 +200,7 @@ fn fuzz(kind: BuiltIn, seed: u64) {
 }
 
 #[test]
-fn whatever_lines_come_all_that_is_written_is_a_message_to_somebody_known() {
+fn any_input_yields_only_valid_messages_to_known_receivers() {
     let chosen = std::env::var("QUIPU_SEED")
         .ok()
         .map(|seed| seed.parse().unwrap());

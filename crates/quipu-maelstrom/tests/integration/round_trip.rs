@@ -252,7 +252,7 @@ fn reply(rng: &mut Rng) -> (ReplyShape, Reply) {
     }
 }
 
-fn question(rng: &mut Rng) -> (Service, KvRequest) {
+fn kv_request(rng: &mut Rng) -> (Service, KvRequest) {
     let service = *rng
         .pick(&[Service::SeqKv, Service::LinKv, Service::LwwKv])
         .unwrap();
@@ -295,7 +295,7 @@ fn through_a_line(body: &[u8]) -> Message {
 }
 
 #[test]
-fn what_is_written_is_read_back_the_same() {
+fn random_messages_round_trip() {
     for_each_seed(|rng| {
         let msg_id = int(rng);
         let request = request(rng);
@@ -312,12 +312,12 @@ fn what_is_written_is_read_back_the_same() {
         assert_eq!(message.body["in_reply_to"], Value::from(msg_id));
         assert_eq!(check_reply(shape, &message.body), Ok(reply));
 
-        let (service, question) = question(rng);
+        let (service, rpc) = kv_request(rng);
         let mut written = Vec::new();
-        encode_kv_request(&question, msg_id, &mut written).unwrap();
+        encode_kv_request(&rpc, msg_id, &mut written).unwrap();
         assert_eq!(
             decode_kv_request(service, &through_a_line(&written).body),
-            Some(question)
+            Some(rpc)
         );
 
         let answer = answer(rng);
@@ -332,7 +332,8 @@ fn what_is_written_is_read_back_the_same() {
     });
 }
 
-/// A line that is nearly right: a good one with some bytes changed, cut, doubled or mixed with another.
+/// A valid line with up to three corruptions: a changed byte, a truncation, a repeated tail, or inserted digits or
+/// brackets.
 fn hostile_line(rng: &mut Rng) -> Vec<u8> {
     let src = *rng
         .pick(&["c1", "n0", "n1", "seq-kv", "lin-tso", "", "x"])
@@ -366,7 +367,7 @@ fn hostile_line(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn nothing_that_arrives_crashes_a_reader_and_the_session_goes_on() {
+fn corrupt_lines_crash_no_parser_and_the_session_continues() {
     for_each_seed(|rng| {
         let make = |_: &Identity| Box::new(quipu_node::nodes::Echo) as Box<dyn Node>;
         let mut session = Session::new(make, 1, false);

@@ -32,7 +32,7 @@ impl World {
         let mut world = Self::new(make);
         world.line(0, r#"{"id":0,"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n0","n1","n2"]}}"#);
         assert_eq!(
-            world.written(),
+            world.take_output(),
             [json!({"src":"n1","dest":"c0","body":{"type":"init_ok","in_reply_to":1}})]
         );
         world
@@ -53,7 +53,7 @@ impl World {
         );
     }
 
-    fn written(&mut self) -> Vec<Json> {
+    fn take_output(&mut self) -> Vec<Json> {
         let bytes = std::mem::take(self.session.output());
         let text = String::from_utf8(bytes).unwrap();
         assert!(text.is_empty() || text.ends_with('\n'));
@@ -62,12 +62,12 @@ impl World {
             .collect()
     }
 
-    fn log(&mut self) -> String {
+    fn take_log(&mut self) -> String {
         std::mem::take(self.session.log())
     }
 }
 
-/// A node that records every event and runs the test's code for the next one.
+/// A node that passes every event to the test's closure, and records it.
 struct Scripted {
     seen: Arc<Mutex<Vec<Event>>>,
     act: Act,
@@ -108,7 +108,7 @@ fn the_node_starts_only_with_the_first_message_after_init() {
         r#"{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}"#,
     );
     assert_eq!(
-        world.written()[0]["body"]["code"],
+        world.take_output()[0]["body"]["code"],
         json!(10),
         "`init` once more proves nothing"
     );
@@ -147,35 +147,35 @@ fn the_identity_is_what_init_said_and_the_boot_number_has_63_bits() {
 fn an_rpc_goes_to_the_service_and_its_answer_reaches_the_client() {
     let mut world = World::initialised(|_| Box::new(PerRequest::new(read_sum)));
     world.request(10, r#"{"type":"read","msg_id":4}"#);
-    let asked = world.written();
-    let question = asked[0]["body"]["msg_id"].as_i64().unwrap();
+    let output = world.take_output();
+    let rpc_id = output[0]["body"]["msg_id"].as_i64().unwrap();
     assert_eq!(
-        asked,
-        [json!({"src":"n1","dest":"seq-kv","body":{"type":"read","key":"sum","msg_id":question}})]
+        output,
+        [json!({"src":"n1","dest":"seq-kv","body":{"type":"read","key":"sum","msg_id":rpc_id}})]
     );
     let answer = format!(
-        r#"{{"src":"seq-kv","dest":"n1","body":{{"type":"read_ok","value":42,"in_reply_to":{question}}}}}"#
+        r#"{{"src":"seq-kv","dest":"n1","body":{{"type":"read_ok","value":42,"in_reply_to":{rpc_id}}}}}"#
     );
     world.line(20, &answer);
     let reply =
         json!({"src":"n1","dest":"c5","body":{"type":"read_ok","value":42,"in_reply_to":4}});
-    assert_eq!(world.written(), [reply]);
-    // A duplicate of the answer finds no open question.
+    assert_eq!(world.take_output(), [reply]);
+    // A duplicate of the answer finds no pending RPC.
     world.line(21, &answer);
-    assert_eq!(world.written(), [] as [Json; 0]);
-    assert_eq!(world.log(), "");
+    assert_eq!(world.take_output(), [] as [Json; 0]);
+    assert_eq!(world.take_log(), "");
 }
 
 #[test]
 fn an_unanswered_rpc_ends_at_its_deadline_and_not_before() {
     let mut world = World::initialised(|_| Box::new(PerRequest::new(read_sum)));
     world.request(10, r#"{"type":"read","msg_id":4}"#);
-    world.written();
+    world.take_output();
     assert_eq!(world.session.next_due(), Some(Time::from_millis(510)));
     world.session.advance(Time::from_millis(509));
-    assert_eq!(world.written(), [] as [Json; 0]);
+    assert_eq!(world.take_output(), [] as [Json; 0]);
     world.session.advance(Time::from_millis(510));
-    let written = world.written();
+    let written = world.take_output();
     assert_eq!(
         (
             &written[0]["body"]["code"],
@@ -200,8 +200,8 @@ fn an_answer_to_an_rpc_of_an_earlier_process_is_ignored() {
             r#"{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}"#,
         );
         world.request(1, r#"{"type":"read","msg_id":4}"#);
-        let question = world.written()[1]["body"]["msg_id"].as_i64().unwrap();
-        (world, question)
+        let rpc_id = world.take_output()[1]["body"]["msg_id"].as_i64().unwrap();
+        (world, rpc_id)
     };
 
     let (_, earlier) = rpc_of(1);
@@ -213,7 +213,7 @@ fn an_answer_to_an_rpc_of_an_earlier_process_is_ignored() {
             r#"{{"src":"seq-kv","dest":"n1","body":{{"type":"read_ok","value":1,"in_reply_to":{earlier}}}}}"#
         ),
     );
-    assert_eq!(world.written(), [] as [Json; 0]);
+    assert_eq!(world.take_output(), [] as [Json; 0]);
     assert!(
         (0..1 << 53).contains(&earlier),
         "exact in every JSON library"
@@ -234,16 +234,18 @@ fn a_reply_later_than_four_and_a_half_seconds_is_not_written() {
         });
         world.request(100, r#"{"type":"add","delta":1,"msg_id":9}"#);
         world.session.advance(Time::from_millis(100 + delay_ms));
-        assert_eq!(world.written().len(), written);
+        assert_eq!(world.take_output().len(), written);
         assert_eq!(
-            world.log().contains("reply to request 9 of c5: too late"),
+            world
+                .take_log()
+                .contains("reply to request 9 of c5: too late"),
             written == 0
         );
     }
 }
 
 #[test]
-fn a_request_that_waited_too_long_before_it_was_looked_at_is_not_carried_out() {
+fn a_request_that_expired_in_the_input_queue_is_not_carried_out() {
     let (mut world, seen) = scripted(|_, _| ());
     let line = br#"{"src":"c5","dest":"n1","body":{"type":"add","delta":1,"msg_id":9}}"#;
     world
@@ -256,11 +258,11 @@ fn a_request_that_waited_too_long_before_it_was_looked_at_is_not_carried_out() {
             .iter()
             .any(|event| matches!(event, Event::Request { .. }))
     );
-    assert!(world.log().contains("request 9 waited too long"));
+    assert!(world.take_log().contains("request 9 waited too long"));
 }
 
 #[test]
-fn timers_fire_in_order_of_time_then_of_setting_each_once() {
+fn timers_fire_once_ordered_by_time_and_then_by_creation() {
     let (mut world, seen) = scripted(|cx, event| {
         if matches!(event, Event::Start { .. }) {
             for (after_ms, number) in [(30, 1), (10, 2), (30, 3), (20, 4)] {
@@ -286,7 +288,7 @@ fn timers_fire_in_order_of_time_then_of_setting_each_once() {
 }
 
 #[test]
-fn peers_speak_through_their_own_messages_and_strangers_are_never_written_to() {
+fn peer_messages_are_exchanged_only_with_nodes_of_the_cluster() {
     let custom = || PeerMessage::Custom {
         content: Value::map([("seen", Value::from(3_i64))]),
     };
@@ -302,12 +304,12 @@ fn peers_speak_through_their_own_messages_and_strangers_are_never_written_to() {
         r#"{"src":"n0","dest":"n1","body":{"type":"custom","content":[1,2]}}"#,
     );
     assert_eq!(
-        world.written(),
+        world.take_output(),
         [json!({"src":"n1","dest":"n2","body":{"type":"custom","content":{"seen":3}}})]
     );
     assert!(
         world
-            .log()
+            .take_log()
             .contains("n9, which is not a node of this cluster")
     );
 
@@ -321,13 +323,13 @@ fn peers_speak_through_their_own_messages_and_strangers_are_never_written_to() {
     world.line(1, r#"{"src":"n0","dest":"n1","body":{"type":"no such"}}"#);
     assert!(
         world
-            .log()
+            .take_log()
             .starts_with("input line 3: from n0: unknown variant")
     );
 }
 
 #[test]
-fn what_is_persisted_is_durable_after_the_step() {
+fn without_a_file_records_are_durable_after_the_step() {
     let (mut world, seen) = scripted(|cx, event| {
         if matches!(event, Event::Request { .. }) {
             for byte in [1, 2] {
@@ -353,7 +355,7 @@ fn every_service_is_reached_under_its_name() {
     });
     world.request(0, r#"{"type":"read","msg_id":1}"#);
     let names: Vec<Json> = world
-        .written()
+        .take_output()
         .iter()
         .map(|message| message["dest"].clone())
         .collect();
@@ -364,16 +366,19 @@ fn every_service_is_reached_under_its_name() {
 fn a_bad_line_is_logged_with_its_number_and_the_next_one_is_served() {
     let mut world = World::new(|_| Box::new(quipu_node::nodes::Echo));
     world.request(0, r#"{"type":"echo","echo":1,"msg_id":1}"#);
-    assert_eq!(world.log(), "input line 1: came before `init`: ignored\n");
+    assert_eq!(
+        world.take_log(),
+        "input line 1: came before `init`: ignored\n"
+    );
 
     world.line(
         0,
         r#"{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n0"]}}"#,
     );
-    assert_eq!(world.written()[0]["body"]["code"], json!(12));
+    assert_eq!(world.take_output()[0]["body"]["code"], json!(12));
     assert!(
         world
-            .log()
+            .take_log()
             .contains("line 2: `node_ids` of `init` does not name `n1` itself")
     );
 
@@ -381,7 +386,7 @@ fn a_bad_line_is_logged_with_its_number_and_the_next_one_is_served() {
         0,
         r#"{"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}"#,
     );
-    world.written();
+    world.take_output();
 
     let bad = [
         ("", "not JSON"),
@@ -399,16 +404,16 @@ fn a_bad_line_is_logged_with_its_number_and_the_next_one_is_served() {
     ];
     for (line, why) in bad {
         world.line(1, line);
-        let log = world.log();
+        let log = world.take_log();
         assert!(log.contains(why), "{line}: {log}");
     }
 
     world.session.line(Time::ZERO, Time::ZERO, b"\xff\xfe");
-    assert!(world.log().starts_with("input line 10: not UTF-8"));
+    assert!(world.take_log().starts_with("input line 10: not UTF-8"));
 
     world.request(2, r#"{"type":"echo","echo":[1.0,"\u0000\n"],"msg_id":2}"#);
     let expected = json!({"src":"n1","dest":"c5","body":{"type":"echo_ok","echo":[1.0,"\u{0}\n"],"in_reply_to":2}});
-    assert_eq!(world.written(), [expected]);
+    assert_eq!(world.take_output(), [expected]);
 }
 
 #[test]
@@ -438,6 +443,10 @@ fn an_unknown_type_is_error_10_and_a_malformed_body_error_12() {
         ),
     ] {
         world.request(0, body);
-        assert_eq!(world.written()[0]["body"]["code"], json!(code), "{body}");
+        assert_eq!(
+            world.take_output()[0]["body"]["code"],
+            json!(code),
+            "{body}"
+        );
     }
 }

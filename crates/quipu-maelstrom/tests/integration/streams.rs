@@ -59,6 +59,7 @@ async fn pause_then_echo(call: Call, request: Request) -> Reply {
     }
 }
 
+/// Runs an echo node on its own thread. Returns its input, its output and the thread.
 fn start() -> (
     Sender<Vec<u8>>,
     Receiver<String>,
@@ -85,7 +86,7 @@ fn echo(msg_id: usize, payload: &str) -> String {
 }
 
 #[test]
-fn answers_come_without_further_input_and_the_end_of_input_is_a_clean_end() {
+fn replies_are_flushed_without_further_input_and_eof_ends_the_loop() {
     let (input, output, loop_thread) = start();
     input.send(format!("{INIT}\n").into_bytes()).unwrap();
     assert_eq!(
@@ -118,7 +119,7 @@ fn lines_may_come_in_pieces_and_the_last_needs_no_line_feed() {
 }
 
 #[test]
-fn answers_to_lines_that_came_together_leave_together() {
+fn replies_to_one_block_of_input_are_written_together() {
     let (input, output, loop_thread) = start();
     let requests: String = (2..302)
         .map(|msg_id| echo(msg_id, "\"x\"") + "\n")
@@ -175,7 +176,7 @@ fn an_answer_is_not_held_up_by_a_flood_of_lines_without_an_answer() {
 }
 
 #[test]
-fn output_that_nobody_reads_any_more_ends_the_loop_with_an_error() {
+fn a_closed_output_ends_the_loop_with_an_error() {
     let (input, output, loop_thread) = start();
     drop(output);
     input.send(format!("{INIT}\n").into_bytes()).unwrap();
