@@ -13,9 +13,9 @@ pub(crate) struct Disk {
     durable: Vec<Record>,
     unsynced: VecDeque<Record>,
     /// Records made durable since the node started.
-    synced: u64,
+    synced_count: u64,
     /// Records written since the node started.
-    written: u64,
+    written_count: u64,
     /// Effects with the number of the record they wait for.
     waiting: VecDeque<(u64, Effect)>,
 }
@@ -24,32 +24,33 @@ impl Disk {
     /// Writes a record; its sync starts now.
     pub(crate) fn write(&mut self, record: Record) {
         self.unsynced.push_back(record);
-        self.written += 1;
+        self.written_count += 1;
     }
 
-    /// Returns an effect that may be carried out now. Keeps it if an earlier record is not durable yet.
-    pub(crate) fn gate(&mut self, effect: Effect) -> Option<Effect> {
-        if self.synced == self.written {
+    /// Returns the effect if it may be carried out now. If an earlier record is not durable yet, holds the effect until
+    /// [`Disk::finish_sync`] releases it.
+    pub(crate) fn pass_or_hold(&mut self, effect: Effect) -> Option<Effect> {
+        if self.synced_count == self.written_count {
             return Some(effect);
         }
-        self.waiting.push_back((self.written, effect));
+        self.waiting.push_back((self.written_count, effect));
         None
     }
 
-    /// Marks the next record as durable. Returns the number of durable records, and the effects that were waiting for
-    /// that record.
-    pub(crate) fn synced(&mut self) -> (u64, Vec<Effect>) {
+    /// Marks the oldest unsynced record as durable. Returns the number of records made durable since the node started,
+    /// and the effects that were waiting for that record.
+    pub(crate) fn finish_sync(&mut self) -> (u64, Vec<Effect>) {
         self.durable.extend(self.unsynced.pop_front());
-        self.synced += 1;
+        self.synced_count += 1;
 
         let mut released = Vec::new();
         while let Some((_, effect)) = self
             .waiting
-            .pop_front_if(|(record, _)| *record <= self.synced)
+            .pop_front_if(|(record, _)| *record <= self.synced_count)
         {
             released.push(effect);
         }
-        (self.synced, released)
+        (self.synced_count, released)
     }
 
     /// Crashes the node: unsynced records and waiting effects are lost. Durable records remain for the next start.

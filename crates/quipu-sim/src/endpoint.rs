@@ -71,9 +71,9 @@ impl FromStr for Endpoint {
 
 /// Parses decimal digits. Leading zeros are refused, so that a name has only one spelling.
 fn number<N: FromStr>(digits: &str) -> Option<N> {
-    let plain = digits.bytes().all(|byte| byte.is_ascii_digit());
-    let canonical = digits == "0" || !digits.starts_with('0');
-    if plain && canonical {
+    let is_decimal = digits.bytes().all(|byte| byte.is_ascii_digit());
+    let is_canonical = digits == "0" || !digits.starts_with('0');
+    if is_decimal && is_canonical {
         digits.parse().ok()
     } else {
         None

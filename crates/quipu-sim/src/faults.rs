@@ -60,15 +60,15 @@ pub enum PartitionKind {
     /// The largest group of fewer than a third of the nodes is cut off. With three nodes, that group is empty.
     MinorityThird,
     /// Every node receives from a different majority: its nearest neighbours in a random ring. If the size of a
-    /// majority is even, a node has one more such neighbour on one side, so some cuts are one-way. With three nodes, a
-    /// receives nothing from b, b nothing from c, and c nothing from a.
+    /// majority is even, a node has one more such neighbour on one side, so some cuts are one-way. With three nodes,
+    /// all three cuts are one-way.
     MajoritiesRing,
     /// One direction of one random link is cut. Maelstrom does not have this kind.
     OneWay,
 }
 
 impl PartitionKind {
-    /// The kinds that Maelstrom draws from, evenly.
+    /// The kinds that Maelstrom chooses from, with equal probability.
     pub const MAELSTROM: [Self; 4] = [
         Self::One,
         Self::Majority,
@@ -117,14 +117,14 @@ impl Partition {
         let mut nodes: Vec<u16> = (0..node_count).collect();
         rng.shuffle(&mut nodes);
 
-        let cut = match kind {
+        let side_len = match kind {
             PartitionKind::One => 1.min(nodes.len()),
             PartitionKind::Majority => nodes.len() / 2,
             PartitionKind::MinorityThird => nodes.len().saturating_sub(1) / 3,
             PartitionKind::MajoritiesRing => {
                 return Self {
                     kind,
-                    blocked: ring(&nodes),
+                    blocked: ring_cuts(&nodes),
                 };
             }
             PartitionKind::OneWay => {
@@ -138,10 +138,10 @@ impl Partition {
             }
         };
 
-        let (left, right) = nodes.split_at(cut);
+        let (left, right) = nodes.split_at(side_len);
         Self {
             kind,
-            blocked: between(left, right),
+            blocked: cuts_between(left, right),
         }
     }
 
@@ -157,7 +157,7 @@ impl Partition {
         };
         Self {
             kind,
-            blocked: between(nodes, &others),
+            blocked: cuts_between(nodes, &others),
         }
     }
 
@@ -190,14 +190,14 @@ impl Partition {
             side.iter()
                 .all(|node| self.blocked.get(node) == Some(other))
         };
-        let named = self
+        let affected_count = self
             .blocked
             .values()
             .filter(|senders| !senders.is_empty())
             .count();
         if !is_cut_from(left, right)
             || !is_cut_from(right, left)
-            || left.len() + right.len() != named
+            || left.len() + right.len() != affected_count
         {
             return None;
         }
@@ -210,8 +210,8 @@ impl Partition {
     }
 }
 
-/// Cuts all links between two sides.
-fn between(left: &[u16], right: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
+/// Returns the blocked senders of each receiver when all links between two sides are cut.
+fn cuts_between(left: &[u16], right: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
     let mut blocked = BTreeMap::new();
     for (receivers, senders) in [(left, right), (right, left)] {
         for receiver in receivers {
@@ -228,8 +228,9 @@ fn block(blocked: &mut BTreeMap<u16, BTreeSet<u16>>, receiver: u16, senders: &[u
     }
 }
 
-/// Each node receives from the majority around it in the ring. The most distant nodes are cut off.
-fn ring(nodes: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
+/// Returns the blocked senders of each receiver when `nodes` form a ring. Each node receives only from the majority
+/// around it.
+fn ring_cuts(nodes: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
     let count = nodes.len();
     let majority = count / 2 + 1;
     let mut blocked = BTreeMap::new();
@@ -261,11 +262,11 @@ impl fmt::Display for Partition {
 
         let mut links = Vec::new();
         for (receiver, sender) in self.cuts() {
-            let mutual = self
+            let is_mutual = self
                 .blocked
                 .get(&sender)
                 .is_some_and(|senders| senders.contains(&receiver));
-            if !mutual {
+            if !is_mutual {
                 links.push(format!("n{sender} -/-> n{receiver} one way"));
             } else if receiver < sender {
                 links.push(format!("n{receiver} -/- n{sender}"));

@@ -1,19 +1,21 @@
+//! Tests of the kinds of partitions and of the descriptions of faults.
+
 use super::*;
 
-fn each_kind(node_count: u16, kind: PartitionKind) -> impl Iterator<Item = Partition> {
+fn sample_partitions(node_count: u16, kind: PartitionKind) -> impl Iterator<Item = Partition> {
     (0..200).map(move |seed| Partition::of_kind(kind, node_count, &mut Rng::new(seed)))
 }
 
-fn deaf_to(partition: &Partition, node: u16) -> usize {
+fn blocked_sender_count(partition: &Partition, node: u16) -> usize {
     partition.blocked.get(&node).map_or(0, BTreeSet::len)
 }
 
 #[test]
-fn one_node_is_cut_off_both_ways_and_it_may_be_any() {
+fn any_single_node_may_be_cut_off_in_both_directions() {
     let mut isolated = BTreeSet::new();
-    for partition in each_kind(5, PartitionKind::One) {
+    for partition in sample_partitions(5, PartitionKind::One) {
         let alone: Vec<u16> = (0..5)
-            .filter(|node| deaf_to(&partition, *node) == 4)
+            .filter(|node| blocked_sender_count(&partition, *node) == 4)
             .collect();
         assert_eq!(alone.len(), 1);
         assert_eq!(partition.cuts().count(), 8);
@@ -25,7 +27,7 @@ fn one_node_is_cut_off_both_ways_and_it_may_be_any() {
 #[test]
 fn halves_differ_by_at_most_one_node() {
     for (node_count, smaller) in [(2, 1), (3, 1), (4, 2), (5, 2)] {
-        for partition in each_kind(node_count, PartitionKind::Majority) {
+        for partition in sample_partitions(node_count, PartitionKind::Majority) {
             let (left, right) = partition.sides().unwrap();
             assert_eq!(
                 (left.len(), right.len()),
@@ -36,9 +38,9 @@ fn halves_differ_by_at_most_one_node() {
 }
 
 #[test]
-fn a_minority_third_is_fewer_than_a_third_and_of_three_nodes_none() {
+fn a_minority_third_cuts_off_fewer_than_a_third_of_the_nodes() {
     for (node_count, cut) in [(1, 0), (3, 0), (4, 1), (6, 1), (7, 2), (25, 8)] {
-        for partition in each_kind(node_count, PartitionKind::MinorityThird) {
+        for partition in sample_partitions(node_count, PartitionKind::MinorityThird) {
             assert_eq!(
                 partition.sides().map_or(0, |(left, _)| left.len()),
                 cut,
@@ -52,13 +54,13 @@ fn a_minority_third_is_fewer_than_a_third_and_of_three_nodes_none() {
 fn in_a_ring_each_node_receives_from_a_different_majority() {
     for node_count in 3..=25 {
         let majority = usize::from(node_count) / 2 + 1;
-        for partition in each_kind(node_count, PartitionKind::MajoritiesRing).take(20) {
+        for partition in sample_partitions(node_count, PartitionKind::MajoritiesRing).take(20) {
             let mut seen = BTreeSet::new();
             for node in 0..node_count {
-                let deaf = &partition.blocked[&node];
-                assert!(!deaf.contains(&node), "every node hears itself");
-                assert_eq!(usize::from(node_count) - deaf.len(), majority);
-                seen.insert(deaf.clone());
+                let blocked_senders = &partition.blocked[&node];
+                assert!(!blocked_senders.contains(&node), "every node hears itself");
+                assert_eq!(usize::from(node_count) - blocked_senders.len(), majority);
+                seen.insert(blocked_senders.clone());
             }
             assert_eq!(seen.len(), usize::from(node_count));
         }
@@ -67,7 +69,7 @@ fn in_a_ring_each_node_receives_from_a_different_majority() {
 
 #[test]
 fn in_a_ring_of_three_every_cut_is_one_way() {
-    for partition in each_kind(3, PartitionKind::MajoritiesRing) {
+    for partition in sample_partitions(3, PartitionKind::MajoritiesRing) {
         let cuts: BTreeSet<(u16, u16)> = partition.cuts().collect();
         assert_eq!(cuts.len(), 3);
         assert!(
@@ -81,14 +83,14 @@ fn in_a_ring_of_three_every_cut_is_one_way() {
 fn a_small_ring_cuts_nobody() {
     for node_count in 0..3 {
         assert!(
-            each_kind(node_count, PartitionKind::MajoritiesRing)
+            sample_partitions(node_count, PartitionKind::MajoritiesRing)
                 .all(|partition| partition.blocked.is_empty())
         );
     }
 }
 
 #[test]
-fn kinds_are_drawn_evenly_and_one_way_only_by_name() {
+fn kinds_are_drawn_uniformly_and_one_way_is_never_drawn() {
     let mut rng = Rng::new(3);
     let mut counts = BTreeMap::<PartitionKind, u32>::new();
     for _ in 0..4000 {
@@ -102,7 +104,7 @@ fn kinds_are_drawn_evenly_and_one_way_only_by_name() {
         "{counts:?}"
     );
     assert_eq!("one-way".parse(), Ok(PartitionKind::OneWay));
-    for partition in each_kind(3, PartitionKind::OneWay) {
+    for partition in sample_partitions(3, PartitionKind::OneWay) {
         assert_eq!(partition.cuts().count(), 1);
     }
 }
@@ -111,7 +113,7 @@ fn kinds_are_drawn_evenly_and_one_way_only_by_name() {
 fn faults_have_readable_descriptions() {
     let ring = Partition {
         kind: PartitionKind::MajoritiesRing,
-        blocked: ring(&[0, 1, 2]),
+        blocked: ring_cuts(&[0, 1, 2]),
     };
 
     let lines = [

@@ -1,4 +1,7 @@
 //! The network's state for one destination.
+//!
+//! A message passes three stages: it waits in `queue`, the destination's *reader* picks it up and holds it until its
+//! deadline, and it spends the processing time in `arriving`. See [`crate::network`] for the model.
 
 use std::cmp::Ordering;
 use std::collections::{BinaryHeap, VecDeque};
@@ -14,7 +17,7 @@ pub(crate) struct Inbox<P> {
     pub(crate) queue: BinaryHeap<Queued<P>>,
     /// The message that the reader has picked up. The reader waits for its deadline.
     pub(crate) picked: Option<Envelope<P>>,
-    /// The messages that were read and are being processed, in the order of arrival.
+    /// The messages that the reader has passed on, each with its time of arrival, in that order.
     pub(crate) arriving: VecDeque<(Time, Envelope<P>)>,
     /// The arrival time of the message that was read last. Later ones may not overtake it.
     pub(crate) last_arrival: Time,
@@ -22,16 +25,17 @@ pub(crate) struct Inbox<P> {
     /// held.
     pub(crate) overdue: usize,
     /// True while deliveries are suspended, because the node is paused.
-    pub(crate) held: bool,
+    pub(crate) is_held: bool,
     /// True while the node is dead.
-    pub(crate) down: bool,
-    /// Counts how often the queue was emptied.
+    pub(crate) is_down: bool,
+    /// The number of calls of [`Inbox::drop_all`]. Actions that were scheduled for an earlier generation are ignored.
     pub(crate) generation: u32,
 }
 
 /// A message in a queue.
 #[derive(Debug)]
 pub(crate) struct Queued<P> {
+    /// The time of sending plus the latency.
     pub(crate) deadline: Time,
     /// Order of sending, for equal deadlines.
     pub(crate) order: u64,
@@ -40,11 +44,12 @@ pub(crate) struct Queued<P> {
 
 impl<P> Inbox<P> {
     /// Takes the message that arrives now.
-    pub(crate) fn arrive(&mut self) -> Option<Envelope<P>> {
+    pub(crate) fn pop_arriving(&mut self) -> Option<Envelope<P>> {
         self.arriving.pop_front().map(|(_, envelope)| envelope)
     }
 
-    /// Takes the times at which the overdue messages should have arrived.
+    /// Resets the count of overdue messages, and returns the times at which they should have arrived. The messages stay
+    /// in `arriving`.
     pub(crate) fn take_overdue(&mut self) -> Vec<Time> {
         let overdue = std::mem::take(&mut self.overdue);
         self.arriving
@@ -54,12 +59,13 @@ impl<P> Inbox<P> {
             .collect()
     }
 
-    /// Empties the inbox and starts a new generation, which cancels the actions that were scheduled for it.
+    /// Removes and returns all messages. Starts a new generation, which cancels the actions that were scheduled for
+    /// them.
     pub(crate) fn drop_all(&mut self) -> Vec<Envelope<P>> {
         self.generation += 1;
         self.overdue = 0;
-        let read = self.arriving.drain(..).map(|(_, envelope)| envelope);
-        let mut dropped: Vec<Envelope<P>> = read.chain(self.picked.take()).collect();
+        let arriving = self.arriving.drain(..).map(|(_, envelope)| envelope);
+        let mut dropped: Vec<Envelope<P>> = arriving.chain(self.picked.take()).collect();
         while let Some(queued) = self.queue.pop() {
             dropped.push(queued.envelope);
         }
@@ -75,8 +81,8 @@ impl<P> Default for Inbox<P> {
             arriving: VecDeque::new(),
             last_arrival: Time::ZERO,
             overdue: 0,
-            held: false,
-            down: false,
+            is_held: false,
+            is_down: false,
             generation: 0,
         }
     }

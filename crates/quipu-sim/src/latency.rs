@@ -33,7 +33,7 @@ pub enum Distribution {
 }
 
 impl Latency {
-    /// Draws the latency of one message, `scale` times as long as usual.
+    /// Draws the latency of one message, multiplied by `scale`.
     pub fn draw(&self, scale: u32, rng: &mut Rng) -> Duration {
         if self.mean.is_zero() {
             return Duration::ZERO;
@@ -66,6 +66,7 @@ impl fmt::Display for Distribution {
 impl FromStr for Distribution {
     type Err = UnknownName;
 
+    /// Parses the name of one of Maelstrom's distributions, which excludes `exact`.
     fn from_str(name: &str) -> Result<Self, UnknownName> {
         [Self::Constant, Self::Uniform, Self::Exponential]
             .into_iter()
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn exact_latency_keeps_what_is_below_a_millisecond() {
+    fn exact_latency_is_not_rounded_to_milliseconds() {
         let latency = Latency {
             mean: Duration::from_micros(500),
             distribution: Distribution::Exact,

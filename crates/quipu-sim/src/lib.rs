@@ -72,7 +72,8 @@
 //! - `services.rs`: [`Services`], the four key-value services; [`SeqKvModel`] selects how old the answers of `seq-kv`
 //!   may be. `services/versions.rs` models Maelstrom's store, `services/adversary.rs` gives the least helpful answer
 //!   that sequential consistency allows, and `services/replicas.rs` is `lww-kv`.
-//! - `trace.rs`: the events of a run, for reports and diagrams. `message.rs`: the content of messages.
+//! - `trace.rs`: the events of a run, for reports and diagrams. `message.rs`: the content of messages. `endpoint.rs`:
+//!   their senders and receivers.
 //! - `error.rs`: the error for an unknown name of a setting.
 //!
 //! # Limits
@@ -96,7 +97,7 @@ pub use error::UnknownName;
 pub use faults::{Fault, Partition, PartitionKind};
 pub use latency::{Distribution, Latency};
 pub use message::Message;
-pub use network::{Envelope, LossCause, Network, NetworkConfig, Passage};
+pub use network::{DeliveryOutcome, Envelope, LossCause, Network, NetworkConfig};
 pub use network_stats::{MessageCounts, NetworkStats};
 pub use services::{Intent, Observation, SeqKvModel, Served, Services, StoreChange};
 pub use trace::{TraceEvent, TraceKind};

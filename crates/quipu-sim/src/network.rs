@@ -42,7 +42,7 @@ pub struct NetworkConfig {
     pub hop: Duration,
     /// If true, there is no head-of-line blocking: each message joins its destination's queue, and is checked against
     /// partitions, only when its latency has passed. This models a wide-area network, and differs from Maelstrom.
-    pub apart: bool,
+    pub independent_delays: bool,
 }
 
 impl Default for NetworkConfig {
@@ -55,7 +55,7 @@ impl Default for NetworkConfig {
             duplicate: 0.0,
             reorder: 0.0,
             hop,
-            apart: false,
+            independent_delays: false,
         }
     }
 }
@@ -79,7 +79,7 @@ pub struct Envelope<P> {
 
 /// The outcome of sending a message.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Passage<P> {
+pub enum DeliveryOutcome<P> {
     /// The message is delivered to its destination now.
     Delivered(Envelope<P>),
     /// The message will never arrive.
@@ -125,7 +125,7 @@ pub struct Network<P> {
     /// Lost messages that [`Network::poll`] has not reported yet.
     lost: VecDeque<(Time, Envelope<P>, LossCause)>,
     /// The number of the last message.
-    sent: u64,
+    last_id: u64,
     /// The last order number. These numbers break ties between equal times.
     order: u64,
     stats: NetworkStats,
@@ -148,7 +148,7 @@ enum ActionKind {
     Queue,
     /// The message that the reader has picked up reaches its deadline.
     Ready,
-    /// A message that was processed arrives.
+    /// A message's processing time is over, and it is delivered.
     Arrive,
 }
 
@@ -173,18 +173,18 @@ impl<P: Clone> Network<P> {
             actions: BinaryHeap::new(),
             delayed: BTreeMap::new(),
             lost: VecDeque::new(),
-            sent: 0,
+            last_id: 0,
             order: 0,
             stats: NetworkStats::default(),
         }
     }
 
-    /// Sends a message and returns its number. [`Network::poll`] also reports losses.
+    /// Sends a message and returns its number. [`Network::poll`] later reports its delivery or loss.
     pub fn send(&mut self, now: Time, from: Endpoint, to: Endpoint, payload: P) -> u64 {
-        self.sent += 1;
+        self.last_id += 1;
         self.stats.count_sent(from, to);
         let envelope = Envelope {
-            id: self.sent,
+            id: self.last_id,
             from,
             to,
             sent_at: now,
@@ -200,8 +200,8 @@ impl<P: Clone> Network<P> {
                 order: self.order,
                 envelope,
             };
-            self.queue(now, queued);
-            return self.sent;
+            self.enqueue(now, queued);
+            return self.last_id;
         }
 
         if self.rng.chance(self.config.duplicate) {
@@ -217,14 +217,14 @@ impl<P: Clone> Network<P> {
         } else if self.rng.chance(self.config.reorder) {
             self.delay(now, envelope);
         } else {
-            let queued = self.with_latency(now, envelope);
-            if self.config.apart && queued.deadline > now {
+            let queued = self.draw_deadline(now, envelope);
+            if self.config.independent_delays && queued.deadline > now {
                 self.enqueue_at(queued.deadline, queued);
             } else {
-                self.queue(now, queued);
+                self.enqueue(now, queued);
             }
         }
-        self.sent
+        self.last_id
     }
 
     /// The time at which to call [`Network::poll`] next; it may already have passed. None if nothing is in transit.
@@ -235,11 +235,11 @@ impl<P: Clone> Network<P> {
         }
     }
 
-    /// Returns the next event up to `now`. Call it again until it returns `None`.
-    pub fn poll(&mut self, now: Time) -> Option<Passage<P>> {
+    /// Returns the next delivery or loss that is due by `now`. Call it again until it returns `None`.
+    pub fn poll(&mut self, now: Time) -> Option<DeliveryOutcome<P>> {
         loop {
             if let Some((_, envelope, cause)) = self.lost.pop_front() {
-                return Some(Passage::Lost { envelope, cause });
+                return Some(DeliveryOutcome::Lost { envelope, cause });
             }
 
             if self.actions.peek()?.0.at > now {
@@ -248,7 +248,7 @@ impl<P: Clone> Network<P> {
             let Reverse(next) = self.actions.pop()?;
             if let Some(envelope) = self.run_action(now, next) {
                 self.stats.count_received(envelope.from, envelope.to);
-                return Some(Passage::Delivered(envelope));
+                return Some(DeliveryOutcome::Delivered(envelope));
             }
         }
     }
@@ -278,11 +278,12 @@ impl<P: Clone> Network<P> {
         self.slow = slow;
     }
 
-    /// Holds all deliveries to a node, or releases them: waiting messages are then due at once, in order.
+    /// Suspends deliveries to a node while it is paused, or resumes them. On resuming, the overdue messages are due at
+    /// once, in order.
     pub fn set_hold(&mut self, node: u16, hold: bool) {
         let to = Endpoint::Node(node);
         let inbox = self.inbox(to);
-        inbox.held = hold;
+        inbox.is_held = hold;
         if hold {
             return;
         }
@@ -293,7 +294,7 @@ impl<P: Clone> Network<P> {
         }
     }
 
-    /// Drops everything queued for a node, because it crashed.
+    /// Drops everything queued for a node, because it crashed. [`Network::poll`] reports the messages as lost.
     pub fn drop_queue(&mut self, node: u16) {
         let dropped = self.inbox(Endpoint::Node(node)).drop_all();
         for envelope in dropped {
@@ -307,7 +308,7 @@ impl<P: Clone> Network<P> {
         if down {
             self.drop_queue(node);
         }
-        self.inbox(Endpoint::Node(node)).down = down;
+        self.inbox(Endpoint::Node(node)).is_down = down;
     }
 
     /// The number of messages sent and received so far.
@@ -320,7 +321,7 @@ impl<P: Clone> Network<P> {
         if next.kind == ActionKind::Queue {
             let mut queued = self.delayed.remove(&next.order)?;
             queued.deadline = queued.deadline.max(now);
-            self.queue(now, queued);
+            self.enqueue(now, queued);
             return None;
         }
 
@@ -331,19 +332,19 @@ impl<P: Clone> Network<P> {
 
         if next.kind == ActionKind::Ready {
             let envelope = inbox.picked.take()?;
-            self.process(now, envelope);
-            self.read(now, next.to);
+            self.schedule_arrival(now, envelope);
+            self.run_reader(now, next.to);
             return None;
         }
 
         // The remaining kind is `Arrive`.
-        if inbox.held {
+        if inbox.is_held {
             inbox.overdue += 1;
             return None;
         }
 
-        let down = inbox.down;
-        let envelope = inbox.arrive()?;
+        let down = inbox.is_down;
+        let envelope = inbox.pop_arriving()?;
         if down {
             self.lost.push_back((now, envelope, LossCause::Down));
             return None;
@@ -351,7 +352,8 @@ impl<P: Clone> Network<P> {
         Some(envelope)
     }
 
-    fn with_latency(&mut self, now: Time, envelope: Envelope<P>) -> Queued<P> {
+    /// Draws a message's latency, and gives it its deadline and order number.
+    fn draw_deadline(&mut self, now: Time, envelope: Envelope<P>) -> Queued<P> {
         let scale = if self.slow { SLOW_SCALE } else { 1 };
         let deadline = now + self.config.latency.draw(scale, &mut self.rng);
         self.order += 1;
@@ -362,20 +364,23 @@ impl<P: Clone> Network<P> {
         }
     }
 
-    /// Delays a message before it queues. In the queue it would block the reader and all other messages.
+    /// Delays a message by a random time before it queues. A longer latency would not reorder it, because the reader
+    /// could pick it up and block the messages behind it.
     fn delay(&mut self, now: Time, envelope: Envelope<P>) {
-        let queued = self.with_latency(now, envelope);
+        let queued = self.draw_deadline(now, envelope);
         let at = now + self.rng.uniform(MEAN_EXTRA_DELAY);
         self.enqueue_at(at, queued);
     }
 
     /// Schedules a message to join its queue at `at`. Until then it is in no queue.
     fn enqueue_at(&mut self, at: Time, queued: Queued<P>) {
+        // `Queue` actions ignore the generation. `schedule` advances `self.order` to the number of the new action.
         self.schedule(at, queued.envelope.to, 0, ActionKind::Queue);
         self.delayed.insert(self.order, queued);
     }
 
-    fn queue(&mut self, now: Time, queued: Queued<P>) {
+    /// Puts a message into its destination's queue now, and lets the reader continue.
+    fn enqueue(&mut self, now: Time, queued: Queued<P>) {
         let to = queued.envelope.to;
         let inbox = self.inbox(to);
         if inbox.picked.is_none() && inbox.queue.is_empty() {
@@ -383,12 +388,12 @@ impl<P: Clone> Network<P> {
             self.pick_up(now, queued.deadline, queued.envelope);
         } else {
             inbox.queue.push(queued);
-            self.read(now, to);
+            self.run_reader(now, to);
         }
     }
 
     /// Lets the reader of a destination pick up messages until it has to wait for a deadline.
-    fn read(&mut self, now: Time, to: Endpoint) {
+    fn run_reader(&mut self, now: Time, to: Endpoint) {
         loop {
             let inbox = self.inbox(to);
             if inbox.picked.is_some() {
@@ -401,13 +406,14 @@ impl<P: Clone> Network<P> {
         }
     }
 
-    /// Picks up a message: checks for a partition now, and waits for the deadline.
+    /// Lets the reader pick up a message. The message is lost if its link is cut now. Otherwise the reader holds it
+    /// until its deadline.
     fn pick_up(&mut self, now: Time, deadline: Time, envelope: Envelope<P>) {
         let to = envelope.to;
         if self.is_blocked(envelope.from, to) {
             self.lost.push_back((now, envelope, LossCause::Partition));
         } else if deadline <= now {
-            self.process(now, envelope);
+            self.schedule_arrival(now, envelope);
         } else {
             let inbox = self.inbox(to);
             inbox.picked = Some(envelope);
@@ -416,8 +422,9 @@ impl<P: Clone> Network<P> {
         }
     }
 
-    /// Ends the reading of a message. It arrives after processing, but never before a message that was read earlier.
-    fn process(&mut self, now: Time, envelope: Envelope<P>) {
+    /// Schedules the arrival of a message that has reached its deadline: after the processing time, but never before a
+    /// message that was read earlier.
+    fn schedule_arrival(&mut self, now: Time, envelope: Envelope<P>) {
         let to = envelope.to;
         let hop = self.config.hop / 2 + self.rng.uniform(self.config.hop / 2);
 
@@ -454,6 +461,7 @@ impl<P: Clone> Network<P> {
         }
     }
 
+    /// Returns an endpoint's inbox, and creates it on first use.
     fn inbox(&mut self, of: Endpoint) -> &mut Inbox<P> {
         match of {
             Endpoint::Node(number) => {

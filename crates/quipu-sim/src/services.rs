@@ -1,4 +1,4 @@
-//! Maelstrom's key-value services, including the freedom that their consistency models leave.
+//! Models of Maelstrom's key-value services, including the stale answers that their consistency models allow.
 //!
 //! `lin-kv` and `lin-tso` are linearizable. `lww-kv` has two replicas that exchange data only when they are asked
 //! something. `seq-kv` is sequentially consistent: *some* total order of all operations keeps each caller's own order
@@ -65,7 +65,7 @@ impl FromStr for SeqKvModel {
     }
 }
 
-/// The adversary's knowledge about a caller.
+/// The knowledge that [`SeqKvModel::Adversary`] has about a caller's next operations. The other models ignore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Intent {
     /// Nothing is known.
@@ -96,9 +96,9 @@ pub struct Observation {
     pub held: Option<Value>,
     /// The value that its key held in the newest state, before the request. Differs from `held` if the answer is stale.
     pub latest: Option<Value>,
-    /// The state the answer comes from.
+    /// The number of the state that the answer comes from. The answer may be stale if this is below `newest`.
     pub picked: u64,
-    /// The newest state.
+    /// The number of the newest state, after the request.
     pub newest: u64,
     /// The changes after `picked`, oldest first. Only the newest are kept if there are many.
     pub missed: Vec<StoreChange>,
@@ -192,7 +192,7 @@ impl Services {
         self.observing = observing;
     }
 
-    /// Carries out one request of one caller.
+    /// Executes a caller's request at a service, and returns the answer.
     pub fn handle(
         &mut self,
         service: Service,
@@ -201,10 +201,10 @@ impl Services {
         intent: Intent,
     ) -> Served {
         let answer = match service {
-            Service::SeqKv => return self.seq_kv(caller, request, intent),
-            Service::LinKv => return self.lin_kv(request),
+            Service::SeqKv => return self.serve_seq_kv(caller, request, intent),
+            Service::LinKv => return self.serve_lin_kv(request),
             Service::LwwKv => self.lww_kv.handle(request, &mut self.rng),
-            Service::LinTso => self.timestamp(request),
+            Service::LinTso => self.serve_lin_tso(request),
         };
         Served {
             answer,
@@ -212,14 +212,14 @@ impl Services {
         }
     }
 
-    fn seq_kv(&mut self, caller: Endpoint, request: &KvRequest, intent: Intent) -> Served {
+    fn serve_seq_kv(&mut self, caller: Endpoint, request: &KvRequest, intent: Intent) -> Served {
         match &mut self.seq_kv {
             SeqKv::Versions(store) => store.handle(caller, request, &mut self.rng, self.observing),
             SeqKv::Adversary(store) => store.handle(caller, request, intent, self.observing),
         }
     }
 
-    fn lin_kv(&mut self, request: &KvRequest) -> Served {
+    fn serve_lin_kv(&mut self, request: &KvRequest) -> Served {
         let Some(key) = key_of(request) else {
             return Served {
                 answer: None,
@@ -229,7 +229,7 @@ impl Services {
 
         let held = self.lin_kv.get(key).cloned();
         let evaluation = evaluate(held.as_ref(), request);
-        let changed = evaluation.change(held.as_ref()).is_some();
+        let changed = evaluation.changed_value(held.as_ref()).is_some();
         self.lin_kv_changes += u64::from(changed);
         if let Some(value) = evaluation.put {
             self.lin_kv.insert(key.clone(), value);
@@ -253,7 +253,7 @@ impl Services {
         }
     }
 
-    fn timestamp(&mut self, request: &KvRequest) -> Option<Result<Answer, KvError>> {
+    fn serve_lin_tso(&mut self, request: &KvRequest) -> Option<Result<Answer, KvError>> {
         if *request != KvRequest::Timestamp {
             return None;
         }

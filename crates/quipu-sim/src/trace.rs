@@ -30,13 +30,13 @@ pub enum TraceKind {
     Sent,
     /// A message arrived.
     Received,
-    /// A copy of a message arrived; the network had made it.
+    /// A duplicate that the network made arrived.
     Duplicated,
     /// A message was lost.
     Lost(LossCause),
     /// A reply that was late, or that answered no open request, was dropped.
     Unwanted,
-    /// `seq-kv` (`from`) answered a node (`to`) from one of its states.
+    /// `seq-kv` or `lin-kv` (`from`) served a request of a node (`to`) from one of its states.
     Observed(Box<Observation>),
     /// A node crashed.
     Crashed,

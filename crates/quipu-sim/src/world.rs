@@ -23,7 +23,7 @@ use crate::disk::Disk;
 use crate::endpoint::Endpoint;
 use crate::faults::Fault;
 use crate::message::Message;
-use crate::network::{Envelope, LossCause, Network, NetworkConfig, Passage};
+use crate::network::{DeliveryOutcome, Envelope, LossCause, Network, NetworkConfig};
 use crate::network_stats::NetworkStats;
 use crate::services::{SeqKvModel, Services};
 use crate::trace::{TraceEvent, TraceKind};
@@ -98,10 +98,10 @@ pub struct Sim {
     scheduler: Scheduler,
     /// The name of each client, cached so that a request does not allocate it.
     clients: BTreeMap<u32, Arc<str>>,
-    late: Vec<LateReply>,
+    late_replies: Vec<LateReply>,
     trace: Vec<TraceEvent>,
     /// The content of all messages by number, if a trace is recorded.
-    sent: Vec<(u64, Message)>,
+    sent_messages: Vec<(u64, Message)>,
     /// Reused between steps to save allocations.
     effects: Vec<Effect>,
 }
@@ -138,9 +138,9 @@ impl Sim {
             machines,
             scheduler: Scheduler::default(),
             clients: BTreeMap::new(),
-            late: Vec::new(),
+            late_replies: Vec::new(),
             trace: Vec::new(),
-            sent: Vec::new(),
+            sent_messages: Vec::new(),
             effects: Vec::new(),
         };
 
@@ -177,9 +177,9 @@ impl Sim {
     /// Advances time until a reply reaches a client, and returns the reply. Returns `None` once the time is `until`.
     pub fn run_until(&mut self, until: Time) -> Option<ClientReply> {
         loop {
-            let message = self.network.next_due();
-            let job = self.scheduler.next_due();
-            let next = [message, job].into_iter().flatten().min();
+            let message_due = self.network.next_due();
+            let job_due = self.scheduler.next_due();
+            let next = [message_due, job_due].into_iter().flatten().min();
             let Some(next) = next.filter(|next| *next <= until) else {
                 self.now = self.now.max(until);
                 return None;
@@ -187,12 +187,12 @@ impl Sim {
             self.now = self.now.max(next);
 
             // If a message and a job are due at the same time, the job comes first.
-            if job == Some(next) {
+            if job_due == Some(next) {
                 if let Some(job) = self.scheduler.pop() {
                     self.run_job(job);
                 }
-            } else if let Some(passage) = self.network.poll(self.now)
-                && let Some(reply) = self.on_passage(passage)
+            } else if let Some(outcome) = self.network.poll(self.now)
+                && let Some(reply) = self.on_delivery_outcome(outcome)
             {
                 return Some(reply);
             }
@@ -202,8 +202,14 @@ impl Sim {
     /// Injects a fault now.
     pub fn inject(&mut self, fault: &Fault) {
         if self.config.trace {
-            let nobody = Endpoint::Node(0);
-            self.record_trace(0, nobody, nobody, TraceKind::Fault, fault.to_string());
+            let placeholder = Endpoint::Node(0);
+            self.record_trace(
+                0,
+                placeholder,
+                placeholder,
+                TraceKind::Fault,
+                fault.to_string(),
+            );
         }
 
         match fault {
@@ -249,12 +255,12 @@ impl Sim {
 
     /// The messages sent since the last call, with their numbers. Always empty unless [`SimConfig::trace`] is set.
     pub fn take_messages(&mut self) -> Vec<(u64, Message)> {
-        std::mem::take(&mut self.sent)
+        std::mem::take(&mut self.sent_messages)
     }
 
-    /// The replies that came after their deadline so far. Each is a mistake of the node.
+    /// The replies that were dropped so far because they came after their deadline. Each breaks the node's contract.
     pub fn late_replies(&self) -> &[LateReply] {
-        &self.late
+        &self.late_replies
     }
 
     /// Applies `change` to those of the nodes that exist.
@@ -297,14 +303,14 @@ impl Sim {
     }
 
     fn resume(&mut self, node: u16) {
-        let Some(missed) = self.machines[usize::from(node)].resume() else {
+        let Some(deferred) = self.machines[usize::from(node)].resume() else {
             return;
         };
         self.record_node_event(node, TraceKind::Resumed);
         self.network.set_hold(node, false);
 
         // Messages and jobs that waited are due in the past, so they come at once and in their original order.
-        for (at, task) in missed {
+        for (at, task) in deferred {
             self.schedule(at, node, task);
         }
     }
@@ -333,14 +339,14 @@ impl Sim {
         if machine.incarnation() != incarnation {
             return;
         }
-        let Some(task) = machine.run_or_defer(self.now, task) else {
+        let Some(task) = machine.defer_if_paused(self.now, task) else {
             return;
         };
 
         match task {
             Task::Timer(timer) => self.step(node, Event::Timer(timer)),
             Task::Synced => {
-                let (records, released) = machine.disk.synced();
+                let (records, released) = machine.disk.finish_sync();
                 for effect in released {
                     self.apply_effect(node, effect);
                 }
@@ -358,11 +364,11 @@ impl Sim {
         }
     }
 
-    /// Schedules a wake-up for the time at which the node's next RPC expires. `woken` is true if the previous such
-    /// wake-up has just fired.
-    fn schedule_expiry(&mut self, node: u16, woken: bool) {
+    /// Schedules a [`Task::Expire`] for the earliest deadline of the node's RPCs, unless one is scheduled by then.
+    /// `check_has_run` is true if the scheduled one has just run.
+    fn schedule_expiry(&mut self, node: u16, check_has_run: bool) {
         let machine = &mut self.machines[usize::from(node)];
-        if let Some(at) = machine.next_wake(woken) {
+        if let Some(at) = machine.plan_expiry_check(check_has_run) {
             self.schedule(at, node, Task::Expire);
         }
     }
@@ -377,7 +383,7 @@ impl Sim {
             if let Effect::Persist(record) = effect {
                 disk.write(record);
                 self.schedule(self.now + self.config.disk_sync, node, Task::Synced);
-            } else if let Some(effect) = disk.gate(effect) {
+            } else if let Some(effect) = disk.pass_or_hold(effect) {
                 self.apply_effect(node, effect);
             }
         }
@@ -425,7 +431,8 @@ impl Sim {
         }
     }
 
-    /// Sends a reply if it is in time and answers an open request.
+    /// Sends a reply if it is in time and answers an open request. Otherwise drops it and traces it as unwanted; a late
+    /// one is also added to `late_replies`.
     fn reply(&mut self, node: u16, to: &ReplyTo, reply: Reply) {
         let ReplyTo {
             msg_id, deadline, ..
@@ -434,10 +441,10 @@ impl Sim {
             return;
         };
 
-        let open = self.machines[usize::from(node)].close_request(client, msg_id);
+        let was_open = self.machines[usize::from(node)].close_request(client, msg_id);
         let late_by = self.now.since(deadline);
 
-        if open && late_by.is_zero() {
+        if was_open && late_by.is_zero() {
             return self.send(
                 Endpoint::Node(node),
                 Endpoint::Client(client),
@@ -446,7 +453,7 @@ impl Sim {
         }
 
         if !late_by.is_zero() {
-            self.late.push(LateReply {
+            self.late_replies.push(LateReply {
                 node,
                 client,
                 msg_id,
@@ -461,6 +468,7 @@ impl Sim {
         }
     }
 
+    /// Hands a message to the network and traces it. A message to a node that does not exist is traced as lost.
     fn send(&mut self, from: Endpoint, to: Endpoint, message: Message) {
         let label = if self.config.trace {
             message.to_string()
@@ -475,17 +483,20 @@ impl Sim {
         let copy = self.config.trace.then(|| message.clone());
         let id = self.network.send(self.now, from, to, message);
         if let Some(copy) = copy {
-            self.sent.push((id, copy));
+            self.sent_messages.push((id, copy));
         }
         self.record_trace(id, from, to, TraceKind::Sent, label);
     }
 
-    /// Records the delivery or loss of a message, and delivers it if it arrived.
-    fn on_passage(&mut self, passage: Passage<Message>) -> Option<ClientReply> {
-        let (envelope, kind) = match passage {
-            Passage::Delivered(envelope) if envelope.copy => (envelope, TraceKind::Duplicated),
-            Passage::Delivered(envelope) => (envelope, TraceKind::Received),
-            Passage::Lost { envelope, cause } => (envelope, TraceKind::Lost(cause)),
+    /// Traces the delivery or loss of a message, and delivers it if it arrived. Returns it if it is a reply to a
+    /// client.
+    fn on_delivery_outcome(&mut self, outcome: DeliveryOutcome<Message>) -> Option<ClientReply> {
+        let (envelope, kind) = match outcome {
+            DeliveryOutcome::Delivered(envelope) if envelope.copy => {
+                (envelope, TraceKind::Duplicated)
+            }
+            DeliveryOutcome::Delivered(envelope) => (envelope, TraceKind::Received),
+            DeliveryOutcome::Lost { envelope, cause } => (envelope, TraceKind::Lost(cause)),
         };
 
         let lost = matches!(kind, TraceKind::Lost(_));
@@ -532,9 +543,15 @@ impl Sim {
                         .or_insert_with(|| from.to_string().into()),
                 );
                 let is_read = request == Request::Read;
-                let to = self.machines[usize::from(node)]
+                let reply_to = self.machines[usize::from(node)]
                     .open_request(self.now, name, client, msg_id, is_read);
-                self.step(node, Event::Request { from: to, request });
+                self.step(
+                    node,
+                    Event::Request {
+                        from: reply_to,
+                        request,
+                    },
+                );
             }
             (Endpoint::Node(peer), Endpoint::Node(node), Message::Peer(message)) => {
                 let from = self.names[usize::from(peer)].clone();
@@ -589,14 +606,14 @@ impl Sim {
         let reliable = self.config.network.loss <= 0.0;
         let intent =
             self.machines[usize::from(node)].intent(self.now, incarnation, question, reliable);
-        let outcome = self.services.handle(service, caller, request, intent);
+        let served = self.services.handle(service, caller, request, intent);
 
-        if let Some(observation) = outcome.observation {
+        if let Some(observation) = served.observation {
             let label = observation.to_string();
             self.record_trace(id, server, caller, TraceKind::Observed(observation), label);
         }
 
-        if let Some(result) = outcome.answer {
+        if let Some(result) = served.answer {
             let message = Message::Answer {
                 question,
                 incarnation,
@@ -611,6 +628,7 @@ impl Sim {
         self.record_trace(0, node, node, kind, String::new());
     }
 
+    /// Appends an event to the trace, if tracing is on. `id` is the number of the message, or 0.
     fn record_trace(
         &mut self,
         id: u64,

@@ -120,7 +120,7 @@ impl Setup {
                 latency,
                 hop: self.hop,
                 loss: self.loss,
-                apart: true,
+                independent_delays: true,
                 ..NetworkConfig::default()
             },
             disk_sync: self.fsync,

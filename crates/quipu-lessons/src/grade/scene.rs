@@ -159,7 +159,7 @@ pub fn cluster(node_count: u16, latency: f64, seed: u64) -> Cluster {
     };
     let network = NetworkConfig {
         latency,
-        apart: true,
+        independent_delays: true,
         ..NetworkConfig::default()
     };
     Cluster {

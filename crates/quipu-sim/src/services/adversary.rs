@@ -59,11 +59,12 @@ struct Caller {
     /// Its last operation.
     position: Position,
     /// True if its last swap was refused by an old state.
-    refused: bool,
+    was_refused: bool,
     debt: Option<Debt>,
 }
 
-/// A lock that a caller took in the past. It has to write `owed` back to `key`; that write is already at `position`.
+/// The pending release of a lock that a caller took in the past. The caller must write `owed` to `key`, and the order
+/// already has that write at `position`.
 #[derive(Clone, Debug)]
 struct Debt {
     key: Value,
@@ -110,7 +111,8 @@ impl Adversary {
         }
     }
 
-    /// Finds the operation's position in the order, and puts it there.
+    /// Chooses the operation's position in the order, inserts it there, and returns its answer. Returns `None` for a
+    /// timestamp request, and if the caller's debt leaves no valid position.
     pub(super) fn decide(
         &mut self,
         caller: Endpoint,
@@ -118,52 +120,52 @@ impl Adversary {
         intent: Intent,
     ) -> Option<Decision> {
         let key = key_of(request)?;
-        let state = self.caller(caller);
-        let held = self.held(key, state.position);
-        let here = evaluate(held, request);
-        let changes = here.change(held).is_some();
+        let state = self.caller_state(caller);
+        let held = self.value_at(key, state.position);
+        let evaluation = evaluate(held, request);
+        let is_change = evaluation.changed_value(held).is_some();
 
         if state.debt.is_some() {
-            return self.decide_in_debt(caller, state, request, here, changes);
+            return self.decide_in_debt(caller, state, request, evaluation, is_change);
         }
 
-        let is_allowed = if changes {
+        let is_allowed = if is_change {
             self.is_unseen_after(key, state.position)
         } else {
-            !self.refuses_too_long(key, &state, request, &here)
+            !self.must_move_to_newest(key, &state, request, &evaluation)
         };
         if is_allowed {
-            return Some(self.insert_at_caller(caller, state, request, here, changes));
+            return Some(self.insert_at_caller(caller, state, request, evaluation, is_change));
         }
 
         if intent == Intent::ReadsOnly
-            && let Some(gap) = self.gap(key, &state, request)
+            && let Some(gap) = self.find_gap(key, &state, request)
         {
-            return self.borrow(caller, state, request, gap);
+            return self.take_lock_in_past(caller, state, request, gap);
         }
         Some(self.insert_at_newest(caller, state, key, request))
     }
 
-    /// Inserts the operation directly after the caller's last one.
+    /// Inserts the operation directly after the caller's last one. `evaluation` is its effect at that position.
     fn insert_at_caller(
         &mut self,
         caller: Endpoint,
         mut state: Caller,
         request: &KvRequest,
-        here: Evaluation,
+        evaluation: Evaluation,
         changed: bool,
     ) -> Decision {
         let position = self.order.insert_after(state.position);
-        self.record(caller, position, request, here.put);
+        self.record(caller, position, request, evaluation.put);
 
         state.position = position;
         if let KvRequest::CompareAndSwap { .. } = request {
-            state.refused = here.answer.is_err();
+            state.was_refused = evaluation.answer.is_err();
         }
 
         self.callers.insert(caller, state);
         Decision {
-            answer: here.answer,
+            answer: evaluation.answer,
             position,
             changed,
         }
@@ -177,9 +179,9 @@ impl Adversary {
         key: &Value,
         request: &KvRequest,
     ) -> Decision {
-        let held = self.newest(key);
+        let held = self.newest_value(key);
         let evaluation = evaluate(held, request);
-        let changed = evaluation.change(held).is_some();
+        let changed = evaluation.changed_value(held).is_some();
         let before = match evaluation.answer {
             Ok(_) => self.order.later(state.position, self.last_use(key)),
             Err(_) => self.order.last(),
@@ -189,7 +191,7 @@ impl Adversary {
         self.record(caller, position, request, evaluation.put);
 
         state.position = position;
-        state.refused = false;
+        state.was_refused = false;
         self.callers.insert(caller, state);
         Decision {
             answer: evaluation.answer,
@@ -198,31 +200,32 @@ impl Adversary {
         }
     }
 
-    /// Limits refusals: an old state may not repeatedly refuse a swap that the newest state would accept.
-    fn refuses_too_long(
+    /// Returns true if a swap must not be refused at the caller's old position, so that retry loops make progress: its
+    /// key exists only in later states, or an old state has refused the caller's previous swap too.
+    fn must_move_to_newest(
         &self,
         key: &Value,
         state: &Caller,
         request: &KvRequest,
-        here: &Evaluation,
+        evaluation: &Evaluation,
     ) -> bool {
         let KvRequest::CompareAndSwap { .. } = request else {
             return false;
         };
-        match here.answer {
-            Err(KvError::KeyDoesNotExist) => self.newest(key).is_some(),
-            Err(_) => state.refused,
+        match evaluation.answer {
+            Err(KvError::KeyDoesNotExist) => self.newest_value(key).is_some(),
+            Err(_) => state.was_refused,
             Ok(_) => false,
         }
     }
 
     /// Finds a gap for a lock: the first position at or after the caller's position at which the key held the value
     /// that the swap expects. The key must have changed later, and must hold that value again now.
-    fn gap(&self, key: &Value, state: &Caller, request: &KvRequest) -> Option<Position> {
+    fn find_gap(&self, key: &Value, state: &Caller, request: &KvRequest) -> Option<Position> {
         let KvRequest::CompareAndSwap { from, to, .. } = request else {
             return None;
         };
-        if from == to || self.newest(key) != Some(from) {
+        if from == to || self.newest_value(key) != Some(from) {
             return None;
         }
 
@@ -230,18 +233,18 @@ impl Adversary {
         let (earlier, later) = history
             .puts
             .split_at(self.puts_until(history, state.position));
-        let (_, ended) = later.split_last()?;
+        let (_, superseded) = later.split_last()?;
         if earlier.last().is_some_and(|put| put.to == *from) {
             return Some(state.position);
         }
-        ended
+        superseded
             .iter()
             .find(|put| put.to == *from)
             .map(|put| put.position)
     }
 
     /// Takes a lock in the past, and at once inserts its release into the order as a debt.
-    fn borrow(
+    fn take_lock_in_past(
         &mut self,
         caller: Endpoint,
         mut state: Caller,
@@ -253,16 +256,16 @@ impl Adversary {
         };
 
         let position = self.order.insert_after(gap);
-        let back = self.order.insert_after(position);
+        let release_position = self.order.insert_after(position);
         self.record(caller, position, request, Some(to.clone()));
-        self.record(caller, back, request, Some(from.clone()));
+        self.record(caller, release_position, request, Some(from.clone()));
 
         state.position = position;
-        state.refused = false;
+        state.was_refused = false;
         state.debt = Some(Debt {
             key: key.clone(),
             owed: from.clone(),
-            position: back,
+            position: release_position,
         });
         self.callers.insert(caller, state);
         Some(Decision {
@@ -273,59 +276,60 @@ impl Adversary {
     }
 
     /// Decides an operation of a caller with a debt. The operation is either the promised release, or is ordered before
-    /// it.
+    /// it. Returns `None` for any other change of the lock, and for a change that a later operation would contradict.
     fn decide_in_debt(
         &mut self,
         caller: Endpoint,
         mut state: Caller,
         request: &KvRequest,
-        here: Evaluation,
-        changes: bool,
+        evaluation: Evaluation,
+        is_change: bool,
     ) -> Option<Decision> {
         let key = key_of(request)?;
-        if !changes {
-            return Some(self.insert_at_caller(caller, state, request, here, false));
+        if !is_change {
+            return Some(self.insert_at_caller(caller, state, request, evaluation, false));
         }
 
         let debt = state.debt.as_ref()?;
         if *key == debt.key {
-            if here.put.as_ref() != Some(&debt.owed) {
+            if evaluation.put.as_ref() != Some(&debt.owed) {
                 return None;
             }
 
             let position = debt.position;
             state.position = position;
-            state.refused = false;
+            state.was_refused = false;
             state.debt = None;
             self.callers.insert(caller, state);
             return Some(Decision {
-                answer: here.answer,
+                answer: evaluation.answer,
                 position,
                 changed: true,
             });
         }
 
         let is_allowed = self.is_unseen_after(key, state.position);
-        is_allowed.then(|| self.insert_at_caller(caller, state, request, here, true))
+        is_allowed.then(|| self.insert_at_caller(caller, state, request, evaluation, true))
     }
 
-    fn caller(&self, caller: Endpoint) -> Caller {
+    /// Returns a copy of a caller's state. A new caller is at the start of the order.
+    fn caller_state(&self, caller: Endpoint) -> Caller {
         let newcomer = || Caller {
             position: Order::START,
-            refused: false,
+            was_refused: false,
             debt: None,
         };
         self.callers.get(&caller).cloned().unwrap_or_else(newcomer)
     }
 
     /// The value of the key directly after `position`.
-    fn held(&self, key: &Value, position: Position) -> Option<&Value> {
+    fn value_at(&self, key: &Value, position: Position) -> Option<&Value> {
         let history = self.keys.get(key)?;
         let count = self.puts_until(history, position);
         history.puts[..count].last().map(|put| &put.to)
     }
 
-    fn newest(&self, key: &Value) -> Option<&Value> {
+    fn newest_value(&self, key: &Value) -> Option<&Value> {
         self.keys.get(key)?.puts.last().map(|put| &put.to)
     }
 
@@ -408,9 +412,9 @@ impl Adversary {
         }
     }
 
-    /// Counts the changes before and after the operation's position. Visits all changes, so it is only for reports.
+    /// Builds the [`Observation`] of a decided operation. It sorts all changes so far, so it is only for reports.
     fn observe(&self, request: &KvRequest, decision: &Decision) -> Observation {
-        let here = self.order.label(decision.position);
+        let own_label = self.order.label(decision.position);
 
         // The puts of other operations on the same key, newest first.
         let others = || {
@@ -419,10 +423,10 @@ impl Adversary {
             puts.iter()
                 .rev()
                 .map(|put| (self.order.label(put.position), &put.to))
-                .filter(|(label, _)| *label != here)
+                .filter(|(label, _)| *label != own_label)
         };
         let held = others()
-            .find(|(label, _)| *label < here)
+            .find(|(label, _)| *label < own_label)
             .map(|(_, value)| value.clone());
         let latest = others().next().map(|(_, value)| value.clone());
 
@@ -446,7 +450,7 @@ impl Adversary {
         }
         changes.sort_by_key(|(label, _)| *label);
 
-        let picked = changes.partition_point(|(label, _)| *label <= here);
+        let picked = changes.partition_point(|(label, _)| *label <= own_label);
         let newest = changes.len();
         let first_reported = picked.max(newest.saturating_sub(MAX_MISSED_REPORTED));
         let missed = changes

@@ -1,6 +1,8 @@
+//! Tests that the adversary is sequentially consistent, yet returns stale values wherever it may.
+
 use quipu_node::Rng;
 
-use super::super::replay::{Done, cas, create, explains, read, write};
+use super::super::replay::{AnsweredOperation, cas, check_order, create, read, write};
 use super::*;
 
 const N0: Endpoint = Endpoint::Node(0);
@@ -10,7 +12,7 @@ const N2: Endpoint = Endpoint::Node(2);
 /// An adversary with all its requests and answers.
 struct Recorded {
     store: Adversary,
-    done: Vec<(Position, Done)>,
+    done: Vec<(Position, AnsweredOperation)>,
 }
 
 impl Recorded {
@@ -28,7 +30,7 @@ impl Recorded {
         intent: Intent,
     ) -> Option<Result<Answer, KvError>> {
         let decision = self.store.decide(caller, request, intent)?;
-        let done = Done {
+        let done = AnsweredOperation {
             serial: self.done.len(),
             caller,
             request: request.clone(),
@@ -38,13 +40,13 @@ impl Recorded {
         Some(decision.answer)
     }
 
-    fn does(&mut self, caller: Endpoint, request: &KvRequest) -> Result<Answer, KvError> {
+    fn execute(&mut self, caller: Endpoint, request: &KvRequest) -> Result<Answer, KvError> {
         self.ask(caller, request, Intent::Unknown)
             .expect("without debts, everything is answered")
     }
 
-    fn reads(&mut self, caller: Endpoint, key: &str) -> Option<i64> {
-        match self.does(caller, &read(key)) {
+    fn read_int(&mut self, caller: Endpoint, key: &str) -> Option<i64> {
+        match self.execute(caller, &read(key)) {
             Ok(Answer::Value(value)) => value.as_int().map(|int| i64::try_from(int).unwrap()),
             _ => None,
         }
@@ -54,7 +56,7 @@ impl Recorded {
     fn check(mut self) -> Result<(), String> {
         self.done
             .sort_by_key(|(position, _)| self.store.order.label(*position));
-        explains(
+        check_order(
             &self
                 .done
                 .into_iter()
@@ -92,17 +94,18 @@ fn every_answer_is_explained_by_one_order_of_all_operations() {
                 2 => create(key, from, to),
                 _ => cas(key, from, to),
             };
-            store.does(caller, &request).ok();
+            store.execute(caller, &request).ok();
         }
 
         assert_eq!(store.check(), Ok(()), "seed {seed}");
     }
 }
 
-/// A client of a lock: takes it, reads or also writes, gives it back. One step at a time.
+/// A client of a lock. Each call of `resume` runs one step: acquire (0), read (1), write if it is adding (2), release
+/// (3).
 struct Locker {
     me: Endpoint,
-    adds: bool,
+    is_adding: bool,
     step: u8,
     sum: i64,
     attempts: u32,
@@ -110,7 +113,7 @@ struct Locker {
 
 impl Locker {
     fn resume(&mut self, store: &mut Recorded) {
-        let intent = if self.adds {
+        let intent = if self.is_adding {
             Intent::Unknown
         } else {
             Intent::ReadsOnly
@@ -128,7 +131,7 @@ impl Locker {
                     Ok(Answer::Value(value)) => i64::try_from(value.as_int().unwrap()).unwrap(),
                     _ => 0,
                 };
-                self.step = if self.adds { 2 } else { 3 };
+                self.step = if self.is_adding { 2 } else { 3 };
             }
             2 => {
                 store
@@ -138,8 +141,8 @@ impl Locker {
                 self.step = 3;
             }
             _ => {
-                let given_back = store.ask(self.me, &cas("lock", 1, 0), intent).unwrap();
-                assert_eq!(given_back, Ok(Answer::Swapped));
+                let released = store.ask(self.me, &cas("lock", 1, 0), intent).unwrap();
+                assert_eq!(released, Ok(Answer::Swapped));
                 self.attempts = 0;
                 self.step = 0;
             }
@@ -153,11 +156,11 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
     for seed in 0..500 {
         let mut rng = Rng::new(seed);
         let mut store = Recorded::new();
-        store.does(N0, &create("lock", 0, 0)).unwrap();
+        store.execute(N0, &create("lock", 0, 0)).unwrap();
 
         let locker = |number| Locker {
             me: Endpoint::Node(number),
-            adds: false,
+            is_adding: false,
             step: 0,
             sum: 0,
             attempts: 0,
@@ -171,11 +174,11 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
             turn = if rng.chance(0.8) { turn } else { rng.index(3) };
             let locker = &mut lockers[turn];
             if locker.step == 0 {
-                locker.adds = rng.chance(0.5);
+                locker.is_adding = rng.chance(0.5);
             }
             let known = written;
             locker.resume(&mut store);
-            match (locker.step, locker.adds) {
+            match (locker.step, locker.is_adding) {
                 (3, false) => stale += u32::from(locker.sum < known),
                 (3, true) => {
                     assert_eq!(
@@ -201,10 +204,10 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
 }
 
 #[test]
-fn in_debt_what_cannot_be_placed_in_the_past_is_not_done() {
+fn with_a_debt_an_operation_without_a_valid_position_is_not_answered() {
     let mut store = Recorded::new();
     for caller in [N0, N1] {
-        store.does(caller, &create("lock", 0, 0)).unwrap();
+        store.execute(caller, &create("lock", 0, 0)).unwrap();
     }
     for request in [
         cas("lock", 0, 1),
@@ -212,17 +215,17 @@ fn in_debt_what_cannot_be_placed_in_the_past_is_not_done() {
         write("sum", 5),
         cas("lock", 1, 0),
     ] {
-        store.does(N0, &request).ok();
+        store.execute(N0, &request).ok();
     }
     assert_eq!(
         store.ask(N1, &cas("lock", 0, 1), Intent::ReadsOnly),
         Some(Ok(Answer::Swapped))
     );
-    assert_eq!(store.reads(N1, "sum"), None, "the sum is not there yet");
+    assert_eq!(store.read_int(N1, "sum"), None, "the sum is not there yet");
     assert_eq!(store.ask(N1, &write("sum", 7), Intent::ReadsOnly), None);
     assert_eq!(store.ask(N1, &cas("lock", 1, 2), Intent::ReadsOnly), None);
-    assert_eq!(store.does(N1, &cas("lock", 1, 0)), Ok(Answer::Swapped));
-    assert_eq!(store.does(N1, &write("sum", 7)), Ok(Answer::Written));
+    assert_eq!(store.execute(N1, &cas("lock", 1, 0)), Ok(Answer::Swapped));
+    assert_eq!(store.execute(N1, &write("sum", 7)), Ok(Answer::Written));
     assert_eq!(store.check(), Ok(()));
 }
 
@@ -230,21 +233,21 @@ fn in_debt_what_cannot_be_placed_in_the_past_is_not_done() {
 fn misses_an_add(fence: &[KvRequest]) -> bool {
     let mut store = Recorded::new();
     for (caller, slot) in [(N0, "n0"), (N1, "n1")] {
-        store.does(caller, &create(slot, 0, 0)).unwrap();
-        store.does(caller, &create("fence", 0, 0)).unwrap();
+        store.execute(caller, &create(slot, 0, 0)).unwrap();
+        store.execute(caller, &create("fence", 0, 0)).unwrap();
     }
-    store.reads(N1, "n0");
-    store.does(N0, &cas("n0", 0, 5)).unwrap();
+    store.read_int(N1, "n0");
+    store.execute(N0, &cas("n0", 0, 5)).unwrap();
     for request in fence {
-        store.does(N1, request).unwrap();
+        store.execute(N1, request).unwrap();
     }
-    let seen = store.reads(N1, "n0");
+    let seen = store.read_int(N1, "n0");
     assert_eq!(store.check(), Ok(()));
     seen != Some(5)
 }
 
 #[test]
-fn no_write_nor_swap_on_another_key_makes_the_next_read_fresh() {
+fn a_write_or_swap_on_another_key_does_not_make_the_next_read_fresh() {
     let fences: [&[KvRequest]; 5] = [
         &[],
         &[write("fence", 77)],
@@ -258,14 +261,14 @@ fn no_write_nor_swap_on_another_key_makes_the_next_read_fresh() {
 }
 
 #[test]
-fn a_change_that_nobody_saw_before_it_was_overwritten_does_not_count() {
+fn a_fence_that_is_overwritten_unread_does_not_make_a_read_fresh() {
     let mut store = Recorded::new();
-    store.reads(N1, "sum");
-    store.does(N0, &write("sum", 5)).unwrap();
-    store.does(N0, &write("fence", 1)).unwrap();
-    store.does(N1, &write("fence", 2)).unwrap();
+    store.read_int(N1, "sum");
+    store.execute(N0, &write("sum", 5)).unwrap();
+    store.execute(N0, &write("fence", 1)).unwrap();
+    store.execute(N1, &write("fence", 2)).unwrap();
     assert_eq!(
-        store.reads(N1, "sum"),
+        store.read_int(N1, "sum"),
         None,
         "n1's fence may stand before n0's, which overwrote it"
     );
@@ -273,14 +276,14 @@ fn a_change_that_nobody_saw_before_it_was_overwritten_does_not_count() {
 }
 
 #[test]
-fn a_fence_whose_old_value_the_writer_has_seen_works() {
+fn a_fence_makes_a_read_fresh_if_the_writer_has_observed_the_fence_key() {
     let mut store = Recorded::new();
-    store.reads(N1, "sum");
-    store.does(N0, &write("sum", 5)).unwrap();
-    store.does(N0, &create("fence", 0, 1)).unwrap();
-    store.does(N1, &write("fence", 2)).unwrap();
+    store.read_int(N1, "sum");
+    store.execute(N0, &write("sum", 5)).unwrap();
+    store.execute(N0, &create("fence", 0, 1)).unwrap();
+    store.execute(N1, &write("fence", 2)).unwrap();
     assert_eq!(
-        store.reads(N1, "sum"),
+        store.read_int(N1, "sum"),
         Some(5),
         "n0 saw that n1 had not written yet"
     );
@@ -290,22 +293,22 @@ fn a_fence_whose_old_value_the_writer_has_seen_works() {
 #[test]
 fn a_refused_swap_brings_the_caller_to_the_newest_state() {
     let mut store = Recorded::new();
-    store.does(N0, &create("sum", 0, 0)).unwrap();
-    assert_eq!(store.reads(N1, "sum"), None, "the oldest state is empty");
+    store.execute(N0, &create("sum", 0, 0)).unwrap();
+    assert_eq!(store.read_int(N1, "sum"), None, "the oldest state is empty");
     assert_eq!(
-        store.does(N1, &cas("sum", 7, 8)),
+        store.execute(N1, &cas("sum", 7, 8)),
         Err(KvError::PreconditionFailed)
     );
     for sum in 0..40 {
-        store.does(N0, &cas("sum", sum, sum + 1)).unwrap();
+        store.execute(N0, &cas("sum", sum, sum + 1)).unwrap();
     }
-    assert_eq!(store.reads(N1, "sum"), Some(0), "as old as lawful");
+    assert_eq!(store.read_int(N1, "sum"), Some(0), "as old as lawful");
     assert_eq!(
-        store.does(N1, &cas("sum", 0, 1)),
+        store.execute(N1, &cas("sum", 0, 1)),
         Err(KvError::PreconditionFailed)
     );
     assert_eq!(
-        store.reads(N1, "sum"),
+        store.read_int(N1, "sum"),
         Some(40),
         "after a rejection, the newest"
     );
@@ -315,18 +318,18 @@ fn a_refused_swap_brings_the_caller_to_the_newest_state() {
 #[test]
 fn an_old_state_does_not_refuse_twice() {
     let mut store = Recorded::new();
-    store.does(N0, &write("lock", 1)).unwrap();
+    store.execute(N0, &write("lock", 1)).unwrap();
     assert_eq!(
-        store.does(N1, &cas("lock", 0, 1)),
+        store.execute(N1, &cas("lock", 0, 1)),
         Err(KvError::PreconditionFailed)
     );
-    store.does(N0, &write("lock", 0)).unwrap();
+    store.execute(N0, &write("lock", 0)).unwrap();
     assert_eq!(
-        store.does(N1, &cas("lock", 0, 1)),
+        store.execute(N1, &cas("lock", 0, 1)),
         Err(KvError::PreconditionFailed),
         "out of the past"
     );
-    assert_eq!(store.does(N1, &cas("lock", 0, 1)), Ok(Answer::Swapped));
+    assert_eq!(store.execute(N1, &cas("lock", 0, 1)), Ok(Answer::Swapped));
     assert_eq!(store.check(), Ok(()));
 }
 
@@ -339,7 +342,7 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
         let mut sum = 0;
         let mut tag = 0;
         let mut known: [Option<i64>; 3] = [None; 3];
-        let mut in_vain = 0;
+        let mut failed_swaps = 0;
 
         for _ in 0..300 {
             let number = rng.index(3);
@@ -348,7 +351,7 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
             let from = known[number].unwrap_or(0);
             tag += 1;
             let to = (from / 1000 + delta) * 1000 + tag;
-            if let Ok(Answer::Swapped) = store.does(me, &create("chain", from, to)) {
+            if let Ok(Answer::Swapped) = store.execute(me, &create("chain", from, to)) {
                 sum += delta;
                 assert_eq!(
                     to / 1000,
@@ -356,13 +359,13 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
                     "seed {seed}: each success sees all earlier ones"
                 );
                 known[number] = Some(to);
-                in_vain = 0;
+                failed_swaps = 0;
             } else {
-                known[number] = store.reads(me, "chain");
-                in_vain += 1;
+                known[number] = store.read_int(me, "chain");
+                failed_swaps += 1;
             }
             assert!(
-                in_vain < 30,
+                failed_swaps < 30,
                 "seed {seed}: a rejection, a read and a swap make progress"
             );
         }

@@ -11,27 +11,29 @@ pub(super) struct Evaluation {
 }
 
 impl Evaluation {
-    /// The key's value afterwards, if the request changes it.
-    pub(super) fn change(&self, held: Option<&Value>) -> Option<&Value> {
-        self.put.as_ref().filter(|put| Some(*put) != held)
+    /// Returns the key's new value if it differs from `stored`, the value before the request.
+    pub(super) fn changed_value(&self, stored: Option<&Value>) -> Option<&Value> {
+        self.put.as_ref().filter(|put| Some(*put) != stored)
     }
 }
 
-/// Computes the effect of a request on a state in which its key holds `held`.
-pub(super) fn evaluate(held: Option<&Value>, request: &KvRequest) -> Evaluation {
-    match (request, held) {
-        (KvRequest::Read { .. }, Some(held)) => Evaluation {
-            answer: Ok(Answer::Value(held.clone())),
+/// Computes the effect of a request on a state in which its key holds `stored`.
+pub(super) fn evaluate(stored: Option<&Value>, request: &KvRequest) -> Evaluation {
+    match (request, stored) {
+        (KvRequest::Read { .. }, Some(stored)) => Evaluation {
+            answer: Ok(Answer::Value(stored.clone())),
             put: None,
         },
         (KvRequest::Write { value, .. }, _) => Evaluation {
             answer: Ok(Answer::Written),
             put: Some(value.clone()),
         },
-        (KvRequest::CompareAndSwap { from, to, .. }, Some(held)) if held == from => Evaluation {
-            answer: Ok(Answer::Swapped),
-            put: Some(to.clone()),
-        },
+        (KvRequest::CompareAndSwap { from, to, .. }, Some(stored)) if stored == from => {
+            Evaluation {
+                answer: Ok(Answer::Swapped),
+                put: Some(to.clone()),
+            }
+        }
         (KvRequest::CompareAndSwap { .. }, Some(_)) => Evaluation {
             answer: Err(KvError::PreconditionFailed),
             put: None,
@@ -56,7 +58,7 @@ pub(super) fn evaluate(held: Option<&Value>, request: &KvRequest) -> Evaluation 
     }
 }
 
-/// The key a request is about; none if a key-value store does not know such a request.
+/// The key of a request. `None` for a timestamp request, which key-value stores do not serve.
 pub(super) const fn key_of(request: &KvRequest) -> Option<&Value> {
     match request {
         KvRequest::Read { key }

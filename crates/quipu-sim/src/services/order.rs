@@ -62,10 +62,11 @@ impl Order {
         }
     }
 
-    /// Creates a position directly after `before`, in amortised constant time.
+    /// Creates a position directly after `before`. Takes constant time, or linear time if no label is free there and
+    /// all positions must be relabelled.
     pub(super) fn insert_after(&mut self, before: Position) -> Position {
         if self.room_after(before) < 2 {
-            self.spread();
+            self.relabel();
         }
 
         let label = self.label(before) + (self.room_after(before) / 2).min(STRIDE);
@@ -91,7 +92,7 @@ impl Order {
     }
 
     /// Relabels all positions at equal distances.
-    fn spread(&mut self) {
+    fn relabel(&mut self) {
         let stride = u64::MAX / (self.links.len() as u64 + 1);
         let mut label = 0;
         let mut at = Some(Self::START);

@@ -1,4 +1,4 @@
-//! The definition of sequential consistency as a check: does one order of all operations explain every answer?
+//! Test support: a check that a given order of operations is sequentially consistent, and constructors of requests.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,9 @@ use quipu_node::{Answer, KvError, KvRequest, Value};
 
 use crate::endpoint::Endpoint;
 
-/// An operation and its answer; `serial` counts in real time.
+/// An operation and its answer. `serial` numbers the operations in real-time order.
 #[derive(Clone, Debug)]
-pub(super) struct Done {
+pub(super) struct AnsweredOperation {
     pub(super) serial: usize,
     pub(super) caller: Endpoint,
     pub(super) request: KvRequest,
@@ -17,27 +17,27 @@ pub(super) struct Done {
 
 /// Replays operations in the given order on a plain map. The error names the answer that the order does not explain,
 /// or the caller whose own order it breaks.
-pub(super) fn explains(order: &[Done]) -> Result<(), String> {
+pub(super) fn check_order(order: &[AnsweredOperation]) -> Result<(), String> {
     let mut map = BTreeMap::new();
     let mut last = BTreeMap::new();
-    for done in order {
-        let expected = answer(&mut map, &done.request);
-        if expected != done.answer {
-            return Err(format!("{done:?} should be {expected:?}"));
+    for operation in order {
+        let expected = execute(&mut map, &operation.request);
+        if expected != operation.answer {
+            return Err(format!("{operation:?} should be {expected:?}"));
         }
         if last
-            .insert(done.caller, done.serial)
-            .is_some_and(|before| before > done.serial)
+            .insert(operation.caller, operation.serial)
+            .is_some_and(|before| before > operation.serial)
         {
             return Err(format!(
-                "{done:?} stands after a later operation of its caller"
+                "{operation:?} stands after a later operation of its caller"
             ));
         }
     }
     Ok(())
 }
 
-fn answer(map: &mut BTreeMap<Value, Value>, request: &KvRequest) -> Result<Answer, KvError> {
+fn execute(map: &mut BTreeMap<Value, Value>, request: &KvRequest) -> Result<Answer, KvError> {
     match request {
         KvRequest::Read { key } => map
             .get(key)
@@ -55,7 +55,7 @@ fn answer(map: &mut BTreeMap<Value, Value>, request: &KvRequest) -> Result<Answe
             create_if_not_exists,
         } => {
             match map.get(key) {
-                Some(held) if held != from => return Err(KvError::PreconditionFailed),
+                Some(stored) if stored != from => return Err(KvError::PreconditionFailed),
                 None if !create_if_not_exists => return Err(KvError::KeyDoesNotExist),
                 _ => map.insert(key.clone(), to.clone()),
             };
@@ -65,7 +65,6 @@ fn answer(map: &mut BTreeMap<Value, Value>, request: &KvRequest) -> Result<Answe
     }
 }
 
-/// Short constructors of requests.
 pub(super) fn read(key: &str) -> KvRequest {
     KvRequest::Read { key: key.into() }
 }
@@ -86,6 +85,7 @@ pub(super) fn cas(key: &str, from: i64, to: i64) -> KvRequest {
     }
 }
 
+/// A compare-and-swap that creates the key if it is missing.
 pub(super) fn create(key: &str, from: i64, to: i64) -> KvRequest {
     KvRequest::CompareAndSwap {
         key: key.into(),

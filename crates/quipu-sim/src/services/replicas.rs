@@ -17,6 +17,7 @@ pub(super) struct Replicas([Replica; 2]);
 #[derive(Clone, Debug, Default)]
 struct Replica {
     clock: u64,
+    /// The timestamp and the value of each key.
     entries: BTreeMap<Value, (u64, Value)>,
 }
 
@@ -40,8 +41,8 @@ impl Replicas {
         }
 
         let replica = &mut self.0[rng.index(2)];
-        let held = replica.entries.get(key).map(|(_, value)| value);
-        let evaluation = evaluate(held, &without_creation(request));
+        let stored = replica.entries.get(key).map(|(_, value)| value);
+        let evaluation = evaluate(stored, &without_creation(request));
         if let Some(value) = evaluation.put {
             replica.entries.insert(key.clone(), (replica.clock, value));
             replica.clock += 1;
@@ -55,18 +56,18 @@ impl Replicas {
         into.clock = into.clock.max(from.clock);
         for (key, entry) in from.entries {
             // At equal timestamps the source wins.
-            let newer_here = into
+            let is_target_newer = into
                 .entries
                 .get(&key)
                 .is_some_and(|(timestamp, _)| *timestamp > entry.0);
-            if !newer_here {
+            if !is_target_newer {
                 into.entries.insert(key, entry);
             }
         }
     }
 }
 
-/// This store ignores `create_if_not_exists`.
+/// Returns the request with `create_if_not_exists` cleared, because `lww-kv` ignores that flag.
 fn without_creation(request: &KvRequest) -> KvRequest {
     let mut request = request.clone();
     if let KvRequest::CompareAndSwap {

@@ -1,4 +1,6 @@
-use super::replay::{Done, cas, create, explains, read, write};
+//! Tests of the four services, including how often they give stale answers.
+
+use super::replay::{AnsweredOperation, cas, check_order, create, read, write};
 use super::*;
 
 const N0: Endpoint = Endpoint::Node(0);
@@ -8,8 +10,8 @@ fn services(model: SeqKvModel, seed: u64) -> Services {
     Services::new(model, Rng::new(seed))
 }
 
-/// Asks a store and returns the integer that it answers.
-fn int(services: &mut Services, service: Service, caller: Endpoint, key: &str) -> Option<i64> {
+/// Reads a key, and returns its integer value if it has one.
+fn read_int(services: &mut Services, service: Service, caller: Endpoint, key: &str) -> Option<i64> {
     match services
         .handle(service, caller, &read(key), Intent::Unknown)
         .answer
@@ -19,7 +21,11 @@ fn int(services: &mut Services, service: Service, caller: Endpoint, key: &str) -
     }
 }
 
-fn seq(services: &mut Services, caller: Endpoint, request: &KvRequest) -> Result<Answer, KvError> {
+fn ask_seq_kv(
+    services: &mut Services,
+    caller: Endpoint,
+    request: &KvRequest,
+) -> Result<Answer, KvError> {
     services
         .handle(Service::SeqKv, caller, request, Intent::Unknown)
         .answer
@@ -30,12 +36,12 @@ fn seq(services: &mut Services, caller: Endpoint, request: &KvRequest) -> Result
 fn after_writes(model: SeqKvModel, seed: u64, count: i64) -> Services {
     let mut services = services(model, seed);
     for value in 1..=count {
-        seq(&mut services, N0, &write("x", value)).unwrap();
+        ask_seq_kv(&mut services, N0, &write("x", value)).unwrap();
     }
     services
 }
 
-fn share(trials: u64, mut happens: impl FnMut(u64) -> bool) -> f64 {
+fn fraction_of_seeds(trials: u64, mut happens: impl FnMut(u64) -> bool) -> f64 {
     (0..trials).filter(|seed| happens(*seed)).count() as f64 / trials as f64
 }
 
@@ -44,7 +50,7 @@ fn reads_until_newest(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
     let mut services = after_writes(model, seed, count);
     let mut values = Vec::new();
     while values.last() != Some(&count) {
-        values.push(int(&mut services, Service::SeqKv, N1, "x").unwrap_or(0));
+        values.push(read_int(&mut services, Service::SeqKv, N1, "x").unwrap_or(0));
         assert!(values.len() < 1000, "the newest state is met at last");
     }
     values
@@ -64,15 +70,15 @@ fn every_model_is_found_by_its_name() {
 
 #[test]
 fn a_first_read_after_100_foreign_writes_is_current_in_4_of_100() {
-    let current = share(20_000, |seed| {
+    let current = fraction_of_seeds(20_000, |seed| {
         let mut services = after_writes(SeqKvModel::Maelstrom, seed, 100);
-        int(&mut services, Service::SeqKv, N1, "x") == Some(100)
+        read_int(&mut services, Service::SeqKv, N1, "x") == Some(100)
     });
     assert!((current - 4.0 / 101.0).abs() < 0.005, "{current}");
 }
 
 #[test]
-fn it_takes_about_five_reads_to_meet_the_newest_state() {
+fn it_takes_about_five_reads_to_reach_the_newest_state() {
     let reads: usize = (0..2000)
         .map(|seed| reads_until_newest(SeqKvModel::Maelstrom, seed, 100).len())
         .sum();
@@ -81,18 +87,18 @@ fn it_takes_about_five_reads_to_meet_the_newest_state() {
 }
 
 /// Twelve reads in a row by n1, after `count` writes.
-fn session(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
+fn consecutive_reads(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
     let mut services = after_writes(model, seed, count);
     (0..12)
-        .map(|_| int(&mut services, Service::SeqKv, N1, "x").unwrap_or(0))
+        .map(|_| read_int(&mut services, Service::SeqKv, N1, "x").unwrap_or(0))
         .collect()
 }
 
 #[test]
-fn readers_far_behind_go_back_in_time_as_often_as_in_the_original() {
+fn readers_far_behind_go_back_in_time_as_often_as_in_maelstrom() {
     for (count, expected) in [(31, 0.0), (40, 0.18), (100, 0.45), (300, 0.70)] {
-        let backwards = share(4000, |seed| {
-            !session(SeqKvModel::Maelstrom, seed, count).is_sorted()
+        let backwards = fraction_of_seeds(4000, |seed| {
+            !consecutive_reads(SeqKvModel::Maelstrom, seed, count).is_sorted()
         });
         assert!(
             (backwards - expected).abs() < 0.03,
@@ -103,8 +109,8 @@ fn readers_far_behind_go_back_in_time_as_often_as_in_the_original() {
 
 #[test]
 fn a_strict_store_never_goes_back_in_time() {
-    let backwards = share(500, |seed| {
-        !session(SeqKvModel::Strict, seed, 100).is_sorted()
+    let backwards = fraction_of_seeds(500, |seed| {
+        !consecutive_reads(SeqKvModel::Strict, seed, 100).is_sorted()
     });
     assert!(backwards <= 0.0, "{backwards}");
 }
@@ -113,17 +119,17 @@ fn a_strict_store_never_goes_back_in_time() {
 fn a_write_never_written_before_makes_the_next_read_current() {
     for seed in 0..2000 {
         let mut services = after_writes(SeqKvModel::Maelstrom, seed, 20);
-        seq(&mut services, N1, &write("fence", 1)).unwrap();
-        assert_eq!(int(&mut services, Service::SeqKv, N1, "x"), Some(20));
+        ask_seq_kv(&mut services, N1, &write("fence", 1)).unwrap();
+        assert_eq!(read_int(&mut services, Service::SeqKv, N1, "x"), Some(20));
     }
 }
 
 #[test]
 fn a_write_of_what_an_old_state_holds_may_be_acknowledged_and_lost() {
-    let lost = share(5000, |seed| {
+    let lost = fraction_of_seeds(5000, |seed| {
         let mut services = services(SeqKvModel::Maelstrom, seed);
-        seq(&mut services, N0, &write("x", 1)).unwrap();
-        seq(&mut services, N0, &write("x", 2)).unwrap();
+        ask_seq_kv(&mut services, N0, &write("x", 1)).unwrap();
+        ask_seq_kv(&mut services, N0, &write("x", 2)).unwrap();
         // Three states, of which one holds 1 already.
         let served = services.handle(Service::SeqKv, N1, &write("x", 1), Intent::Unknown);
         assert_eq!(served.answer, Some(Ok(Answer::Written)));
@@ -137,15 +143,15 @@ fn a_swap_refused_by_the_newest_state_leaves_a_duplicate_state() {
     // If state 1 is picked, the swap matches there. It then runs again on the newest state, which refuses it.
     for seed in 0..200 {
         let mut services = services(SeqKvModel::Maelstrom, seed);
-        seq(&mut services, N0, &write("x", 1)).unwrap();
-        seq(&mut services, N0, &write("x", 2)).unwrap();
+        ask_seq_kv(&mut services, N0, &write("x", 1)).unwrap();
+        ask_seq_kv(&mut services, N0, &write("x", 2)).unwrap();
         let served = services.handle(Service::SeqKv, N1, &cas("x", 1, 3), Intent::Unknown);
         let observation = served.observation.unwrap();
         if observation.newest == 3 {
             assert_eq!(served.answer, Some(Err(KvError::PreconditionFailed)));
             assert!(!observation.changed);
             assert_eq!(
-                int(&mut services, Service::SeqKv, N1, "x"),
+                read_int(&mut services, Service::SeqKv, N1, "x"),
                 Some(2),
                 "the caller is up to date"
             );
@@ -177,7 +183,7 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
             let state = served.observation.unwrap().picked;
             done.push((
                 state,
-                Done {
+                AnsweredOperation {
                     serial,
                     caller,
                     request,
@@ -188,8 +194,8 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
 
         // The operation that created a state precedes all others that saw it.
         done.sort_by_key(|(state, done)| (*state, done.serial));
-        let order: Vec<Done> = done.into_iter().map(|(_, done)| done).collect();
-        assert_eq!(explains(&order), Ok(()), "seed {seed}");
+        let order: Vec<AnsweredOperation> = done.into_iter().map(|(_, done)| done).collect();
+        assert_eq!(check_order(&order), Ok(()), "seed {seed}");
     }
 }
 
@@ -216,7 +222,7 @@ fn an_observation_reports_what_the_state_lacked() {
 }
 
 #[test]
-fn looking_on_changes_no_answer() {
+fn observing_changes_no_answer() {
     let run = |observing| {
         let mut services = services(SeqKvModel::Maelstrom, 9);
         services.set_observing(observing);
@@ -229,7 +235,7 @@ fn looking_on_changes_no_answer() {
                 } else {
                     read("x")
                 };
-                seq(&mut services, caller, &request)
+                ask_seq_kv(&mut services, caller, &request)
             })
             .collect::<Vec<_>>()
     };
@@ -272,7 +278,7 @@ fn lin_kv_is_one_map_and_the_oracle_counts() {
 }
 
 #[test]
-fn a_service_does_not_answer_what_it_does_not_know() {
+fn a_service_does_not_answer_unsupported_requests() {
     for model in [
         SeqKvModel::Maelstrom,
         SeqKvModel::Strict,
@@ -299,10 +305,10 @@ fn a_service_does_not_answer_what_it_does_not_know() {
 fn lww_kv_shows_a_caller_its_own_write_about_every_second_time() {
     let mut services = services(SeqKvModel::Maelstrom, 5);
     let mut value = 0;
-    let own = share(5000, |_| {
+    let own = fraction_of_seeds(5000, |_| {
         value += 1;
         services.handle(Service::LwwKv, N0, &write("x", value), Intent::Unknown);
-        int(&mut services, Service::LwwKv, N0, "x") == Some(value)
+        read_int(&mut services, Service::LwwKv, N0, "x") == Some(value)
     });
     assert!((0.45..0.65).contains(&own), "{own}");
 }

@@ -35,6 +35,7 @@ pub(super) enum Lookback {
 #[derive(Debug)]
 pub(super) struct Versions {
     lookback: Lookback,
+    /// The number of the newest state.
     newest: u64,
     /// The versions of each key, oldest first, each with the state that created it.
     keys: BTreeMap<Value, VecDeque<(u64, Value)>>,
@@ -71,11 +72,11 @@ impl Versions {
         };
 
         // First try the request on a random state. The modulo is Maelstrom's ring; it matters only with `Wraps`.
-        let picked = self.pick(caller, rng);
+        let picked = self.pick_state(caller, rng);
         let state = self.newest - (self.newest - picked) % STATES;
-        let held = self.held(key, state);
+        let held = self.value_in(key, state);
         let evaluation = evaluate(held, request);
-        if evaluation.change(held).is_none() {
+        if evaluation.changed_value(held).is_none() {
             self.callers.insert(caller, picked);
             let observation = observing.then(|| Box::new(self.observe(request, key, state)));
             return Served {
@@ -85,9 +86,9 @@ impl Versions {
         }
 
         // The request would change that state, so it runs again on the newest one.
-        let held = self.held(key, self.newest).cloned();
+        let held = self.value_in(key, self.newest).cloned();
         let evaluation = evaluate(held.as_ref(), request);
-        let change = evaluation.change(held.as_ref()).cloned();
+        let change = evaluation.changed_value(held.as_ref()).cloned();
         let observation = observing.then(|| {
             Box::new(Observation {
                 request: request.clone(),
@@ -104,7 +105,7 @@ impl Versions {
         self.callers.insert(caller, self.newest);
         if let Some(to) = change {
             if observing {
-                self.remember(caller, key, held, &to);
+                self.record_change(caller, key, held, &to);
             }
             self.put(key, to);
         }
@@ -116,7 +117,7 @@ impl Versions {
     }
 
     /// Draws a state between the one that the caller saw last and the newest.
-    fn pick(&self, caller: Endpoint, rng: &mut Rng) -> u64 {
+    fn pick_state(&self, caller: Endpoint, rng: &mut Rng) -> u64 {
         let seen = self.callers.get(&caller).copied().unwrap_or(0);
         let oldest = match self.lookback {
             Lookback::Wraps => seen,
@@ -130,7 +131,7 @@ impl Versions {
     }
 
     /// The value of a key in a state.
-    fn held(&self, key: &Value, state: u64) -> Option<&Value> {
+    fn value_in(&self, key: &Value, state: u64) -> Option<&Value> {
         let versions = self.keys.get(key)?;
         versions
             .iter()
@@ -139,6 +140,7 @@ impl Versions {
             .map(|(_, value)| value)
     }
 
+    /// Adds a version of a key for the newest state, and prunes the versions that no kept state needs.
     fn put(&mut self, key: &Value, value: Value) {
         let oldest = self.oldest_kept();
         let newest = self.newest;
@@ -157,7 +159,7 @@ impl Versions {
         }
     }
 
-    fn remember(&mut self, by: Endpoint, key: &Value, from: Option<Value>, to: &Value) {
+    fn record_change(&mut self, by: Endpoint, key: &Value, from: Option<Value>, to: &Value) {
         if self.recent.len() == MAX_MISSED_REPORTED {
             self.recent.pop_front();
         }
@@ -180,8 +182,8 @@ impl Versions {
             .collect();
         Observation {
             request: request.clone(),
-            held: self.held(key, state).cloned(),
-            latest: self.held(key, self.newest).cloned(),
+            held: self.value_in(key, state).cloned(),
+            latest: self.value_in(key, self.newest).cloned(),
             picked: state,
             newest: self.newest,
             missed,

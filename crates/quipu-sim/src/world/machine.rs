@@ -20,10 +20,10 @@ pub(super) struct Machine {
     incarnation: u32,
     paused: bool,
     /// Work that became due while the node was paused, with its time, in order.
-    missed: Vec<(Time, Task)>,
+    deferred: Vec<(Time, Task)>,
     requests: Vec<OpenRequest>,
     /// The next time at which the simulator looks for expired RPCs.
-    wake: Option<Time>,
+    next_expiry_check: Option<Time>,
     pub(super) rpcs: PendingRpcs,
     pub(super) disk: Disk,
 }
@@ -46,9 +46,9 @@ impl Machine {
             rng,
             incarnation: 0,
             paused: false,
-            missed: Vec::new(),
+            deferred: Vec::new(),
             requests: Vec::new(),
-            wake: None,
+            next_expiry_check: None,
             rpcs: PendingRpcs::default(),
             disk: Disk::default(),
         }
@@ -85,9 +85,9 @@ impl Machine {
         let was_alive = self.host.take().is_some();
         self.incarnation += 1;
         self.paused = false;
-        self.missed.clear();
+        self.deferred.clear();
         self.requests.clear();
-        self.wake = None;
+        self.next_expiry_check = None;
         self.rpcs = PendingRpcs::default();
         self.disk.crash();
         was_alive
@@ -108,13 +108,14 @@ impl Machine {
             return None;
         }
         self.paused = false;
-        Some(std::mem::take(&mut self.missed))
+        Some(std::mem::take(&mut self.deferred))
     }
 
-    /// Returns a due task if the node can run it now. A paused node keeps it for later.
-    pub(super) fn run_or_defer(&mut self, now: Time, task: Task) -> Option<Task> {
+    /// Stores a due task until the node resumes, if it is paused. Otherwise returns the task, which the caller must
+    /// run.
+    pub(super) fn defer_if_paused(&mut self, now: Time, task: Task) -> Option<Task> {
         if self.paused {
-            self.missed.push((now, task));
+            self.deferred.push((now, task));
             return None;
         }
         Some(task)
@@ -126,18 +127,21 @@ impl Machine {
         }
     }
 
-    /// Returns the next time to look for expired RPCs, unless an earlier wake-up is already scheduled. `woken` is true
-    /// if the scheduled wake-up has just fired.
-    pub(super) fn next_wake(&mut self, woken: bool) -> Option<Time> {
-        if woken {
-            self.wake = None;
+    /// Records and returns the time of the next check for expired RPCs, which the caller must schedule. Returns `None`
+    /// if no RPC is pending or a check is planned by then. `check_has_run` is true if the planned check has just run.
+    pub(super) fn plan_expiry_check(&mut self, check_has_run: bool) -> Option<Time> {
+        if check_has_run {
+            self.next_expiry_check = None;
         }
 
         let next = self.rpcs.next_deadline()?;
-        if self.wake.is_some_and(|planned| planned <= next) {
+        if self
+            .next_expiry_check
+            .is_some_and(|planned| planned <= next)
+        {
             return None;
         }
-        self.wake = Some(next);
+        self.next_expiry_check = Some(next);
         Some(next)
     }
 
@@ -180,8 +184,8 @@ impl Machine {
         found.is_some()
     }
 
-    /// The intent of the node that sent this RPC. It is known if the node is serving only reads and is still waiting
-    /// for the answer.
+    /// Returns [`Intent::ReadsOnly`] if the network is `reliable`, the node still waits for this RPC, and it has open
+    /// requests that are all reads.
     pub(super) fn intent(
         &self,
         now: Time,
@@ -194,9 +198,9 @@ impl Machine {
             .iter()
             .filter(|open| open.deadline >= now)
             .peekable();
-        let waits = self.incarnation == incarnation && self.rpcs.is_open(question);
+        let is_awaited = self.incarnation == incarnation && self.rpcs.is_open(question);
 
-        if reliable && waits && current.peek().is_some() && current.all(|open| open.is_read) {
+        if reliable && is_awaited && current.peek().is_some() && current.all(|open| open.is_read) {
             Intent::ReadsOnly
         } else {
             Intent::Unknown

@@ -52,6 +52,7 @@ impl Scheduler {
         self.entries.peek().map(|entry| entry.0.at)
     }
 
+    /// Removes and returns the earliest job, whether it is due or not.
     pub(super) fn pop(&mut self) -> Option<Job> {
         self.entries.pop().map(|entry| entry.0.job)
     }

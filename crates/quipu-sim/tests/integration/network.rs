@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use quipu_node::{Rng, Service, Time};
 use quipu_sim::{
-    Distribution, Endpoint, Latency, LossCause, MessageCounts, Network, NetworkConfig, Passage,
+    DeliveryOutcome, Distribution, Endpoint, Latency, LossCause, MessageCounts, Network,
+    NetworkConfig,
 };
 
 const N0: Endpoint = Endpoint::Node(0);
@@ -53,21 +54,23 @@ fn network(config: NetworkConfig) -> Network<u32> {
 
 /// All events until `end`, polled exactly when due: (time, payload, cause of a loss).
 fn run(network: &mut Network<u32>, end: Time) -> Vec<(Time, u32, Option<LossCause>)> {
-    let mut passages = Vec::new();
+    let mut outcomes = Vec::new();
     while let Some(at) = network.next_due().filter(|at| *at <= end) {
         match network.poll(at) {
-            Some(Passage::Delivered(envelope)) => passages.push((at, envelope.payload, None)),
-            Some(Passage::Lost { envelope, cause }) => {
-                passages.push((at, envelope.payload, Some(cause)));
+            Some(DeliveryOutcome::Delivered(envelope)) => {
+                outcomes.push((at, envelope.payload, None));
+            }
+            Some(DeliveryOutcome::Lost { envelope, cause }) => {
+                outcomes.push((at, envelope.payload, Some(cause)));
             }
             None => {}
         }
     }
-    passages
+    outcomes
 }
 
 #[test]
-fn messages_of_clients_have_no_latency_all_others_have() {
+fn only_messages_between_servers_have_latency() {
     for (from, to, expected) in [
         (C0, N0, 0),
         (N0, C0, 0),
@@ -86,24 +89,24 @@ fn messages_of_clients_have_no_latency_all_others_have() {
 }
 
 #[test]
-fn a_message_from_afar_holds_nobody_back_if_links_are_apart_and_otherwise_does() {
-    for (apart, near) in [(false, 51), (true, 2)] {
+fn independent_delays_avoid_head_of_line_blocking() {
+    for (independent_delays, client_arrival) in [(false, 51), (true, 2)] {
         let mut network = network(NetworkConfig {
-            apart,
+            independent_delays,
             ..constant(50)
         });
         network.send(ms(1), N1, N0, 1);
         network.send(ms(2), C0, N0, 2);
-        let mut expected = vec![(ms(51), 1, None), (ms(near), 2, None)];
+        let mut expected = vec![(ms(51), 1, None), (ms(client_arrival), 2, None)];
         expected.sort();
         assert_eq!(run(&mut network, ms(1000)), expected);
     }
 }
 
 #[test]
-fn links_apart_meet_a_partition_on_arrival() {
+fn with_independent_delays_partitions_are_checked_on_arrival() {
     let mut network = network(NetworkConfig {
-        apart: true,
+        independent_delays: true,
         ..constant(50)
     });
     network.send(ms(0), N1, N0, 1);
@@ -134,10 +137,10 @@ fn unequal_latencies_reorder_but_a_message_picked_up_early_holds_back_the_rest()
     for payload in 0..50 {
         network.send(ms(0), N0, N1, payload);
     }
-    let passages = run(&mut network, ms(10_000));
+    let outcomes = run(&mut network, ms(10_000));
     // The reader was idle when the first was sent, so it took that one and waited for it.
-    assert_eq!(passages[0].1, 0);
-    let rest: Vec<u32> = passages[1..]
+    assert_eq!(outcomes[0].1, 0);
+    let rest: Vec<u32> = outcomes[1..]
         .iter()
         .map(|(_, payload, _)| *payload)
         .collect();
@@ -192,13 +195,13 @@ fn a_cut_is_one_way_and_spares_services_and_clients() {
     for (payload, (from, to)) in (0..).zip(links) {
         network.send(ms(0), from, to, payload);
     }
-    let passages = run(&mut network, ms(1000));
-    let lost: Vec<u32> = passages
+    let outcomes = run(&mut network, ms(1000));
+    let lost: Vec<u32> = outcomes
         .iter()
         .filter(|(_, _, cause)| cause.is_some())
         .map(|(_, payload, _)| *payload)
         .collect();
-    assert_eq!((passages.len(), lost), (links.len(), vec![0]));
+    assert_eq!((outcomes.len(), lost), (links.len(), vec![0]));
 }
 
 #[test]
@@ -223,8 +226,8 @@ fn loss_and_duplication_have_their_rates_and_spare_clients() {
         let mut copies = 0;
         while let Some(at) = network.next_due() {
             match network.poll(at) {
-                Some(Passage::Delivered(envelope)) => copies += u32::from(envelope.copy),
-                Some(Passage::Lost { cause, .. }) => {
+                Some(DeliveryOutcome::Delivered(envelope)) => copies += u32::from(envelope.copy),
+                Some(DeliveryOutcome::Lost { cause, .. }) => {
                     assert_eq!(cause, LossCause::Loss);
                     lost += 1;
                 }
@@ -249,9 +252,9 @@ fn a_reordered_message_is_overtaken_without_holding_back_others() {
     for payload in 0..1000 {
         network.send(ms(0), N0, N1, payload);
     }
-    let passages = run(&mut network, ms(1000));
-    assert_eq!(passages.len(), 1000);
-    let at_once: Vec<u32> = passages
+    let outcomes = run(&mut network, ms(1000));
+    assert_eq!(outcomes.len(), 1000);
+    let at_once: Vec<u32> = outcomes
         .iter()
         .filter(|(at, ..)| *at == ms(0))
         .map(|(_, payload, _)| *payload)
@@ -269,8 +272,8 @@ fn hops_delay_every_delivery_and_keep_the_order() {
     let mut network = network(NetworkConfig { hop, ..instant() });
     for payload in 0..1000 {
         network.send(ms(u64::from(payload)), C0, N0, payload);
-        let passages = run(&mut network, ms(u64::from(payload)));
-        assert!(passages.iter().all(|(at, sent, _)| {
+        let outcomes = run(&mut network, ms(u64::from(payload)));
+        assert!(outcomes.iter().all(|(at, sent, _)| {
             let took = at.since(ms(u64::from(*sent)));
             // Between half a hop and one and a half, even if the previous delivery took longer.
             hop / 2 <= took && took < hop * 3 / 2
@@ -331,7 +334,7 @@ fn a_crash_loses_what_was_queued_and_what_arrives_before_the_restart() {
 }
 
 #[test]
-fn messages_are_counted_as_the_original_counts_them() {
+fn messages_are_counted_as_in_maelstrom() {
     let mut network = network(instant());
     network.block(1, 0);
     for (from, to) in [(C0, N0), (N0, C0), (N0, N1), (N0, SEQ_KV)] {

@@ -1,4 +1,4 @@
-//! The guarantees of the world to its nodes, and reproducible runs.
+//! The guarantees of the simulator to its nodes, and reproducible runs.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,7 +27,7 @@ fn traced() -> SimConfig {
     }
 }
 
-/// A diary: every add is persisted before it is acknowledged, and a read returns the number of entries.
+/// A node that persists an entry for every add before it acknowledges it. A read returns the number of entries.
 #[derive(Default)]
 struct Diary(usize);
 
@@ -75,7 +75,7 @@ fn entries(sim: &mut Sim) -> Reply {
 }
 
 #[test]
-fn what_follows_a_persist_waits_until_it_is_durable() {
+fn effects_after_a_persist_wait_until_it_is_durable() {
     let mut sim = sim(disk(10), 1, Diary::default);
     sim.request(0, 0, 1, Request::Add(1));
     sim.run_until(ms(2));
@@ -172,7 +172,7 @@ impl Node for Clock {
 }
 
 #[test]
-fn a_paused_node_takes_nothing_while_time_moves_on() {
+fn a_paused_node_handles_no_events_while_time_advances() {
     let mut sim = sim(SimConfig::default(), 1, Clock::default);
     sim.run_until(ms(55));
     sim.inject(&Fault::Pause(vec![0]));
@@ -240,7 +240,7 @@ fn a_request_is_answered_at_most_once() {
     );
 }
 
-/// Asks the requested question and answers with the result. Counts the answers to all its questions.
+/// Sends one RPC per request, and acknowledges the request when the RPC ends. Collects the results of all its RPCs.
 struct Asker {
     open: Vec<(quipu_node::RpcId, quipu_node::ReplyTo)>,
     answers: Arc<Mutex<Vec<Result<Answer, KvError>>>>,
@@ -373,7 +373,7 @@ impl Node for Busy {
 }
 
 /// Two seconds of a busy cluster, with every kind of fault.
-fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
+fn trace_with_all_faults(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
     let latency = Latency {
         mean: Duration::from_millis(5),
         distribution: Distribution::Exponential,
@@ -430,10 +430,10 @@ fn the_same_seed_gives_the_identical_trace() {
         SeqKvModel::Strict,
         SeqKvModel::Adversary,
     ] {
-        let first = everything(1, seq_kv);
+        let first = trace_with_all_faults(1, seq_kv);
         assert!(first.len() > 1000, "{}", first.len());
-        assert_eq!(first, everything(1, seq_kv));
-        assert_ne!(first, everything(2, seq_kv));
+        assert_eq!(first, trace_with_all_faults(1, seq_kv));
+        assert_ne!(first, trace_with_all_faults(2, seq_kv));
     }
 }
 

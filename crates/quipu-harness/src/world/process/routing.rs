@@ -9,7 +9,7 @@ use quipu_maelstrom::{
     write_raw_line,
 };
 use quipu_node::{Service, Time, Value};
-use quipu_sim::{Endpoint, Envelope, Intent, Passage, TraceEvent, TraceKind};
+use quipu_sim::{DeliveryOutcome, Endpoint, Envelope, Intent, TraceEvent, TraceKind};
 
 use super::mistakes::{hint, quoted};
 use super::world::ProcessWorld;
@@ -241,9 +241,9 @@ impl ProcessWorld {
     }
 
     /// Traces a message that has left the network, and delivers it unless it was lost.
-    pub(super) fn on_passage(&mut self, now: Time, passage: Passage<Payload>) {
+    pub(super) fn on_passage(&mut self, now: Time, passage: DeliveryOutcome<Payload>) {
         match passage {
-            Passage::Delivered(envelope) => {
+            DeliveryOutcome::Delivered(envelope) => {
                 let kind = if envelope.copy {
                     TraceKind::Duplicated
                 } else {
@@ -256,7 +256,7 @@ impl ProcessWorld {
                     Endpoint::Client(client) => self.deliver_to_client(now, client, &envelope),
                 }
             }
-            Passage::Lost { envelope, cause } => {
+            DeliveryOutcome::Lost { envelope, cause } => {
                 self.trace_passage(now, &envelope, TraceKind::Lost(cause));
             }
         }
