@@ -38,7 +38,7 @@ Usage: cargo xtask bench server [PART]... [OPTIONS]
 Parts (default: all, about 30 minutes):
   redis      INCR beside Redis without persistence; the memory of small keys; the bytes between sites
   valkey     18 workloads beside Valkey, both with a replica and a sync each second
-  latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during BGSAVE of a million keys
+  latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during snapshots of a million keys
   lua        CPU time of Lua programs that call no command, beside Redis
   large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
   home       Pipelines to the home, as a share of the home's own rate
@@ -183,7 +183,7 @@ pub(crate) fn run(options: &Options) -> Result<String> {
         _ if options.is_quick => {
             Ok("\nall results are correct; the numbers of --quick mean little".into())
         }
-        [] => Ok("\nall targets met".into()),
+        [] => Ok("\nall results are correct, and no target was missed".into()),
         _ => Err(anyhow!("\nmissed: {}", missed.join("; "))),
     }
 }

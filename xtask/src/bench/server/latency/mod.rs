@@ -3,8 +3,8 @@
 //! Each server holds a million keys, syncs its log every second, and has no replica. It runs on the first core, together
 //! with its background threads and child processes. The load generator has the second core to itself.
 //!
-//! A round measures the steady state, and then one `BGSAVE` under the same load. A log rewrite that a server starts by
-//! itself counts as steady state.
+//! A round measures the steady state, one `BGSAVE` and one `BGREWRITEAOF` under the same load. A log rewrite that a
+//! server starts by itself counts as steady state.
 
 mod open_loop;
 
@@ -36,7 +36,7 @@ const WARM_UP: Duration = Duration::from_millis(500);
 /// The duration of the steady state in each round.
 const STEADY_MILLIS: u32 = 10_000;
 
-const PHASES: [&str; 2] = ["steady state", "during `BGSAVE`"];
+const PHASES: [&str; 3] = ["steady state", "during `BGSAVE`", "during `BGREWRITEAOF`"];
 
 /// The reported percentiles, in thousandths. The last one is the maximum.
 const PERMILLES: [usize; 4] = [500, 990, 999, 1000];
@@ -156,7 +156,7 @@ fn run_round(
     schedule: Schedule,
     keys: u32,
     steady: Duration,
-) -> Result<[Stats; 2]> {
+) -> Result<[Stats; 3]> {
     // `Server::info` would start a process for each poll, which disturbs the measurement.
     let mut control = Client::new(server.port)?;
     let generator = Generator::start(
@@ -172,37 +172,54 @@ fn run_round(
     sleep(steady);
     let steady_window = steady_start..generator.elapsed();
 
-    let snapshot_window = take_snapshot(server, &mut control, &generator);
+    let [save_window, rewrite_window] = ["BGSAVE", "BGREWRITEAOF"]
+        .map(|command| run_in_background(command, server, &mut control, &generator));
     // If the server has failed, the generator's error says more.
     let samples = generator.stop()?;
+    let stats = |window| {
+        Stats::of(&samples, &window).context("no request was due in a phase; raise --rate")
+    };
     Ok([
-        Stats::of(&samples, &steady_window).context("no request was due in the steady state")?,
-        Stats::of(&samples, &snapshot_window?)
-            .context("no request was due during the snapshot; raise --rate")?,
+        stats(steady_window)?,
+        stats(save_window?)?,
+        stats(rewrite_window?)?,
     ])
 }
 
-/// Runs `BGSAVE`, and returns the time from the command to the end of the snapshot on the generator's clock.
-fn take_snapshot(
+/// Sends `BGSAVE` or `BGREWRITEAOF`, and returns the time from the command to the end of its work on the generator's
+/// clock.
+fn run_in_background(
+    command: &str,
     server: &Server,
     control: &mut Client,
     generator: &Generator,
 ) -> Result<Range<Duration>> {
-    // Valkey rejects `BGSAVE` while it rewrites its log.
-    server.wait_until("finishes rewriting its log", || {
-        Ok(persistence(control, "aof_rewrite_in_progress")? == "0")
-    })?;
+    // Valkey runs one at a time, and may have begun a rewrite by itself.
+    server.wait_until("finishes rewriting its log", || is_idle(control))?;
 
     let start = generator.elapsed();
-    control.call(&["BGSAVE"])?;
-    server.wait_until("finishes its snapshot", || {
-        Ok(persistence(control, "rdb_bgsave_in_progress")? == "0")
-    })?;
+    control.call(&[command])?;
+    server.wait_until("finishes its snapshot", || is_idle(control))?;
     let end = generator.elapsed();
 
     let status = persistence(control, "rdb_last_bgsave_status")?;
     ensure!(status == "ok", "BGSAVE has failed");
     Ok(start..end)
+}
+
+/// Returns true if no snapshot or log rewrite is scheduled or running.
+fn is_idle(client: &mut Client) -> Result<bool> {
+    // In this order, a rewrite that begins between two requests is still seen.
+    for field in [
+        "aof_rewrite_scheduled",
+        "aof_rewrite_in_progress",
+        "rdb_bgsave_in_progress",
+    ] {
+        if persistence(client, field)? != "0" {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Returns a field of `INFO persistence`.
