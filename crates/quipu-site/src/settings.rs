@@ -33,7 +33,7 @@ pub struct Settings {
     pub snapshot_after: u64,
     /// Minimum time between the starts of two saved snapshots, in ms. One can fail if the disk is full.
     pub snapshot_every: u64,
-    /// Approximate size of the chunks in which a snapshot is saved, in bytes.
+    /// Approximate size of the chunks in which a snapshot is saved to the shared log, in bytes.
     pub chunk: usize,
     /// Newest format that the site reads and writes: [`FORMAT`], except when simulating an older release.
     pub format: u8,

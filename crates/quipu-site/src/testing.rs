@@ -177,7 +177,7 @@ impl Host {
     pub(crate) fn step_and_save(&mut self, input: Input<'_>) -> Vec<Effect> {
         let mut out = self.step(input);
         while self.is_snapshotting() {
-            out.extend(self.step(Input::SnapshotWritable));
+            out.extend(self.step(Input::SnapshotWritable(100)));
             if let Some(Effect::Snapshot(SnapshotStep::End(position))) = out.last() {
                 self.step(Input::SnapshotSaved(WalOffset(*position), Some(1)));
             }

@@ -11,6 +11,7 @@ use tokio::time::{MissedTickBehavior, sleep};
 
 use super::range_moves;
 use super::start::OpenedShard;
+use crate::clock::instant;
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, shared_log};
@@ -29,11 +30,15 @@ const MAX_YIELDS: usize = 16;
 /// The maximum number of commands that a commit waits for. Larger frames would only need more memory.
 const MAX_GROUP_COMMANDS: u64 = 1000;
 
-/// The size of the chunks in which `dump.rdb` is exported, in bytes. Clients are served between them.
-const CHUNK: usize = 128 << 10;
+/// The smallest and the largest chunk of a snapshot or of `dump.rdb`. Clients are served between chunks.
+const MIN_CHUNK: usize = 16 << 10;
+const MAX_CHUNK: usize = 256 << 10;
 
-/// The maximum number of chunks that wait for the disk.
-const MAX_QUEUED_CHUNKS: usize = 8;
+/// The approximate speed at which keys are serialized.
+const BYTES_PER_MICROSECOND: u128 = 256;
+
+/// The maximum number of chunks of `dump.rdb` that wait for the disk.
+const MAX_QUEUED_CHUNKS: usize = 16;
 
 /// The interval at which a task retries while eviction is held back, or the disk is busy.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
@@ -105,10 +110,28 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
         }
 
         shard.with(Shard::commit)?;
-        while shard.with(Shard::save_snapshot_chunk)? {
-            yield_now().await;
+
+        let mut size = MIN_CHUNK;
+        while shard.with(|shard, global| shard.save_snapshot_chunk(global, size))? {
+            size = yield_between_chunks().await;
         }
     }
+}
+
+/// Lets the other tasks run, and returns the size of the next chunk of a snapshot or of `dump.rdb`.
+async fn yield_between_chunks() -> usize {
+    let begin = instant();
+    yield_now().await;
+    chunk_size(begin.elapsed())
+}
+
+/// Returns the size of a chunk that takes about as long as the turn of the other tasks did.
+///
+/// Under a light load, chunks are small, so a request hardly waits for one. Under a heavy load they grow, so that the
+/// snapshot gets about half of the thread, and ends before the writes have made the next one due.
+fn chunk_size(turn: Duration) -> usize {
+    let size = usize::try_from(turn.as_micros() * BYTES_PER_MICROSECOND).unwrap_or(MAX_CHUNK);
+    size.clamp(MIN_CHUNK, MAX_CHUNK)
 }
 
 /// Resumes replies, writes and links whenever the disk thread reports progress.
@@ -173,8 +196,12 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
     let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
 
+    let mut size = MIN_CHUNK;
     loop {
-        let chunk = shard.get()?.site.export_chunk(CHUNK);
+        // The committing task yields several times before it commits. Replies would wait for a chunk each time.
+        shard.with(Shard::commit)?;
+
+        let chunk = shard.get()?.site.export_chunk(size);
         let mut chunk = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
@@ -192,7 +219,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
         if is_last {
             return file.await?;
         }
-        yield_now().await;
+        size = yield_between_chunks().await;
     }
 }
 
@@ -211,5 +238,17 @@ async fn reload_certificates(server: ServerHandle) {
                 .logger
                 .notice("TLS: the certificates were reloaded");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_grow_with_the_load_within_their_limits() {
+        let sizes =
+            [0, 20, 250, 60_000_000].map(|micros| chunk_size(Duration::from_micros(micros)));
+        assert_eq!(sizes, [MIN_CHUNK, MIN_CHUNK, 64_000, MAX_CHUNK]);
     }
 }

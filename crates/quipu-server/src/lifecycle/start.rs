@@ -24,7 +24,7 @@ const SNAPSHOT_AFTER: u64 = 64 << 20;
 /// The minimum time between the beginnings of two snapshots, in milliseconds.
 const SNAPSHOT_EVERY: u64 = 10_000;
 
-/// The size of the chunks in which a snapshot is made; clients are served between them.
+/// The size of the chunks in which a snapshot is saved to the shared log; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
 /// The reserved field that marks the directory of a witness. A site would mistake it for an empty cluster.

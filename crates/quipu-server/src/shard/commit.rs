@@ -423,16 +423,17 @@ impl Shard {
         has_more
     }
 
-    /// Commits, and passes the next chunk of a running snapshot to the disk. Returns false, and does nothing, if no
-    /// snapshot is running, too many chunks are queued, or a script is paused.
-    pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global) -> bool {
+    /// Commits, and saves about `size` bytes of the running snapshot. Returns false, and does nothing, if no snapshot is
+    /// running, the disk's queue is full, or a script is paused.
+    pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global, size: usize) -> bool {
         if global.script.is_paused() || !self.site.is_snapshotting() || !self.wal.disk().has_room()
         {
             return false;
         }
 
         self.commit(global);
-        self.step(global, Input::SnapshotWritable);
+        let size = size.max(self.site.min_snapshot_chunk());
+        self.step(global, Input::SnapshotWritable(size));
         true
     }
 

@@ -329,7 +329,8 @@ fn persistence(server: &Server, info: &mut Info) {
     info.add("disk_errors", wal.disk().error_count());
 
     info.add_flag("aof_enabled", true);
-    info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
+    info.add_flag("aof_rewrite_in_progress", site.is_snapshot_in_progress());
+    info.add_flag("aof_rewrite_scheduled", site.is_snapshot_scheduled());
     info.add("aof_current_size", wal.end().since(wal.begin()));
     info.add("aof_base_size", snapshots.size);
     info.add("aof_buffer_length", wal.disk().sent() - wal.written().0);
@@ -346,12 +347,7 @@ fn persistence(server: &Server, info: &mut Info) {
     );
     info.add("rdb_last_bgsave_status", status(saves.error().is_some()));
 
-    info.add_zeros(&[
-        "async_loading",
-        "aof_rewrite_scheduled",
-        "rdb_last_cow_size",
-        "aof_last_cow_size",
-    ]);
+    info.add_zeros(&["async_loading", "rdb_last_cow_size", "aof_last_cow_size"]);
     info.add_zeros(&[
         "aof_pending_rewrite",
         "current_cow_size",

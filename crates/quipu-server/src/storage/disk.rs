@@ -38,8 +38,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of bytes that the main thread writes itself.
 const MAX_INLINE_WRITE: usize = 256 << 10;
 
-/// Maximum number of chunks of a snapshot that may wait for the disk.
-const MAX_QUEUED_CHUNKS: u64 = 4;
+/// Number of bytes of a snapshot that may wait for the disk before no further chunk is made.
+const MAX_QUEUED_SNAPSHOT_BYTES: usize = 1 << 20;
 
 /// Delay before a failed write is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -119,8 +119,8 @@ struct DiskStatus {
     /// The positions at which the segments of the WAL begin, ascending.
     segments: Vec<u64>,
     snapshots: SnapshotResults,
-    /// Number of chunks of the snapshot that wait for the disk.
-    queued_chunks: u64,
+    /// Number of bytes of the snapshot that wait for the disk.
+    queued_snapshot_bytes: usize,
     error: Option<Arc<io::Error>>,
     /// Errors that are not logged yet, and the number of all errors.
     warnings: Vec<String>,
@@ -287,8 +287,8 @@ impl Disk {
 
     /// Hands a step of a snapshot to the compactor.
     pub(crate) fn save_snapshot(&self, step: SnapshotStep) {
-        if matches!(step, SnapshotStep::Part(_)) {
-            lock(&self.state.status).queued_chunks += 1;
+        if let SnapshotStep::Part(part) = &step {
+            lock(&self.state.status).queued_snapshot_bytes += part.len();
         }
         let _ = self.compactor_jobs.send(CompactorJob::Snapshot(step));
     }
@@ -300,7 +300,7 @@ impl Disk {
 
     /// Returns true if the compactor's queue has room for another chunk of a snapshot.
     pub(crate) fn has_room(&self) -> bool {
-        lock(&self.state.status).queued_chunks < MAX_QUEUED_CHUNKS
+        lock(&self.state.status).queued_snapshot_bytes < MAX_QUEUED_SNAPSHOT_BYTES
     }
 
     /// Returns the position up to which the WAL was handed to the disk.

@@ -22,8 +22,8 @@ pub enum Input<'a> {
     Poll,
     /// The link to a site has ended.
     Unlinked(NodeName),
-    /// The disk can take a further part of the snapshot that is [being saved](crate::Site::is_snapshotting).
-    SnapshotWritable,
+    /// The disk can take about this many bytes of the snapshot that is [being saved](crate::Site::is_snapshotting).
+    SnapshotWritable(usize),
     /// The snapshot up to this position is durable and has this size, or could not be written.
     SnapshotSaved(WalOffset, Option<u64>),
     /// Memory use has exceeded the limit (true), or has fallen below it again (false).

@@ -194,7 +194,7 @@ impl Site {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
             Input::Tick => self.tick(io),
             Input::Poll => self.poll(io),
-            Input::SnapshotWritable => self.snapshots.save_chunk(&mut self.peers, cx),
+            Input::SnapshotWritable(size) => self.snapshots.save_chunk(size, &mut self.peers, cx),
             Input::SnapshotSaved(position, size) => self.snapshots.on_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
             Input::Unlinked(name) => {
@@ -371,6 +371,21 @@ impl Site {
     /// Returns true while a snapshot for the data directory has further parts.
     pub const fn is_snapshotting(&self) -> bool {
         self.snapshots.is_saving()
+    }
+
+    /// Returns true from a [request for a snapshot](Self::request_snapshot) until that snapshot begins.
+    pub const fn is_snapshot_scheduled(&self) -> bool {
+        self.snapshots.is_requested()
+    }
+
+    /// Returns true from the start of a snapshot until the runtime has reported its [end](Input::SnapshotSaved).
+    pub fn is_snapshot_in_progress(&self) -> bool {
+        self.snapshots.is_in_progress()
+    }
+
+    /// Returns the smallest chunk of a snapshot that is worth its header, in bytes.
+    pub fn min_snapshot_chunk(&self) -> usize {
+        self.store.min_snapshot_chunk()
     }
 
     /// Returns true while a snapshot from another site takes memory beside the content.

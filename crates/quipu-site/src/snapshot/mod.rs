@@ -59,8 +59,7 @@ impl Snapshots {
         // After a flush the data set is small, and a snapshot frees disk space.
         let is_needed =
             self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
-        let is_free =
-            self.unfinished.is_none() && self.ended >= self.begun && cx.now.monotonic >= self.next;
+        let is_free = !self.is_in_progress() && cx.now.monotonic >= self.next;
         // A peer's snapshot can contain changes whose frames have not arrived yet. Recovery could not recognize these
         // changes, so the store is saved only after the frames have arrived.
         if (is_long || is_needed)
@@ -71,7 +70,7 @@ impl Snapshots {
         }
     }
 
-    pub(crate) fn save_chunk(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
+    pub(crate) fn save_chunk(&mut self, size: usize, peers: &mut Peers, cx: &mut Cx<'_>) {
         let Some((position, from)) = self.unfinished else {
             return;
         };
@@ -81,7 +80,7 @@ impl Snapshots {
             return self.begin(peers, cx);
         }
 
-        let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
+        let (chunk, next) = cx.store.snapshot_chunk(from, size);
         cx.out.push(Effect::Snapshot(SnapshotStep::Part(chunk)));
         self.unfinished = next.map(|next| (position, next));
         if next.is_none() {
@@ -187,6 +186,15 @@ impl Snapshots {
 
     pub(crate) const fn is_saving(&self) -> bool {
         self.unfinished.is_some()
+    }
+
+    pub(crate) const fn is_requested(&self) -> bool {
+        self.is_requested
+    }
+
+    /// Returns true while a snapshot is being made, or the disk has not finished writing it.
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.is_saving() || self.begun > self.ended
     }
 
     pub(crate) fn is_receiving(&self) -> bool {

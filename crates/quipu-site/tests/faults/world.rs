@@ -587,7 +587,7 @@ impl World {
         }
 
         if self.site(at).is_snapshotting() {
-            self.step(at, Input::SnapshotWritable);
+            self.step(at, Input::SnapshotWritable(CHUNK));
         }
         for other in 0..self.machines.len() {
             if self.is_linked(at, other) {

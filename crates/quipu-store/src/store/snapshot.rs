@@ -124,6 +124,13 @@ impl Store {
         bytes.into_vec()
     }
 
+    /// Returns the smallest useful limit for [`Self::snapshot_chunk`]. Every chunk repeats the ids of all incarnations,
+    /// and at this size they are a few percent of it.
+    pub fn min_snapshot_chunk(&self) -> usize {
+        const BYTES_PER_INCARNATION: usize = 512;
+        self.history.ids().len() * BYTES_PER_INCARNATION
+    }
+
     /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the position
     /// at which the next chunk begins, or `None` after the last chunk.
     pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Rope, Option<Cursor>) {

@@ -81,7 +81,7 @@ impl Compactor {
             CompactorJob::Snapshot(SnapshotStep::Begin) => self.dir_writer.begin_snapshot(),
             CompactorJob::Snapshot(SnapshotStep::Part(part)) => {
                 self.dir_writer.add_part(&part);
-                lock(&self.state.status).queued_chunks -= 1;
+                lock(&self.state.status).queued_snapshot_bytes -= part.len();
                 // The next chunk can be made.
                 self.state.progress.send_modify(|_| {});
             }

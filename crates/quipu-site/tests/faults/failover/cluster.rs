@@ -648,7 +648,7 @@ impl Cluster {
 
     fn save_chunk(&mut self, at: usize) {
         if self.site(at).is_snapshotting() {
-            self.step(at, Input::SnapshotWritable);
+            self.step(at, Input::SnapshotWritable(CHUNK));
         }
     }
 }
