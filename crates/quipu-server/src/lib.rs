@@ -132,7 +132,8 @@ pub use quipu_crdt::NodeName;
 pub use quipu_site::Role;
 pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{
-    ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, fits, prefix_of, prefix_warning, presets,
+    ELECTED, FORMAT, Mode, Policy, Preset, RaceKind, glob_matches, prefix_of, prefix_warning,
+    presets,
 };
 use server::Server;
 pub use slots::{Range, numbers, slot};

@@ -13,7 +13,7 @@ use crate::types::{Kind, Stream};
 /// The condition that a blocked client waits for on one key. Clients with equal conditions become ready
 /// together.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wanted(Awaited);
+pub struct WaitCondition(Awaited);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
@@ -27,7 +27,7 @@ enum Awaited {
     Units(i64),
 }
 
-impl Wanted {
+impl WaitCondition {
     /// Returns the stored names of the keys that a call waits for, each with its condition.
     pub fn of(
         store: &Store,
@@ -66,7 +66,7 @@ impl Wanted {
     }
 
     /// Returns true if the key with the stored name `name` satisfies this condition.
-    pub fn is_offered(&self, store: &Store, name: &[u8]) -> bool {
+    pub fn is_satisfied(&self, store: &Store, name: &[u8]) -> bool {
         match &self.0 {
             // If the group has gone, the command fails. The client must not wait for ever.
             Awaited::Undelivered(group) => find_group(store, name, group, "")
@@ -84,7 +84,7 @@ impl Wanted {
 
 /// Returns the arguments of `XREAD` with each id, including `$`, replaced by its current position
 /// in the stream. A blocked client retries with these, so that it misses no entry.
-pub fn with_positions(
+pub fn pin_stream_positions(
     store: &Store,
     database: Database,
     command: &CommandSpec,

@@ -95,7 +95,7 @@ mod testing;
 mod types;
 mod varint;
 
-pub use blocking::{Wanted, with_positions};
+pub use blocking::{WaitCondition, pin_stream_positions};
 pub use buffer::{Rope, SharedBytes};
 pub use collections::LazyFree;
 pub use command::{
@@ -115,14 +115,14 @@ pub use mode::{Mode, UnknownMode, prefix_of, prefix_warning};
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
 pub use protocol::{
-    ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, elements_of, fits,
-    play, split_replies,
+    ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, elements_of,
+    glob_matches, play, split_replies,
 };
 pub use replay::state::Replay;
 pub use replay::{
     PRODUCER_IDS, ReplayCall, ReplayError, Translation, replay, split_by_key, translate,
 };
-pub use revisions::{Revisions, apply_revisions, set_shared};
+pub use revisions::{Revisions, apply_revisions, set_shared_field};
 pub use script::state::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};

@@ -65,7 +65,7 @@ fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
 }
 
 /// Sets or deletes the field of the reserved key that holds a user or a library.
-pub fn set_shared(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
+pub fn set_shared_field(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     set_reserved(store, field, value);
     if !store.is_range() || store.format() < REVISIONS_FORMAT {
         return;
@@ -170,8 +170,8 @@ mod tests {
             (Some(b"on"), Some(b"off")),
         ] {
             let [mut one, mut other] = [range("ann", 1000), range("bob", 2000)];
-            set_shared(&mut one, USER, earlier);
-            set_shared(&mut other, USER, later);
+            set_shared_field(&mut one, USER, earlier);
+            set_shared_field(&mut other, USER, later);
             merge(&mut [&mut one, &mut other]);
             let versions = [one.version(), other.version()];
             merge(&mut [&mut one, &mut other]);
@@ -186,8 +186,8 @@ mod tests {
     fn a_deletion_survives_a_concurrent_copy_of_an_older_revision() {
         let [mut at_ann, mut at_bob, mut other] =
             [("ann", 2000), ("bob", 3000), ("bob", 1000)].map(|(name, time)| range(name, time));
-        set_shared(&mut other, USER, Some(b"on"));
-        set_shared(&mut at_ann, USER, None);
+        set_shared_field(&mut other, USER, Some(b"on"));
+        set_shared_field(&mut at_ann, USER, None);
         merge(&mut [&mut at_bob, &mut other]);
         pass(&mut at_bob, &mut at_ann);
         merge(&mut [&mut at_ann]);

@@ -165,7 +165,7 @@ impl Selector {
 
     fn allows_key(&self, key: &[u8], access: u8) -> bool {
         let fits = |(pattern, allowed): &(String, u8)| {
-            allowed & access == access && quipu_store::fits(pattern.as_bytes(), key)
+            allowed & access == access && quipu_store::glob_matches(pattern.as_bytes(), key)
         };
         self.keys
             .as_ref()
@@ -186,7 +186,7 @@ impl Selector {
             if is_pattern {
                 pattern.as_bytes() == name
             } else {
-                quipu_store::fits(pattern.as_bytes(), name)
+                quipu_store::glob_matches(pattern.as_bytes(), name)
             }
         };
         self.channels

@@ -5,7 +5,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
-use quipu_store::fits;
+use quipu_store::glob_matches;
 use serde_json::{Value, json};
 use sha2::Sha256;
 
@@ -98,8 +98,11 @@ impl Grant {
 
     /// Fails unless the token has a right for a key.
     pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), AccessError> {
-        let matches =
-            |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern.as_bytes(), key));
+        let matches = |patterns: &[String]| {
+            patterns
+                .iter()
+                .any(|pattern| glob_matches(pattern.as_bytes(), key))
+        };
         if matches(&self.claims.write) || (right == Right::Read && matches(&self.claims.read)) {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Publication, TopicKind};
-use quipu_store::fits;
+use quipu_store::glob_matches;
 
 use crate::clock::monotonic;
 use crate::net::signal::Signal;
@@ -235,8 +235,9 @@ impl Channels {
             .get(channel)
             .map(|subscribers| (None, subscribers));
         let patterns = self.tables[TopicKind::Pattern as usize].iter();
-        let patterns = patterns
-            .filter(move |(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
+        let patterns = patterns.filter(move |(pattern, _)| {
+            kind == TopicKind::Channel && glob_matches(pattern, channel)
+        });
         direct
             .into_iter()
             .chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))

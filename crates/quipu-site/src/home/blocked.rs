@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Store, Wanted, with_positions};
+use quipu_store::{Store, WaitCondition, pin_stream_positions};
 use serde_bytes::ByteBuf;
 
 use super::ReplyTo;
@@ -22,7 +22,7 @@ pub(crate) struct Blocked {
     tickets: BTreeMap<(ReplicaId, u64), u64>,
     /// The tickets, by the stored name of each awaited key and by what the clients wait for. The cost of a key's
     /// change therefore does not depend on the number of clients that stay blocked.
-    keys: BTreeMap<Vec<u8>, BTreeMap<Wanted, BTreeSet<u64>>>,
+    keys: BTreeMap<Vec<u8>, BTreeMap<WaitCondition, BTreeSet<u64>>>,
     /// The keys whose clients are served once this site can decide.
     stalled: BTreeSet<Vec<u8>>,
 }
@@ -31,7 +31,7 @@ pub(super) struct BlockedClient {
     pub(super) to: ReplyTo,
     pub(super) task: Task,
     /// The stored names of the keys, each with what the client wants of it.
-    wanted: Vec<(Vec<u8>, Wanted)>,
+    wanted: Vec<(Vec<u8>, WaitCondition)>,
 }
 
 impl Blocked {
@@ -53,12 +53,12 @@ impl Blocked {
             return;
         };
 
-        if let Some(args) = with_positions(store, database, command, &task.arguments()) {
+        if let Some(args) = pin_stream_positions(store, database, command, &task.arguments()) {
             // The client waits for what comes after the present entries.
             task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
         }
 
-        let wanted = Wanted::of(store, database, command, &task.arguments());
+        let wanted = WaitCondition::of(store, database, command, &task.arguments());
         self.last += 1;
         self.insert(self.last, BlockedClient { to, task, wanted }, escrow, store);
     }
@@ -117,7 +117,8 @@ impl Blocked {
 
             let database = store.database(client.task.database);
             if let (Some(command), Ok(database)) = (client.task.waits(), database) {
-                client.wanted = Wanted::of(store, database, command, &client.task.arguments());
+                client.wanted =
+                    WaitCondition::of(store, database, command, &client.task.arguments());
             }
             self.insert(ticket, client, escrow, store);
             for (name, _) in &self.clients[&ticket].wanted {
@@ -155,7 +156,7 @@ impl Blocked {
     }
 
     /// Returns the oldest ticket for each condition that clients wait for on a key.
-    pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, Wanted)> {
+    pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, WaitCondition)> {
         let kinds = self.keys.get(name).into_iter().flatten();
         kinds
             .filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone())))
@@ -163,7 +164,7 @@ impl Blocked {
     }
 
     /// Returns the oldest ticket among the clients that wait for `wanted` on a key.
-    pub(super) fn first(&self, name: &[u8], wanted: &Wanted) -> Option<u64> {
+    pub(super) fn first(&self, name: &[u8], wanted: &WaitCondition) -> Option<u64> {
         self.keys.get(name)?.get(wanted)?.first().copied()
     }
 

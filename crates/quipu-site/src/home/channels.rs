@@ -9,7 +9,7 @@
 //! The home learns of that subscriber first, so of two such clients at least one counts both.
 
 use quipu_crdt::NodeName;
-use quipu_store::{MODES, Mode, Output, Store, fits};
+use quipu_store::{MODES, Mode, Output, Store, glob_matches};
 
 use super::routing::{self, Placement, WrongHome};
 use crate::protocol::{Publication, TopicKind};
@@ -152,7 +152,7 @@ pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &m
         Some(Inquiry::Channels(kind, pattern)) => {
             let covers_all_sites = is_strong(literal_prefix(pattern));
             let mut names = audience.topics(kind, &|name| covers_all_sites || is_strong(name));
-            names.retain(|name| fits(pattern, name));
+            names.retain(|name| glob_matches(pattern, name));
             out.array(names.len());
             for name in names {
                 out.bulk(name);

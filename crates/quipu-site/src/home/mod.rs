@@ -582,7 +582,7 @@ impl Homes {
         while let Some((ticket, wanted)) = firsts.pop_first() {
             #[cfg(test)]
             crate::testing::count_work();
-            if !wanted.is_offered(cx.store, name) {
+            if !wanted.is_satisfied(cx.store, name) {
                 continue;
             }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::NodeName;
-use quipu_store::fits;
+use quipu_store::glob_matches;
 use serde_bytes::Bytes;
 
 use crate::protocol::{BARRIERS, EXTENDED_MESSAGES, Effect, Message, TopicKind};
@@ -246,8 +246,8 @@ impl SubscriberCounts {
 
     fn receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
         let patterns = self.0[TopicKind::Pattern as usize].iter();
-        let matching =
-            patterns.filter(|(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
+        let matching = patterns
+            .filter(|(pattern, _)| kind == TopicKind::Channel && glob_matches(pattern, channel));
         matching
             .map(|(_, number)| *number)
             .fold(self.of(kind, channel), u64::saturating_add)

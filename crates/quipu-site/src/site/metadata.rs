@@ -35,7 +35,7 @@ impl Site {
     /// Writes or deletes a metadata field on which all ranges must agree. The change leaves a revision, from
     /// which the host [updates](Site::apply_revisions) its other ranges.
     pub fn set_shared_metadata(&mut self, field: &[u8], value: Option<&[u8]>) {
-        quipu_store::set_shared(&mut self.store, field, value);
+        quipu_store::set_shared_field(&mut self.store, field, value);
     }
 
     /// Returns the version of the metadata. The host must read the metadata again when it differs.

@@ -92,7 +92,7 @@ impl Times {
     }
 
     /// Forgets the times that `source` has forgotten.
-    pub(crate) fn forget_as(&mut self, source: &Self) {
+    pub(crate) fn forget_same_as(&mut self, source: &Self) {
         self.forget(source.forgotten + 1);
     }
 

@@ -160,7 +160,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 
     /// Translates the element's dots with `name`, to the incarnation indexes of another store. Returns
     /// `None` if the bytes are corrupt.
-    pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
+    pub(crate) fn translated(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
             Self::Simple {
                 incarnation,

@@ -423,9 +423,12 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Returns the elements of a chunk in a snapshot. `name` translates their dots to the incarnation
     /// indexes of this store.
-    pub(crate) fn renamed<'a>(chunk: &'a [u8], name: &impl Fn(Dot) -> Dot) -> Vec<Element<'a, S>> {
+    pub(crate) fn translated_elements<'a>(
+        chunk: &'a [u8],
+        name: &impl Fn(Dot) -> Dot,
+    ) -> Vec<Element<'a, S>> {
         Elements::new(chunk)
-            .filter_map(|element| element.renamed(name))
+            .filter_map(|element| element.translated(name))
             .collect()
     }
 
@@ -550,7 +553,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
                 let dot = name(write.dot);
                 self.put_long(&at, Write { dot, ..write });
             } else {
-                self.add(&Self::renamed(chunk, name));
+                self.add(&Self::translated_elements(chunk, name));
             }
         }
     }

@@ -434,7 +434,7 @@ impl CommandSpec {
             return ErrorReply::unknown_subcommand(&self.name.to_ascii_uppercase(), name);
         }
         if self.group != CommandGroup::QUIPU || self.usage.is_empty() {
-            return ErrorReply::wrong_number(self.name);
+            return ErrorReply::wrong_arity(self.name);
         }
 
         let forms = match self.usage.rsplit_once(" | ") {

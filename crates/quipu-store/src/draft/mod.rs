@@ -129,11 +129,11 @@ fn load_undeclared(
     args: Args<'_>,
 ) {
     if command.reads_by_pattern() {
-        let (patterns, elements) = sort::lookups(draft, database, args);
+        let (patterns, elements) = sort::patterns_and_elements(draft, database, args);
         let of_pattern = |pattern| {
             elements
                 .iter()
-                .filter_map(move |element| sort::named_by(pattern, element))
+                .filter_map(move |element| sort::key_for_element(pattern, element))
         };
         for (key, _) in patterns.into_iter().flat_map(of_pattern) {
             // The command only reads these keys, so a missing one need not be held.

@@ -9,8 +9,8 @@ use crate::collections::MAX_PACKED_ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
-    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer,
-    is, reply, write_map,
+    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, glob_matches,
+    integer, is, reply, write_map,
 };
 use crate::store::class::{GENERIC, NEW};
 use crate::store::{Store, races};
@@ -82,7 +82,7 @@ pub fn matching_keys<'a>(store: &'a Store, database: Database, pattern: &[u8]) -
     let matching = |name| {
         database
             .key_of(name)
-            .filter(|key| fits(pattern, key) && store.has(name))
+            .filter(|key| glob_matches(pattern, key) && store.has(name))
     };
     let cells = store.keys.cells_at(database.namespace()).from(0);
     cells
@@ -134,7 +134,7 @@ pub(crate) fn scan_keys_in<'a>(
     let keys = found
         .into_iter()
         .filter_map(|(name, _)| database.key_of(name))
-        .filter(|key| pattern.is_none_or(|pattern| fits(pattern, key)));
+        .filter(|key| pattern.is_none_or(|pattern| glob_matches(pattern, key)));
     Ok((next, keys.collect()))
 }
 

@@ -226,7 +226,7 @@ fn find<'a>(
     if pattern == b"#" {
         return Some(Cow::Owned(element.to_vec()));
     }
-    let (key, field) = named_by(pattern, element)?;
+    let (key, field) = key_for_element(pattern, element)?;
     let key = database.name_of(&key);
     match field {
         None => store.string(&key).ok()?,
@@ -235,7 +235,7 @@ fn find<'a>(
 }
 
 /// Returns the key that a pattern names for an element, and the field if it names one.
-pub(crate) fn named_by<'a>(
+pub(crate) fn key_for_element<'a>(
     pattern: &'a [u8],
     element: &[u8],
 ) -> Option<(Vec<u8>, Option<&'a [u8]>)> {
@@ -256,7 +256,7 @@ pub(crate) fn named_by<'a>(
 }
 
 /// Returns the patterns of a call that name keys, and the elements for which it may look these up.
-pub(crate) fn lookups<'a>(
+pub(crate) fn patterns_and_elements<'a>(
     store: &Store,
     database: Database,
     args: Args<'a>,

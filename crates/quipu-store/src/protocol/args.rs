@@ -60,7 +60,7 @@ pub(crate) fn unsigned<T: TryFrom<i64>>(text: &[u8], error: &'static str) -> Res
 }
 
 /// Parses an integer. A negative one becomes 0.
-pub(crate) fn saturating(text: &[u8]) -> Result<usize> {
+pub(crate) fn saturating_usize(text: &[u8]) -> Result<usize> {
     Ok(usize::try_from(integer(text)?).unwrap_or(0))
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<u
         .ok_or(ErrorReply::new(error))
 }
 
-pub(crate) const fn unlimited(limit: usize) -> usize {
+pub(crate) const fn zero_as_unlimited(limit: usize) -> usize {
     if limit == 0 { usize::MAX } else { limit }
 }
 

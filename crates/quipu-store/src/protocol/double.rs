@@ -13,7 +13,7 @@ const MAX_ZEROS: usize = 7;
 /// Numbers with a magnitude in this range are never written with an exponent.
 const PLAIN: std::ops::Range<f64> = 0.001..10_000.0;
 
-pub(crate) fn text_of(value: f64) -> String {
+pub(crate) fn format_double(value: f64) -> String {
     if let Some(integer) = as_integer(value) {
         return itoa::Buffer::new().format(integer).to_owned();
     }
@@ -115,7 +115,7 @@ mod tests {
             .split(' ')
             .flat_map(|text| [text.to_owned(), format!("-{text}")])
         {
-            assert_eq!(text_of(text.parse().unwrap()), text);
+            assert_eq!(format_double(text.parse().unwrap()), text);
         }
     }
 
@@ -129,7 +129,7 @@ mod tests {
         });
         for value in random.filter(|value| !value.is_nan()) {
             assert_eq!(
-                text_of(value).parse().map(f64::to_bits),
+                format_double(value).parse().map(f64::to_bits),
                 Ok(value.to_bits()),
                 "{value:e}"
             );

@@ -108,7 +108,7 @@ impl ErrorReply {
         &self.0
     }
 
-    pub(crate) fn wrong_number(name: &str) -> Self {
+    pub(crate) fn wrong_arity(name: &str) -> Self {
         format!("ERR wrong number of arguments for '{name}' command").into()
     }
 

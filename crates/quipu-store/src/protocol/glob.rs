@@ -2,7 +2,7 @@
 
 /// Returns true if a pattern of `KEYS` matches the whole text: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape a
 /// character. Takes at most (pattern · text) steps for any pattern.
-pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
+pub fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
     let mut at = 0;
     let mut from = 0;
     // The positions to resume from after a mismatch: after the star, one character later.
@@ -94,7 +94,7 @@ mod tests {
             ("a*a*a*b", "aaaaaab"),
         ] {
             assert!(
-                fits(pattern.as_bytes(), text.as_bytes()),
+                glob_matches(pattern.as_bytes(), text.as_bytes()),
                 "{pattern} {text}"
             );
         }
@@ -108,7 +108,7 @@ mod tests {
             ("ab", "a"),
         ] {
             assert!(
-                !fits(pattern.as_bytes(), text.as_bytes()),
+                !glob_matches(pattern.as_bytes(), text.as_bytes()),
                 "{pattern} {text}"
             );
         }
@@ -118,6 +118,6 @@ mod tests {
     fn many_stars_take_no_longer_than_pattern_times_text() {
         let pattern = "*a".repeat(30) + "b";
         let text = "a".repeat(5000);
-        assert!(!fits(pattern.as_bytes(), text.as_bytes()));
+        assert!(!glob_matches(pattern.as_bytes(), text.as_bytes()));
     }
 }

@@ -16,12 +16,12 @@ mod scan;
 pub(crate) use args::{
     Args, MILLIS, MILLIS_AT, OptionParser, SECONDS, SECONDS_AT, Unit, at_least, choice, float,
     index_range, integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count,
-    pop_count, saturating, seconds, unlimited, unsigned,
+    pop_count, saturating_usize, seconds, unsigned, zero_as_unlimited,
 };
-pub(crate) use double::{as_integer, text_of};
+pub(crate) use double::{as_integer, format_double};
 pub use error::{ErrorReply, NOT_INTEGER, ReplyErrorKind};
 pub(crate) use error::{ID_CONFLICT, OLDER_SITES, Result, STATE_MISMATCH};
-pub use glob::fits;
+pub use glob::glob_matches;
 pub(crate) use output::popped_elements;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
 pub(crate) use random::{Random, distinct_indexes};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::double::{as_integer, text_of};
+use super::double::{as_integer, format_double};
 
 /// Receives a reply part by part. The parts have the types of RESP3, and a host encodes them in its protocol.
 ///
@@ -24,7 +24,7 @@ pub trait Output {
     fn double(&mut self, value: f64) {
         match as_integer(value) {
             Some(integer) => self.number(itoa::Buffer::new().format(integer)),
-            None => self.number(&text_of(value)),
+            None => self.number(&format_double(value)),
         }
     }
     /// A boolean. In RESP2 it is 0 or 1.

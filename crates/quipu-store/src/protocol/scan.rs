@@ -1,8 +1,8 @@
 //! The options of `SCAN` and its relatives, and the pages that they return.
 
-use super::args::{Args, OptionParser, saturating};
+use super::args::{Args, OptionParser, saturating_usize};
 use super::error::{ErrorReply, Result};
-use super::glob;
+use super::glob::glob_matches;
 use crate::collections::{Cells, Table};
 
 /// Maximum hidden entries, such as expired keys, that one call of `SCAN` skips.
@@ -46,7 +46,9 @@ impl<'a> Scan<'a> {
                     scan.names_only = true;
                 }
                 () if let Some(pattern) = options.value("match") => scan.pattern = Some(pattern),
-                () if let Some(count) = options.value("count") => scan.count = saturating(count)?,
+                () if let Some(count) = options.value("count") => {
+                    scan.count = saturating_usize(count)?
+                }
                 () if scanned == Scanned::Keys => {
                     scan.kind = Some(options.value("type").ok_or(ErrorReply::SYNTAX)?);
                 }
@@ -61,7 +63,11 @@ impl<'a> Scan<'a> {
 
     /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole,
     /// whatever `COUNT` is, because clients of Redis rely on it.
-    pub(crate) fn of_parts(is_small: bool, args: Args<'a>, scanned: Scanned) -> Result<Self> {
+    pub(crate) fn parse_for_collection(
+        is_small: bool,
+        args: Args<'a>,
+        scanned: Scanned,
+    ) -> Result<Self> {
         let mut scan = Self::parse(args[1], &args[2..], scanned)?;
         if is_small {
             scan.count = usize::MAX;
@@ -79,12 +85,12 @@ impl<'a> Scan<'a> {
         entries: impl Iterator<Item = T>,
         name: impl Fn(&T) -> &[u8],
     ) -> Vec<T> {
-        let fits = |entry: &T| {
+        let is_match = |entry: &T| {
             self.pattern
-                .is_none_or(|pattern| glob::fits(pattern, name(entry)))
+                .is_none_or(|pattern| glob_matches(pattern, name(entry)))
         };
         entries
-            .filter(|entry| self.from == 0 && fits(entry))
+            .filter(|entry| self.from == 0 && is_match(entry))
             .collect()
     }
 
@@ -104,7 +110,10 @@ impl<'a> Scan<'a> {
             .filter(|(name, value)| is_visible(name, value))
             .take(self.count)
             .collect();
-        found.retain(|(name, _)| self.pattern.is_none_or(|pattern| glob::fits(pattern, name)));
+        found.retain(|(name, _)| {
+            self.pattern
+                .is_none_or(|pattern| glob_matches(pattern, name))
+        });
         (cells.next().map_or(0, |cell| cell as usize), found)
     }
 }

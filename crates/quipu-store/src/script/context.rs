@@ -15,7 +15,7 @@ use crate::command::CommandSpec;
 use crate::command::flag::FAST;
 use crate::database::RESERVED;
 use crate::draft::state::copied_bytes;
-use crate::protocol::{ErrorReply, Output, as_integer, text_of};
+use crate::protocol::{ErrorReply, Output, as_integer, format_double};
 use crate::script::state::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
@@ -383,7 +383,7 @@ fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, E
             digits.extend_from_slice(itoa::Buffer::new().format(integer).as_bytes());
         } else {
             call.spend(FRACTION_COST);
-            digits.extend_from_slice(text_of(number).as_bytes());
+            digits.extend_from_slice(format_double(number).as_bytes());
         }
         digits.push(b' ');
     }

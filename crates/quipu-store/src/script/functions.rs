@@ -11,9 +11,9 @@ use super::engine::{Lease, unload, unload_deleted};
 use super::{DirectCaller, SLICE_STEPS, Script, library};
 use crate::database::Database;
 use crate::protocol::{
-    ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields,
+    ErrorReply, OK, OptionParser, Output, Result, glob_matches, is, reply, write_fields,
 };
-use crate::revisions::set_shared;
+use crate::revisions::set_shared_field;
 use crate::script::state::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
 use crate::store::Store;
 
@@ -176,7 +176,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
 fn store_libraries(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
         let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
-        set_shared(
+        set_shared_field(
             store,
             &[LIBRARY_FIELD, name.as_bytes()].concat(),
             Some(&value),
@@ -212,7 +212,7 @@ fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Resul
     if !is_known {
         return Err("ERR Library not found".into());
     }
-    set_shared(store, &[LIBRARY_FIELD, name].concat(), None);
+    set_shared_field(store, &[LIBRARY_FIELD, name].concat(), None);
     reply(out, OK)
 }
 
@@ -227,7 +227,7 @@ fn flush_libraries(store: &mut Store, mode: Option<&[u8]>, out: &mut dyn Output)
 /// Deletes all libraries, at all sites.
 fn forget_libraries(store: &mut Store) {
     for name in store.libraries().all().keys().cloned().collect::<Vec<_>>() {
-        set_shared(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), None);
+        set_shared_field(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), None);
     }
 }
 
@@ -251,7 +251,7 @@ fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result
     let is_wanted = |name: &str| {
         pattern
             .as_ref()
-            .is_none_or(|pattern| fits(pattern, name.to_ascii_lowercase().as_bytes()))
+            .is_none_or(|pattern| glob_matches(pattern, name.to_ascii_lowercase().as_bytes()))
     };
     let found: Vec<_> = store
         .libraries()

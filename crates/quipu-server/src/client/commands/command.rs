@@ -58,7 +58,7 @@ pub(super) fn list(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
         [] => Response::array(all),
         [filter, by, pattern] if is(filter, "filterby") && is(by, "pattern") => {
             let pattern = pattern.to_ascii_lowercase();
-            Response::array(all.filter(|name| quipu_store::fits(&pattern, name.as_bytes())))
+            Response::array(all.filter(|name| quipu_store::glob_matches(&pattern, name.as_bytes())))
         }
         [filter, by, name] if is(filter, "filterby") && is(by, "aclcat") => {
             Response::array(catalog().members(&text(name)).unwrap_or_default())

@@ -22,9 +22,9 @@ enum ConfigSetError {
 
 pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> Result {
     let is_wanted = |name: &&str| {
-        patterns
-            .iter()
-            .any(|pattern| quipu_store::fits(&pattern.to_ascii_lowercase(), name.as_bytes()))
+        patterns.iter().any(|pattern| {
+            quipu_store::glob_matches(&pattern.to_ascii_lowercase(), name.as_bytes())
+        })
     };
     let names = setting_names().filter(is_wanted);
     Ok(Response::map(names.map(|name| {

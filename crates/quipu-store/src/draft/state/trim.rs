@@ -51,7 +51,7 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     }
     draft.seal();
     draft.draft.trimmed_at = now;
-    draft.history.times.forget_as(&source.history.times);
+    draft.history.times.forget_same_as(&source.history.times);
 
     // Each of these steps is linear in the number of held keys, and a bulk frame pins nearly all of them.
     if !draft.draft.open.iter().any(CausalFrame::is_bulk) {

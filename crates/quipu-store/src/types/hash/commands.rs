@@ -40,7 +40,7 @@ pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
     let key = args[0];
     let (pairs, []) = args[1..].as_chunks::<2>() else {
-        return Err(ErrorReply::wrong_number(command));
+        return Err(ErrorReply::wrong_arity(command));
     };
 
     if let Some(new) = new_plain_fields(store, key, pairs)? {
@@ -223,7 +223,8 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Fields)?;
+    let scan =
+        Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Fields)?;
     let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),

@@ -14,7 +14,7 @@ use crate::keyspace::Content;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count,
-    popped_elements, reply, seconds, unlimited,
+    popped_elements, reply, seconds, zero_as_unlimited,
 };
 use crate::store::class::LIST;
 use crate::store::{Portable, Store, races};
@@ -213,7 +213,7 @@ pub(crate) fn pop(
 ) -> Result {
     if args.len() > 2 {
         let command = if is_head { "lpop" } else { "rpop" };
-        return Err(ErrorReply::wrong_number(command));
+        return Err(ErrorReply::wrong_arity(command));
     }
 
     let key = args[0];
@@ -315,7 +315,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     };
     let count = integer(count)?;
-    let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
+    let max = zero_as_unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
 
     let list = store.part::<List>(key)?;
     let mut found = list.map_or_else(Few::new, |list| {
@@ -442,11 +442,11 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let found: Vec<usize> = store.part::<List>(args[0])?.map_or_else(Vec::new, |list| {
         let found = list
-            .search(args[1], rank < 0, unlimited(max))
+            .search(args[1], rank < 0, zero_as_unlimited(max))
             .map(|(index, _)| index);
         found
             .skip(skipped)
-            .take(count.map_or(1, unlimited))
+            .take(count.map_or(1, zero_as_unlimited))
             .collect()
     });
 

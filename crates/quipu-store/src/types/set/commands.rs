@@ -9,7 +9,7 @@ use super::Members;
 use crate::keyspace::Content;
 use crate::protocol::{
     Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least,
-    distinct_indexes, is, optional_count, reply, unlimited,
+    distinct_indexes, is, optional_count, reply, zero_as_unlimited,
 };
 use crate::store::class::SET;
 use crate::store::{Portable, Store, races};
@@ -111,7 +111,8 @@ pub(crate) fn smembers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 }
 
 pub(crate) fn sscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Members)?;
+    let scan =
+        Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Members)?;
     let set = store.part::<Members>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
@@ -260,7 +261,9 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     };
     reply(
         out,
-        common_members(store, keys)?.take(unlimited(limit)).count(),
+        common_members(store, keys)?
+            .take(zero_as_unlimited(limit))
+            .count(),
     )
 }
 

@@ -14,7 +14,7 @@ use super::writes::{add_entry, cut_entries, id_suffix, set_last_id};
 use crate::format::STREAMS;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply,
-    saturating, unsigned,
+    saturating_usize, unsigned,
 };
 use crate::store::Store;
 use crate::store::class::STREAM;
@@ -211,10 +211,10 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     } = XaddOptions::parse(&args[1..], true)?;
     let (wanted, texts) = rest
         .split_first()
-        .ok_or_else(|| ErrorReply::wrong_number("xadd"))?;
+        .ok_or_else(|| ErrorReply::wrong_arity("xadd"))?;
     let wanted = NewId::parse(wanted)?;
     if texts.is_empty() || texts.len() % 2 == 1 {
-        return Err(ErrorReply::wrong_number("xadd"));
+        return Err(ErrorReply::wrong_arity("xadd"));
     }
     if matches!(wanted, NewId::Id(Id::MIN)) {
         return Err("ERR The ID specified in XADD must be greater than 0-0".into());
@@ -371,7 +371,7 @@ pub(crate) fn xrange(
     let mut max = usize::MAX;
     let mut options = OptionParser(&args[3..]);
     while options.has_more() {
-        max = saturating(options.value("count").ok_or(ErrorReply::SYNTAX)?)?;
+        max = saturating_usize(options.value("count").ok_or(ErrorReply::SYNTAX)?)?;
     }
 
     match store.part::<Stream>(args[0])? {

@@ -164,7 +164,7 @@ impl PendingList {
     /// Adds the chunks of a snapshot. `name` translates their dots to the incarnation indexes of this store.
     pub(super) fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
         for chunk in snapshot {
-            let new = Sequence::<Added>::renamed(chunk, name);
+            let new = Sequence::<Added>::translated_elements(chunk, name);
             let ids = || new.iter().map(Element::position);
             if let Some((first, last)) = ids().min().zip(ids().max()) {
                 self.change(first, last, &|entries| entries.add(&new));

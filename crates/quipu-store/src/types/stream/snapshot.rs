@@ -272,7 +272,7 @@ impl Container for Stream {
     fn restore(&mut self, snapshot: StreamSnapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         self.names.restore(&snapshot.names);
         for chunk in snapshot.entries {
-            let entries = Sequence::renamed(chunk, name);
+            let entries = Sequence::translated_elements(chunk, name);
             self.authors.restore(&entries);
             self.entries.add(&entries);
         }

@@ -314,7 +314,7 @@ pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (pairs, []) = args.as_chunks::<2>() else {
-        return Err(ErrorReply::wrong_number("mset"));
+        return Err(ErrorReply::wrong_arity("mset"));
     };
     for [key, value] in pairs {
         set_string(store, key, value);
@@ -324,7 +324,7 @@ pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (pairs, []) = args.as_chunks::<2>() else {
-        return Err(ErrorReply::wrong_number("msetnx"));
+        return Err(ErrorReply::wrong_arity("msetnx"));
     };
 
     let are_all_new = pairs.iter().all(|[key, _]| store.get(key).is_none());

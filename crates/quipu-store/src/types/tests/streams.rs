@@ -354,7 +354,7 @@ fn a_waiting_reader_begins_after_what_is_there() {
     say(&mut tokyo, "XADD x * f late");
 
     let command = crate::CommandSpec::find(&[b"xread"]).unwrap();
-    let args = crate::with_positions(
+    let args = crate::pin_stream_positions(
         &tokyo,
         Database::STORED,
         command,
@@ -362,13 +362,13 @@ fn a_waiting_reader_begins_after_what_is_there() {
     )
     .unwrap();
     let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-    let wanted = crate::Wanted::of(&tokyo, Database::STORED, command, &args)
+    let wanted = crate::WaitCondition::of(&tokyo, Database::STORED, command, &args)
         .remove(0)
         .1;
 
-    assert!(!wanted.is_offered(&tokyo, b"x"));
+    assert!(!wanted.is_satisfied(&tokyo, b"x"));
     assert_eq!(pass(&mut paris, &mut tokyo), [Receipt::Applied]);
-    assert!(wanted.is_offered(&tokyo, b"x"));
+    assert!(wanted.is_satisfied(&tokyo, b"x"));
 
     let mut replies = Replies::default();
     crate::run(&mut tokyo, Database::STORED, command, &args, &mut replies);

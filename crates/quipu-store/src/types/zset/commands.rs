@@ -16,8 +16,8 @@ use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice,
-    float, is, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
-    text_of, write_entries,
+    float, format_double, is, keys_and_end, keys_before_timeout, optional_count, pop_count, reply,
+    seconds, write_entries,
 };
 use crate::store::class::SORTED_SET;
 use crate::store::{Store, races};
@@ -314,7 +314,8 @@ pub(crate) fn zrandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 }
 
 pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Members)?;
+    let scan =
+        Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Members)?;
     let set = store.part::<SortedSet>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
@@ -334,9 +335,12 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         }
     };
 
-    let found = found
-        .iter()
-        .flat_map(|(member, score)| [Cow::from(*member), text_of(*score).into_bytes().into()]);
+    let found = found.iter().flat_map(|(member, score)| {
+        [
+            Cow::from(*member),
+            format_double(*score).into_bytes().into(),
+        ]
+    });
     reply(out, (next.to_string(), found.collect::<Vec<_>>()))
 }
 

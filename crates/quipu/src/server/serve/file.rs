@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use quipu_server::{fits, split_args};
+use quipu_server::{glob_matches, split_args};
 
 use super::directives::canonical;
 use super::encoding;
@@ -164,8 +164,9 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
             return parents.iter().map(|parent| parent.join(part)).collect();
         }
 
-        let is_wanted =
-            |name: &[u8]| fits(glob, name) && name.starts_with(b".") == glob.starts_with(b".");
+        let is_wanted = |name: &[u8]| {
+            glob_matches(glob, name) && name.starts_with(b".") == glob.starts_with(b".")
+        };
         let mut paths = Vec::new();
         for parent in parents {
             let names = fs::read_dir(Path::new(".").join(&parent))

@@ -5,7 +5,7 @@ use serde_bytes::Bytes;
 use super::groups::{find_group, progress_with, raise_if_new_consumer, write_delivered};
 use super::{parse_id, parse_range_end};
 use crate::protocol::{
-    Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating,
+    Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating_usize,
 };
 use crate::store::Store;
 use crate::types::stream::Stream;
@@ -186,7 +186,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             only_ids = true;
             continue;
         }
-        count = saturating(options.value("count").ok_or(ErrorReply::SYNTAX)?).unwrap_or(0);
+        count = saturating_usize(options.value("count").ok_or(ErrorReply::SYNTAX)?).unwrap_or(0);
         if !(1..=MAX_COUNT).contains(&(count as u64)) {
             return Err("ERR COUNT must be > 0".into());
         }

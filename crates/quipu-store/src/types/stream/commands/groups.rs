@@ -12,7 +12,7 @@ use crate::database::key_at;
 use crate::format::STREAMS;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply,
-    saturating, unlimited,
+    saturating_usize, zero_as_unlimited,
 };
 use crate::store::Store;
 use crate::store::class::STREAM;
@@ -267,7 +267,7 @@ enum ReadKind {
 pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = ReadOptions::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
-    let max = unlimited(reading.count);
+    let max = zero_as_unlimited(reading.count);
 
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
@@ -405,13 +405,13 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         return summarize(find_group(store, key, name, "")?.1, out);
     }
 
-    let idle = options.value("idle").map_or(Ok(0), saturating)? as u64;
+    let idle = options.value("idle").map_or(Ok(0), saturating_usize)? as u64;
     let (first, last, count, consumer) = match options.0 {
         [first, last, count] => (first, last, count, None),
         [first, last, count, consumer] => (first, last, count, Some(*consumer)),
         _ => return Err(ErrorReply::SYNTAX),
     };
-    let count = saturating(count)?;
+    let count = saturating_usize(count)?;
     let first = parse_range_end(first, false)?;
     let last = parse_range_end(last, true)?;
 

@@ -2,7 +2,8 @@
 
 use super::groups::no_such_group;
 use crate::protocol::{
-    Args, ErrorReply, Output, Result, ToReply, integer, is, unlimited, write_fields, write_map,
+    Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
+    zero_as_unlimited,
 };
 use crate::store::Store;
 use crate::types::stream::groups::Group;
@@ -22,7 +23,7 @@ pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         [full] if is(full, "full") => describe_all(stream, DEFAULT_COUNT, out),
         [full, count, number] if is(full, "full") && is(count, "count") => {
             let max = usize::try_from(integer(number)?).unwrap_or(DEFAULT_COUNT);
-            describe_all(stream, unlimited(max), out);
+            describe_all(stream, zero_as_unlimited(max), out);
         }
         _ => return Err(ErrorReply::MISUSE),
     }

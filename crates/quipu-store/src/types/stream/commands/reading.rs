@@ -4,7 +4,7 @@ use super::{INVALID_ID, parse_id};
 use crate::database::key_at;
 use crate::protocol::{
     Args, ErrorReply, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply,
-    saturating, unlimited,
+    saturating_usize, zero_as_unlimited,
 };
 use crate::store::Store;
 use crate::types::StreamEntry;
@@ -14,7 +14,7 @@ use crate::types::stream::id::{Arrival, Id};
 /// Maximum number of entries for a blocked client that gave no `COUNT`.
 const MAX_ENTRIES: usize = 1000;
 
-/// A blocked `XREAD` is retried with each id rewritten to `ID\0NUMBER` (see `with_positions` in
+/// A blocked `XREAD` is retried with each id rewritten to `ID\0NUMBER` (see `pin_stream_positions` in
 /// `blocking.rs`). This is the separator. Clients do not send this form.
 pub(crate) const SEPARATOR: char = '\0';
 
@@ -54,7 +54,7 @@ impl<'a> ReadOptions<'a> {
                 milliseconds(time)?;
                 reading.block = Some(time);
             } else if let Some(count) = options.value("count") {
-                reading.count = saturating(count)?;
+                reading.count = saturating_usize(count)?;
             } else if let Some([group, consumer]) = options.values("group", 2) {
                 needs_group("GROUP")?;
                 reading.group = Some((group, consumer));
@@ -158,7 +158,7 @@ pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let max = if is_retry_of_blocked_read(args) && reading.count == 0 {
         MAX_ENTRIES
     } else {
-        unlimited(reading.count)
+        zero_as_unlimited(reading.count)
     };
 
     let mut found = Vec::new();

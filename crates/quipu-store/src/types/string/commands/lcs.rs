@@ -1,7 +1,7 @@
 //! `LCS`: the longest common subsequence of two strings.
 
 use crate::protocol::{
-    Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating, write_fields,
+    Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating_usize, write_fields,
 };
 use crate::store::Store;
 use crate::types::string::value::MAX_STRING_LEN;
@@ -30,7 +30,10 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             () if options.flag("len") => only_length = true,
             () if options.flag("idx") => with_matches = true,
             () if options.flag("withmatchlen") => with_lengths = true,
-            () => min_length = saturating(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?,
+            () => {
+                min_length =
+                    saturating_usize(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?
+            }
         }
     }
 

@@ -3,7 +3,9 @@
 mod area;
 
 use super::{store_scores, zadd};
-use crate::protocol::{Args, ErrorReply, Output, Result, ToReply, choice, float, is, saturating};
+use crate::protocol::{
+    Args, ErrorReply, Output, Result, ToReply, choice, float, is, saturating_usize,
+};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
 use area::{Point, Shape};
@@ -284,7 +286,7 @@ impl<'a, 'b> Search<'a, 'b> {
             () if is(option, "asc") => self.order = Some(false),
             () if is(option, "desc") => self.order = Some(true),
             () if is(option, "count") && !rest.is_empty() => {
-                let count = saturating(rest[0])?;
+                let count = saturating_usize(rest[0])?;
                 if count == 0 {
                     return Err("ERR COUNT must be > 0".into());
                 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{owned, store_scores};
 use crate::protocol::{
     Args, ErrorReply, OptionParser, Output, Result, at_least, choice, float, integer, reply,
-    unlimited, write_entries,
+    write_entries, zero_as_unlimited,
 };
 use crate::store::Store;
 use crate::types::set::commands::COLLECT_RATIO;
@@ -190,7 +190,7 @@ fn combine<'a>(
                     more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
                 Some((member, score))
             });
-            scores.extend(common.take(unlimited(options.limit)));
+            scores.extend(common.take(zero_as_unlimited(options.limit)));
         }
         Operation::Difference => {
             // Each key costs time in proportion to its own size at most.
