@@ -141,8 +141,8 @@ impl Host {
         call(&mut self.store, Database::STORED, line)
     }
 
-    pub(crate) fn decides(&self) -> bool {
-        self.homes.readiness.decides(&self.store, &self.replica)
+    pub(crate) fn can_decide(&self) -> bool {
+        self.homes.readiness.can_decide(&self.store, &self.replica)
     }
 
     pub(crate) fn add_member(&mut self, name: &str) {
@@ -233,7 +233,7 @@ impl Host {
     pub(crate) fn learn(&mut self, frames: impl IntoIterator<Item = Frame>) {
         frames
             .into_iter()
-            .for_each(|frame| self.cx().learn(frame.bytes).unwrap());
+            .for_each(|frame| self.cx().receive_frame(frame.bytes).unwrap());
     }
 }
 

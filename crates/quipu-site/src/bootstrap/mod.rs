@@ -26,7 +26,7 @@ use crate::settings::{ON_SHARED_LOG, Settings};
 const BETWEEN_ROUNDS: u64 = 1500;
 
 /// The time for which a hello from a cluster counts as a link, in milliseconds. A handshake times out sooner.
-const HANDSHAKE: u64 = 10_000;
+const HANDSHAKE_PAUSE: u64 = 10_000;
 
 /// A site's part in the bootstrap. All times are those of its monotonic clock.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub(crate) struct Bootstrap {
     /// bootstrap.
     sites: BTreeMap<String, Option<Answers>>,
     /// The checksum of the addresses, or 0 if there are none.
-    list: u32,
+    checksum: u32,
     /// The time until which a cluster may be linking to this site.
     paused_until: Option<MonotonicTime>,
 }
@@ -59,14 +59,14 @@ impl Bootstrap {
             .map(|peer| (peer.clone(), None))
             .collect();
         // A single other address may be a load balancer, which sometimes leads back to this site.
-        let is_template = sites.len() > 1 || sites.contains_key(&settings.address);
-        if !is_template || !is_empty || settings.address.starts_with(ON_SHARED_LOG) {
+        let may_include_self = sites.len() > 1 || sites.contains_key(&settings.address);
+        if !may_include_self || !is_empty || settings.address.starts_with(ON_SHARED_LOG) {
             return Self::default();
         }
 
         let addresses: Vec<&str> = sites.keys().map(String::as_str).collect();
         Self {
-            list: crc32fast::hash(addresses.join(",").as_bytes()).max(1),
+            checksum: crc32fast::hash(addresses.join(",").as_bytes()).max(1),
             sites,
             paused_until: None,
         }
@@ -75,7 +75,7 @@ impl Bootstrap {
     /// Records the hello of any site, even one that is not authenticated yet.
     pub(crate) fn on_hello(&mut self, theirs: &Hello, now: MonotonicTime) {
         if theirs.cluster != 0 {
-            self.paused_until = Some(now + HANDSHAKE);
+            self.paused_until = Some(now + HANDSHAKE_PAUSE);
         }
     }
 
@@ -99,7 +99,7 @@ impl Bootstrap {
         let first = answers
             .filter(|earlier| earlier.incarnation == incarnation)
             .map_or(now, |earlier| earlier.first);
-        *answers = (theirs.bootstrap == self.list).then_some(Answers {
+        *answers = (theirs.bootstrap == self.checksum).then_some(Answers {
             incarnation,
             first,
             asked,
@@ -131,9 +131,9 @@ impl Bootstrap {
     }
 
     /// Returns [`Hello::bootstrap`] for this site while it has neither a cluster nor a link.
-    pub(crate) const fn offer(&self) -> u32 {
+    pub(crate) const fn offered_checksum(&self) -> u32 {
         if self.paused_until.is_none() {
-            self.list
+            self.checksum
         } else {
             0
         }

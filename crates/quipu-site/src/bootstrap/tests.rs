@@ -2,7 +2,7 @@
 
 use quipu_crdt::ReplicaId;
 
-use super::{BETWEEN_ROUNDS, Bootstrap, HANDSHAKE};
+use super::{BETWEEN_ROUNDS, Bootstrap, HANDSHAKE_PAUSE};
 use crate::protocol::MonotonicTime;
 use crate::testing::{Host, store};
 use crate::{Hello, Input, Settings};
@@ -40,14 +40,14 @@ fn bootstraps(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
 }
 
 #[test]
-fn the_site_at_the_lowest_address_founds_after_two_rounds() {
+fn the_site_at_the_lowest_address_creates_the_cluster_after_two_rounds() {
     let answers = NAMES.map(|name| hello(name, &["c", "a", "b", "a"]));
     let mut first = new_site("a", &NAMES);
     assert!(!bootstraps(&mut first, &answers, &[0, BETWEEN_ROUNDS - 1]));
     assert!(bootstraps(&mut first, &answers, &[BETWEEN_ROUNDS]));
     assert!(first.cluster() != 0 && first.members().contains_key("a"));
     first.at(10_000).step(Input::Tick);
-    assert!(first.decides());
+    assert!(first.can_decide());
     assert_eq!(first.hello(0, Vec::new()).bootstrap, 0);
     assert!(!bootstraps(
         &mut new_site("b", &NAMES),
@@ -96,8 +96,8 @@ fn a_hello_from_a_cluster_pauses_the_bootstrap() {
     let now = site.now;
     site.on_hello(&Host::new("z").hello(0, Vec::new()), now);
     assert_eq!(site.hello(0, Vec::new()).bootstrap, 0);
-    assert!(!bootstraps(&mut site, &answers, &[0, HANDSHAKE - 1]));
-    assert!(bootstraps(&mut site, &answers, &[HANDSHAKE]));
+    assert!(!bootstraps(&mut site, &answers, &[0, HANDSHAKE_PAUSE - 1]));
+    assert!(bootstraps(&mut site, &answers, &[HANDSHAKE_PAUSE]));
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_single_address_must_be_the_announced_one() {
 }
 
 #[test]
-fn the_list_follows_what_earlier_releases_read() {
+fn the_peer_checksum_is_encoded_after_the_fields_of_earlier_releases() {
     let hello = hello("a", &NAMES);
     let bytes = hello.encode();
     assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
@@ -154,7 +154,7 @@ struct World {
     volumes: [u64; 3],
     processes: [Option<Process>; 3],
     dials: Vec<Dial>,
-    founded: u64,
+    clusters_created: u64,
     blank: Hello,
 }
 
@@ -167,7 +167,7 @@ impl World {
             volumes: [0; 3],
             processes: [None, None, None],
             dials: Vec::new(),
-            founded: 0,
+            clusters_created: 0,
             blank,
         }
     }
@@ -213,7 +213,7 @@ impl World {
         let Some(answer) = &dial.answer else {
             let (process, cluster) = (self.processes[dial.to].as_ref()?, self.volumes[dial.to]);
             let bootstrap = if cluster == 0 && process.snapshot.is_none() {
-                process.bootstrap.offer()
+                process.bootstrap.offered_checksum()
             } else {
                 0
             };
@@ -279,8 +279,8 @@ impl World {
                 "a second cluster with seed {}",
                 self.random.get_seed()
             );
-            self.founded += 1;
-            self.volumes[from] = self.founded;
+            self.clusters_created += 1;
+            self.volumes[from] = self.clusters_created;
         }
         let (to, arrives) = (self.random.usize(..3), self.now + self.random.u64(..=delay));
         self.dials.push(Dial {
@@ -317,19 +317,19 @@ fn every_order_of_starting_forms_one_cluster() {
         for pause in [0, 1, 10, 100] {
             let mut world = World::new(pause);
             for at in order {
-                assert_eq!(world.founded, 0);
+                assert_eq!(world.clusters_created, 0);
                 world.start(at);
                 (0..pause).for_each(|_| world.step(500));
             }
             world.converge();
-            assert_eq!(world.founded, 1);
+            assert_eq!(world.clusters_created, 1);
         }
     }
 }
 
 #[test]
-fn no_faults_found_a_cluster_while_another_one_exists() {
-    let mut refounded = 0;
+fn no_fault_creates_a_cluster_while_another_one_exists() {
+    let mut recreated = 0;
     for seed in 0..300 {
         let mut world = World::new(seed);
         for _ in 0..600 {
@@ -337,7 +337,7 @@ fn no_faults_found_a_cluster_while_another_one_exists() {
             world.step(seed % 4 * 700);
         }
         world.converge();
-        refounded += u32::from(world.founded > 1);
+        recreated += u32::from(world.clusters_created > 1);
     }
-    assert!(refounded > 20, "only {refounded} runs lost all volumes");
+    assert!(recreated > 20, "only {recreated} runs lost all volumes");
 }

@@ -73,18 +73,18 @@ struct Exchange {
 pub(crate) struct Due(i128);
 
 impl Clock {
-    /// Begins to check the host's clock. `members` is the number of other members, and `written` is the time of the
+    /// Begins to check the host's clock. `members` is the number of other members, and `last_write` is the time of the
     /// last write.
-    pub(crate) fn start(&mut self, now: Now, members: usize, written: WallTime, is_new: bool) {
+    pub(crate) fn start(&mut self, now: Now, members: usize, last_write: WallTime, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
-            _ if is_new || written > now.wall + MAX_CLOCK_SKEW => Trust::Suspect,
+            _ if is_new || last_write > now.wall + MAX_CLOCK_SKEW => Trust::Suspect,
             _ => Trust::Unconfirmed,
         };
 
         // After a quick restart, the WAL shows that the clock has not jumped.
         let is_verified = trust == Trust::Confirmed
-            || !is_new && written.0.abs_diff(now.wall.0) <= MAX_CLOCK_SKEW;
+            || !is_new && last_write.0.abs_diff(now.wall.0) <= MAX_CLOCK_SKEW;
         self.unverified = if is_verified { None } else { Some(now) };
         self.rule = Some(Vote::new(now, trust, members));
     }
@@ -159,7 +159,7 @@ impl Clock {
                 }),
             time: time(rule.offset(), sent),
             host: time(rule.host, sent),
-            has_jumped: rule.jumped.is_some(),
+            has_jumped: rule.jumped_at.is_some(),
             trust: rule.trust,
         })
     }
@@ -210,8 +210,8 @@ impl Clock {
             trust,
         };
         if let Some(earlier) = rule.peers.get(&name) {
-            voter.time = voter.time.within(earlier.time);
-            voter.host = voter.host.within(earlier.host);
+            voter.time = voter.time.intersect(earlier.time);
+            voter.host = voter.host.intersect(earlier.host);
         }
 
         rule.peers.insert(name, voter);
@@ -263,7 +263,9 @@ impl Clock {
         let wall = time(rule.offset(), rule.monotonic);
         let has_jumped = (rule.offset() - before).abs() > MAX_SKEW;
 
-        let error = rule.kept.map(|kept| rule.host - kept);
+        let error = rule
+            .override_offset
+            .map(|override_offset| rule.host - override_offset);
         let error = error
             .map(|lead| i64::try_from(lead).unwrap_or(if lead < 0 { i64::MIN } else { i64::MAX }));
         self.set_error(error);

@@ -56,9 +56,9 @@ pub(super) struct Vote {
     pub(super) host: i128,
     anchor: i128,
     /// The offset of the site's time, while the host clock is ignored.
-    pub(super) kept: Option<i128>,
+    pub(super) override_offset: Option<i128>,
     /// The monotonic clock at the host clock's latest jump, unless that was undone or accepted.
-    pub(super) jumped: Option<MonotonicTime>,
+    pub(super) jumped_at: Option<MonotonicTime>,
     pub(super) trust: Trust,
     /// The number of other members.
     pub(super) members: usize,
@@ -80,7 +80,7 @@ impl Span {
 
     /// Intersects this measurement with an earlier one. If they do not overlap, the clock has changed, and the
     /// earlier one is ignored.
-    pub(super) fn within(self, earlier: Self) -> Self {
+    pub(super) fn intersect(self, earlier: Self) -> Self {
         let both = Self {
             min: self.min.max(earlier.min),
             max: self.max.min(earlier.max),
@@ -124,9 +124,9 @@ impl Vote {
         let step = (self.host - before).abs();
         let sum = (self.host - self.anchor).abs();
         if step.max(sum) > MAX_SKEW {
-            self.kept
+            self.override_offset
                 .get_or_insert(if step > MAX_SKEW { before } else { self.anchor });
-            self.jumped = Some(now.monotonic);
+            self.jumped_at = Some(now.monotonic);
             self.anchor = self.host;
             return true;
         }
@@ -136,26 +136,26 @@ impl Vote {
     /// Decides whether to use the host clock, and which time to keep otherwise.
     pub(super) fn decide(&mut self) {
         // Hysteresis: without it, a clock near the limit would flap between used and ignored.
-        let limit = if self.kept.is_some() {
+        let limit = if self.override_offset.is_some() {
             MAX_SKEW / 2
         } else {
             MAX_SKEW
         };
 
-        let is_undone = self.jumped.is_some() && (self.host - self.offset()).abs() <= limit;
+        let is_undone = self.jumped_at.is_some() && (self.host - self.offset()).abs() <= limit;
         if is_undone || self.is_corrected(limit) {
-            self.jumped = None;
-            self.kept = None;
+            self.jumped_at = None;
+            self.override_offset = None;
         }
 
         let winner = self.winner(limit);
-        if self.jumped.is_none() && winner.distance(Span::exact(self.host)) <= limit {
-            self.kept = None;
+        if self.jumped_at.is_none() && winner.distance(Span::exact(self.host)) <= limit {
+            self.override_offset = None;
         } else if self
-            .kept
-            .is_none_or(|kept| winner.distance(Span::exact(kept)) > MAX_DRIFT)
+            .override_offset
+            .is_none_or(|override_offset| winner.distance(Span::exact(override_offset)) > MAX_DRIFT)
         {
-            self.kept = Some(winner.min);
+            self.override_offset = Some(winner.min);
         }
 
         if self.peers.values().any(|peer| !self.differs(peer.time)) {
@@ -166,7 +166,7 @@ impl Vote {
     /// Returns the offset of the site's time.
     #[inline]
     pub(super) fn offset(&self) -> i128 {
-        self.kept.unwrap_or(self.host)
+        self.override_offset.unwrap_or(self.host)
     }
 
     /// Returns true if a clock certainly differs too much from the site's time.
@@ -176,12 +176,12 @@ impl Vote {
 
     /// Returns true if the host clock has jumped to the right time.
     fn is_corrected(&self, limit: i128) -> bool {
-        let Some(jumped) = self.jumped else {
+        let Some(jumped_at) = self.jumped_at else {
             return false;
         };
         let agrees =
             |peer: &Voter| (peer.host.max - self.host).max(self.host - peer.host.min) <= limit;
-        let has_lasted = self.monotonic.since(jumped) >= JUMP_TIMEOUT;
+        let has_lasted = self.monotonic.since(jumped_at) >= JUMP_TIMEOUT;
         self.peers.len() + 1 >= self.majority()
             && self.peers.values().all(agrees)
             && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
@@ -192,8 +192,8 @@ impl Vote {
         let me = Voter {
             time: Span::exact(self.offset()),
             host: Span::exact(self.host),
-            has_jumped: self.jumped.is_some(),
-            is_wrong: self.kept.is_some(),
+            has_jumped: self.jumped_at.is_some(),
+            is_wrong: self.override_offset.is_some(),
             trust: self.trust,
         };
         let voters = || std::iter::once(&me).chain(self.peers.values());

@@ -264,7 +264,7 @@ fn a_site_that_restarts_waits_for_another_clock() {
         cluster.pass(1000);
         cluster.restart(0, lead);
         cluster.pass(1000);
-        assert!(cluster.hosts[0].site.is_clock_unverified() && !cluster.hosts[0].site.decides());
+        assert!(cluster.hosts[0].site.is_clock_unverified() && !cluster.hosts[0].site.can_decide());
         cluster.link(0).pass(1000).expect(0, &[0]);
         assert!(matches!(cluster.call(0, "TTL k"), Reply::Integer(96..=98)));
     }
@@ -366,7 +366,7 @@ fn a_jump_of_both_clocks_stops_the_time_until_a_reading_arrives() {
 }
 
 #[test]
-fn a_pause_or_a_slow_link_is_no_wrong_clock() {
+fn a_pause_or_a_slow_link_is_not_mistaken_for_a_wrong_clock() {
     for format in [FORMAT, OLDEST] {
         let mut cluster = Cluster::default();
         (0..2).for_each(|at| cluster.join(0, if at == 0 { format } else { FORMAT }));

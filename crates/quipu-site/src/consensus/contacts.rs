@@ -99,13 +99,15 @@ impl Contacts {
 
     /// Returns true if messages have passed in both directions within the timeout.
     pub(super) fn is_connected(&self, voter: &Voter, now: u64) -> bool {
-        self.of(voter)
+        self.contact_of(voter)
             .is_some_and(|contact| self.is_recent(contact.connected_at, now))
     }
 
     /// Returns the time since messages last passed in both directions, or since this site's start.
     pub(super) fn absence(&self, voter: &Voter, now: u64) -> u64 {
-        let connected_at = self.of(voter).and_then(|contact| contact.connected_at);
+        let connected_at = self
+            .contact_of(voter)
+            .and_then(|contact| contact.connected_at);
         now - connected_at.unwrap_or(0)
     }
 
@@ -148,10 +150,10 @@ impl Contacts {
     }
 
     fn latest_of(&self, voter: &Voter) -> Option<&RaftHeartbeat> {
-        self.of(voter)?.latest.as_ref()
+        self.contact_of(voter)?.latest.as_ref()
     }
 
-    fn of(&self, voter: &Voter) -> Option<&Contact> {
+    fn contact_of(&self, voter: &Voter) -> Option<&Contact> {
         let contact = self.sites.get(&voter.name)?;
         // A site restored from a backup has a new directory id. It may have forgotten votes and entries, so it does
         // not count as this voter.

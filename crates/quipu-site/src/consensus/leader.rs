@@ -151,7 +151,7 @@ impl Raft {
             .position_before(self.timeouts(IN_SYNC_WITHIN), now);
         let is_in_sync =
             |site: &RaftHeartbeat| site.applied.term == self.term() && site.applied >= recent;
-        let is_fit = |site: &&RaftHeartbeat| {
+        let is_eligible = |site: &&RaftHeartbeat| {
             let is_ready =
                 self.is_member(&site.sender) && (site.sender.is_witness || is_in_sync(site));
             is_ready && site.may_vote && !site.is_loading
@@ -159,7 +159,7 @@ impl Raft {
         let mut spares: Vec<Voter> = self
             .contacts
             .reachable(now)
-            .filter(is_fit)
+            .filter(is_eligible)
             .map(|site| site.sender)
             .collect();
         spares.retain(|spare| !self.voters().contains(spare));
@@ -217,7 +217,7 @@ impl Raft {
     /// Steps down if this site can no longer lead. Otherwise probes the followers, and informs the witness.
     pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
         let now = self.uptime.now();
-        let kept = self.timeouts(IN_SYNC_WITHIN);
+        let history_age = self.timeouts(IN_SYNC_WITHIN);
         let is_connected = self.is_connected_to_majority();
         let RaftRole::Leader(leadership) = &mut self.role else {
             return;
@@ -237,7 +237,7 @@ impl Raft {
         while leadership
             .history
             .get(1)
-            .is_some_and(|(time, _)| now - time >= kept)
+            .is_some_and(|(time, _)| now - time >= history_age)
         {
             leadership.history.pop_front();
         }

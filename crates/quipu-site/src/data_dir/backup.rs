@@ -3,7 +3,7 @@
 use std::io;
 
 use super::manifest::{Manifest, file_name};
-use super::{File, Files, PART, identity, read_name, replace, write_name};
+use super::{File, Files, READ_SIZE, identity, read_name, replace, write_name};
 
 /// Maximum number of attempts. An attempt fails if the running site replaces a file during the copy.
 const ATTEMPTS: usize = 10;
@@ -28,16 +28,19 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
     let name = read_name(from)
         .map_err(io::Error::other)?
         .ok_or(io::ErrorKind::NotFound)?;
-    let must = Manifest::read(from)?;
-    let mut found = Manifest::found(from)?;
+    let expected = Manifest::read(from)?;
+    let mut found = Manifest::from_files(from)?;
     // The site may have begun a new WAL segment since it wrote the manifest.
-    found
-        .segments
-        .retain(|segment| must.segments.first().is_none_or(|first| segment >= first));
+    found.segments.retain(|segment| {
+        expected
+            .segments
+            .first()
+            .is_none_or(|first| segment >= first)
+    });
     let manifest = Manifest {
         snapshot: found.snapshot,
         segments: found.segments,
-        ..must
+        ..expected
     };
 
     let mut size = 0;
@@ -53,7 +56,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         let source = from.open(&name)?;
         let target = to.create(&name)?;
         let begin = size;
-        let mut part = vec![0; 16 * PART];
+        let mut part = vec![0; 16 * READ_SIZE];
         while let read @ 1.. = source.read(size - begin, &mut part)? {
             target.append(&part[..read])?;
             size += read as u64;

@@ -63,7 +63,7 @@ impl<F: Files> DataDirWriter<F> {
             append_record(&mut record, part);
             *size += record.len() as u64;
             if let Err(error) = append_rope(file, &record, 0) {
-                self.give_up(error);
+                self.abort_snapshot(error);
             }
         }
     }
@@ -80,7 +80,7 @@ impl<F: Files> DataDirWriter<F> {
             .sync()
             .and_then(|()| self.files.rename(UNFINISHED, &name));
         if let Err(error) = renamed.and_then(|()| self.files.sync()) {
-            self.give_up(error);
+            self.abort_snapshot(error);
             return None;
         }
 
@@ -94,7 +94,7 @@ impl<F: Files> DataDirWriter<F> {
         self.error.take()
     }
 
-    fn give_up(&mut self, error: io::Error) {
+    fn abort_snapshot(&mut self, error: io::Error) {
         self.snapshot = None;
         self.error = Some(error);
         // The next snapshot replaces it.
@@ -114,11 +114,11 @@ impl<F: Files> DataDirWriter<F> {
         let written = manifest.write(&self.files);
 
         let mut replaced = self.files.list()?;
-        let has_list = replaced.iter().any(|name| name == Manifest::NAME);
+        let has_manifest_file = replaced.iter().any(|name| name == Manifest::NAME);
         replaced.retain(|name| {
             manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED
         });
-        if written.is_err() && has_list && !replaced.is_empty() {
+        if written.is_err() && has_manifest_file && !replaced.is_empty() {
             // Old files must be deleted even on a full disk, but the old manifest would then report them as missing.
             // So set it aside.
             let renamed = self.files.rename(Manifest::NAME, Manifest::OUTDATED);

@@ -29,40 +29,40 @@ struct Identity {
 /// `new`, and is [marked as behind](mark_behind). With `has_moved`, it takes over the ids of the directories from
 /// which it was copied, because those are retired.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {
-    let (mut known, is_same) = match files.open(NAME) {
+    let (mut identity, is_original) = match files.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => (Identity::default(), true),
         file => read(&file?)?,
     };
 
-    if !is_same {
-        known.former.append(&mut known.own);
+    if !is_original {
+        identity.former.append(&mut identity.own);
     }
     if has_moved {
-        known.own.append(&mut known.former);
+        identity.own.append(&mut identity.former);
     }
-    let has_number = !known.own.is_empty();
-    if !has_number {
+    let has_id = !identity.own.is_empty();
+    if !has_id {
         mark_behind(files, true)?;
-        known.own.push(new);
+        identity.own.push(new);
     }
 
     // Each start writes a new file, so that an older file restored from a backup is recognized.
-    match write(files, &known) {
-        Err(error) if !(has_number && is_same) => Err(error),
-        _ => Ok(known.own),
+    match write(files, &identity) {
+        Err(error) if !(has_id && is_original) => Err(error),
+        _ => Ok(identity.own),
     }
 }
 
 /// Puts the id `new` in front of the [ids](identify) of a directory that has lost synced records, and marks the
 /// directory as behind. A voter is identified by its first id, and this site may have forgotten votes and entries.
 pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {
-    let (mut known, _) = read(&files.open(NAME)?)?;
+    let (mut identity, _) = read(&files.open(NAME)?)?;
     mark_behind(files, true)?;
-    if !known.own.contains(&new) {
-        known.own.insert(0, new);
+    if !identity.own.contains(&new) {
+        identity.own.insert(0, new);
     }
-    write(files, &known)?;
-    Ok(known.own)
+    write(files, &identity)?;
+    Ok(identity.own)
 }
 
 /// Returns the bytes of the id file for a backup. They omit the mark, which would match again if the backup were
@@ -92,7 +92,7 @@ pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
 fn read(file: &impl File) -> io::Result<(Identity, bool)> {
     let text = String::from_utf8_lossy(&read_all(file)?).into_owned();
     let mut lines = text.lines();
-    let is_same = lines.next() == Some(&file.mark()?.to_string());
+    let is_original = lines.next() == Some(&file.mark()?.to_string());
 
     let mut numbers = || {
         lines
@@ -104,7 +104,7 @@ fn read(file: &impl File) -> io::Result<(Identity, bool)> {
     };
     let own = numbers();
     let former = numbers();
-    Ok((Identity { own, former }, is_same))
+    Ok((Identity { own, former }, is_original))
 }
 
 fn write(files: &impl Files, identity: &Identity) -> io::Result<()> {

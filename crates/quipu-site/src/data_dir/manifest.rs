@@ -98,7 +98,7 @@ impl Manifest {
     }
 
     /// Returns a manifest of the files that exist. Its other fields have their defaults.
-    pub(super) fn found(files: &impl Files) -> io::Result<Self> {
+    pub(super) fn from_files(files: &impl Files) -> io::Result<Self> {
         let names = files.list()?;
         let of = |kind: &str| {
             let mut positions: Vec<u64> = names

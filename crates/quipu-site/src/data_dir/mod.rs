@@ -105,7 +105,7 @@ fn read_from(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
     let mut length = 0;
     loop {
         // Zeros beyond the end of the file would take memory too.
-        bytes.resize(length + PART.max(length / 16), 0);
+        bytes.resize(length + READ_SIZE.max(length / 16), 0);
         let read = file.read(at + length as u64, &mut bytes[length..])?;
         if read == 0 {
             bytes.truncate(length);
@@ -121,7 +121,7 @@ fn append_rope(file: &impl File, rope: &Rope, offset: usize) -> io::Result<()> {
 }
 
 /// Minimum number of bytes that are read at a time.
-const PART: usize = 64 << 10;
+const READ_SIZE: usize = 64 << 10;
 
 /// Writes a small file. A power cut leaves the old content or the new one.
 fn replace(files: &impl Files, name: &str, content: &[u8]) -> io::Result<()> {

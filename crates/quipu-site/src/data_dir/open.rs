@@ -7,7 +7,7 @@ use quipu_store::{FrameError, Rope, SharedBytes, Store};
 
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, parse_header, records, rest};
-use super::{File, Files, PART, Tail, distance, read_all, read_from, replace};
+use super::{File, Files, READ_SIZE, Tail, distance, read_all, read_from, replace};
 use crate::protocol::WalOffset;
 use crate::site::Opened;
 
@@ -55,16 +55,16 @@ impl std::error::Error for OpenError {}
 /// Opens a possibly empty directory. The store writes as `me`, with the conditions of [`Store::new`].
 pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
-    let must = Manifest::read(files).map_err(failed)?;
-    let mut found = Manifest::found(files).map_err(failed)?;
-    if let Some(name) = must.missing_in(&found, files).map_err(failed)? {
+    let expected = Manifest::read(files).map_err(failed)?;
+    let mut found = Manifest::from_files(files).map_err(failed)?;
+    if let Some(name) = expected.missing_in(&found, files).map_err(failed)? {
         return Err(OpenError::Missing(name));
     }
 
     // A power cut can bring back files that were deleted.
     found
         .segments
-        .retain(|base| must.segments.first().is_none_or(|first| base >= first));
+        .retain(|base| expected.segments.first().is_none_or(|first| base >= first));
     let last_snapshot = found.snapshot.unwrap_or(0);
     let store = match found.snapshot {
         None => Store::new(me, seed),
@@ -80,7 +80,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         last_snapshot: WalOffset(last_snapshot),
         ..Opened::from(store)
     };
-    let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
+    let lacks_snapshot = expected.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found {
         content,
         tail,
@@ -89,7 +89,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         notes: Vec::new(),
     };
 
-    found.replay_wal(files, must.synced.max(last_snapshot))?;
+    found.replay_wal(files, expected.synced.max(last_snapshot))?;
     Ok(found)
 }
 
@@ -252,12 +252,12 @@ fn load_snapshot(
 
 /// Reads the bytes from a position on: several short records, or one long one. The last can be incomplete.
 fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
-    let mut bytes = vec![0; PART];
+    let mut bytes = vec![0; READ_SIZE];
     let read = fill(file, at, &mut bytes)?;
     bytes.truncate(read);
     let is_long = bytes
         .first_chunk()
-        .is_some_and(|length| u32::from_le_bytes(*length) as usize > PART - HEAD);
+        .is_some_and(|length| u32::from_le_bytes(*length) as usize > READ_SIZE - HEAD);
     if is_long {
         read_record(file, at)
     } else {
@@ -293,10 +293,10 @@ pub fn skim_record(file: &impl File, at: u64) -> io::Result<SkimmedRecord> {
     };
 
     let mut content = Vec::new();
-    let mut part = vec![0; PART];
+    let mut part = vec![0; READ_SIZE];
     let mut checksum = crc32fast::Hasher::new();
-    for from in (0..length).step_by(PART) {
-        let part = &mut part[..PART.min(length - from)];
+    for from in (0..length).step_by(READ_SIZE) {
+        let part = &mut part[..READ_SIZE.min(length - from)];
         if fill(file, at + (HEAD + from) as u64, part)? < part.len() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -329,13 +329,13 @@ fn read_content(file: &impl File, at: u64, mut bytes: Vec<u8>) -> io::Result<Rop
     };
 
     // Memory is allocated for what is there, not for a length that may be corrupt.
-    if left > PART && file.read(at + (HEAD + left - 1) as u64, &mut [0])? == 1 {
+    if left > READ_SIZE && file.read(at + (HEAD + left - 1) as u64, &mut [0])? == 1 {
         bytes.reserve_exact(left);
     }
 
     while left > 0 {
         let begin = bytes.len();
-        bytes.resize(begin + left.min(PART), 0);
+        bytes.resize(begin + left.min(READ_SIZE), 0);
         let read = fill(file, at + begin as u64, &mut bytes[begin..])?;
         bytes.truncate(begin + read);
         left = if read == 0 { 0 } else { left - read };
@@ -365,7 +365,7 @@ pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
         name => name.map_err(failed)?,
     };
 
-    let found = Manifest::found(files).map_err(failed)?;
+    let found = Manifest::from_files(files).map_err(failed)?;
     if name.is_empty() && found != Manifest::default() {
         return Err(OpenError::Missing("site".to_owned()));
     }

@@ -6,7 +6,7 @@ use quipu_store::Rope;
 pub const HEAD: usize = 8;
 
 /// The budget of the search for a valid record, as a multiple of the number of bytes searched.
-const HASHED: usize = 64;
+const HASH_BUDGET: usize = 64;
 
 /// The end of a file after its last valid record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub fn append_record(records: &mut Rope, bytes: &Rope) {
 pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
     let mut records = Vec::new();
     let mut at = 0;
-    while let Some(record) = first(&bytes[at..]) {
+    while let Some(record) = first_record(&bytes[at..]) {
         records.push(record);
         at += HEAD + record.len();
     }
@@ -52,7 +52,7 @@ pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
 pub fn rest(bytes: &[u8]) -> Rest {
     // Most offsets are ruled out cheaply, because the length there would reach beyond the end. The budget protects
     // against values crafted to look like many record headers.
-    let mut limit = HASHED * bytes.len();
+    let mut limit = HASH_BUDGET * bytes.len();
     for at in 1..bytes.len() {
         let Some((record, sum)) = candidate(&bytes[at..]) else {
             continue;
@@ -74,7 +74,7 @@ pub fn rest(bytes: &[u8]) -> Rest {
 }
 
 /// Returns the content of the record at the beginning of the bytes, if it is valid.
-pub(super) fn first(bytes: &[u8]) -> Option<&[u8]> {
+pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
     let (record, sum) = candidate(bytes)?;
     (crc32fast::hash(record) == sum).then_some(record)
 }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_before_a_valid_record_is_no_incomplete_write() {
+    fn corruption_before_a_valid_record_is_not_a_torn_write() {
         let mut bytes = [record(b"one"), record(b"two")].concat();
         assert_eq!(rest(&bytes[bytes.len()..]), Rest::Nothing);
         assert_eq!(

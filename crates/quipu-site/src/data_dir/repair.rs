@@ -9,7 +9,7 @@ use quipu_store::{Cursor, FORMAT, RESERVED, Receipt, Store, keys_of};
 
 use super::manifest::{Manifest, file_name};
 
-use super::record::{HEAD, first, records};
+use super::record::{HEAD, first_record, records};
 use super::{
     DataDirWriter, File, Files, OpenError, distance, read_all, read_name, read_record, write_name,
 };
@@ -54,45 +54,45 @@ pub fn repair<F: Files>(
     mut progress: impl FnMut(&str),
 ) -> Result<Repaired, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
-    let known = if name.is_some() {
+    let stored_name = if name.is_some() {
         None
     } else {
         read_name(from)?
     };
     let name = name
         .map(str::to_owned)
-        .or(known)
+        .or(stored_name)
         .ok_or_else(|| OpenError::Missing("site".to_owned()))?;
 
-    let found = Manifest::found(from).map_err(failed)?;
-    let must = Manifest::read(from).unwrap_or_default();
+    let found = Manifest::from_files(from).map_err(failed)?;
+    let expected = Manifest::read(from).unwrap_or_default();
     let mut repair = Repair {
         from,
         to,
         found: &found,
-        must: &must,
-        done: Repaired::default(),
+        expected: &expected,
+        report: Repaired::default(),
     };
-    repair.done.lacks_manifest = must == Manifest::default();
+    repair.report.lacks_manifest = expected == Manifest::default();
     repair
-        .done
+        .report
         .lost
-        .extend(must.missing_segments(&found).map(|file| Lost {
+        .extend(expected.missing_segments(&found).map(|file| Lost {
             file,
             from: 0,
             until: 0,
         }));
     let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
-    repair.done.lacks_snapshot =
-        must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
+    repair.report.lacks_snapshot =
+        expected.lacks_snapshot || expected.snapshot > found.snapshot || begins_late;
 
     match alone {
         None => repair.salvage(&mut progress).map_err(failed)?,
-        Some(me) => repair.go_on_alone(me, &mut progress).map_err(failed)?,
+        Some(me) => repair.recover_alone(me, &mut progress).map_err(failed)?,
     }
 
     write_name(to, &name).map_err(failed)?;
-    Ok(repair.done)
+    Ok(repair.report)
 }
 
 struct Repair<'a, F> {
@@ -101,8 +101,8 @@ struct Repair<'a, F> {
     /// The files that are there.
     found: &'a Manifest,
     /// The files that must be there.
-    must: &'a Manifest,
-    done: Repaired,
+    expected: &'a Manifest,
+    report: Repaired,
 }
 
 impl<F: Files> Repair<'_, F> {
@@ -120,7 +120,7 @@ impl<F: Files> Repair<'_, F> {
             if is_whole {
                 snapshot = Some(position);
             } else {
-                self.done.lacks_snapshot = true;
+                self.report.lacks_snapshot = true;
             }
         }
 
@@ -150,7 +150,7 @@ impl<F: Files> Repair<'_, F> {
         {
             return Err(io::Error::other("the snapshot cannot be written"));
         }
-        if self.done.lacks_snapshot {
+        if self.report.lacks_snapshot {
             dir_writer.lose_snapshot();
         }
         to.sync()?;
@@ -158,7 +158,7 @@ impl<F: Files> Repair<'_, F> {
     }
 
     /// Applies all valid records, and skips what is lost.
-    fn go_on_alone(&mut self, me: ReplicaId, progress: &mut impl FnMut(&str)) -> io::Result<()> {
+    fn recover_alone(&mut self, me: ReplicaId, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let Self { to, found, .. } = *self;
         let seed = me.incarnation;
         let mut store = None;
@@ -168,7 +168,7 @@ impl<F: Files> Repair<'_, F> {
                 None => store = Store::restore(me, seed, part).ok(),
                 Some(store) => _ = store.add_chunk(part),
             })?;
-            self.done.lacks_snapshot |= !is_whole;
+            self.report.lacks_snapshot |= !is_whole;
         }
 
         let mut store = store.unwrap_or_else(|| Store::new(me, seed));
@@ -176,12 +176,12 @@ impl<F: Files> Repair<'_, F> {
         for (index, base) in found.segments.iter().enumerate() {
             progress(&file_name("log", *base));
             let segment = self.read_wal(index)?;
-            self.done.keys.extend(segment.lost_keys);
+            self.report.keys.extend(segment.lost_keys);
             lacks_flush |= segment.lacks_flush;
             for (_, frame) in segment.records {
                 match store.receive(&frame) {
                     Ok(Receipt::Early) => {
-                        self.done.keys.extend(keys_of(&frame).0);
+                        self.report.keys.extend(keys_of(&frame).0);
                         // The frame was valid when it was written.
                         let _ = store.receive_after_loss(&frame);
                     }
@@ -193,9 +193,9 @@ impl<F: Files> Repair<'_, F> {
         }
 
         if lacks_flush {
-            self.done.keys.extend(store.names());
+            self.report.keys.extend(store.names());
         }
-        self.done.keys.remove(RESERVED);
+        self.report.keys.remove(RESERVED);
 
         let settings = Settings {
             cluster: NonZeroU64::new(seed),
@@ -218,13 +218,13 @@ impl<F: Files> Repair<'_, F> {
             let next = at + bytes.len() as u64;
             match records(&bytes).0[..] {
                 [part] => {
-                    self.done.records += 1;
+                    self.report.records += 1;
                     take(part);
                 }
                 _ if bytes.is_empty() => return Ok(is_whole && at > 0),
                 _ => {
                     is_whole = false;
-                    self.done.lost.push(Lost {
+                    self.report.lost.push(Lost {
                         file: name.clone(),
                         from: at,
                         until: next,
@@ -240,7 +240,11 @@ impl<F: Files> Repair<'_, F> {
         let base = self.found.segments[index];
         let name = file_name("log", base);
         let mut bytes = read_all(&self.from.open(&name)?)?;
-        let listed = self.must.segments.iter().find(|segment| **segment > base);
+        let listed = self
+            .expected
+            .segments
+            .iter()
+            .find(|segment| **segment > base);
         let next = self.found.segments.get(index + 1).or(listed).copied();
         bytes.truncate(next.map_or(bytes.len(), |next| distance(base, next)));
         let lost = |from: usize, until: usize| Lost {
@@ -252,8 +256,8 @@ impl<F: Files> Repair<'_, F> {
         let mut salvaged = Salvaged::default();
         let mut at = 0;
         while at < bytes.len() {
-            if let Some(record) = first(&bytes[at..]) {
-                self.done.records += 1;
+            if let Some(record) = first_record(&bytes[at..]) {
+                self.report.records += 1;
                 salvaged.records.push((at as u64, record.to_vec()));
                 at += HEAD + record.len();
             } else {
@@ -261,15 +265,15 @@ impl<F: Files> Repair<'_, F> {
                 let (keys, has_flush) = keys_of(bytes.get(at + HEAD..valid).unwrap_or_default());
                 salvaged.lost_keys.extend(keys);
                 salvaged.lacks_flush |= has_flush;
-                self.done.lost.push(lost(at, valid));
+                self.report.lost.push(lost(at, valid));
                 at = valid;
             }
         }
 
         // The newest file has at least what was synced.
-        let min_length = distance(base, next.unwrap_or(self.must.synced).max(base));
+        let min_length = distance(base, next.unwrap_or(self.expected.synced).max(base));
         if at < min_length {
-            self.done.lost.push(lost(at, min_length));
+            self.report.lost.push(lost(at, min_length));
         }
         Ok(salvaged)
     }
@@ -318,7 +322,7 @@ fn next_record(bytes: &[u8], corrupt: usize) -> usize {
         matches!(
             bytes.get(at + HEAD..at + HEAD + 2),
             Some([4..=FORMAT, 1..=16])
-        ) && first(&bytes[*at..]).is_some()
+        ) && first_record(&bytes[*at..]).is_some()
     };
     (corrupt + 1..bytes.len())
         .find(is_valid)

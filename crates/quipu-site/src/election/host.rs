@@ -16,7 +16,7 @@ pub(super) struct HostState {
     /// The offset up to which Raft needs the WAL on disk.
     pub(super) needs_synced: WalOffset,
     /// The sites whose links should be woken to send at once.
-    pub(super) woken: BTreeSet<NodeName>,
+    pub(super) links_to_wake: BTreeSet<NodeName>,
     /// True while the WAL cannot be written, or its fsync hangs.
     pub(super) is_unwritable: bool,
     /// The handover from a fixed home that the leader cannot confirm yet, with the first measurement of its clock
@@ -82,7 +82,7 @@ impl RaftHost for Host<'_, '_> {
     }
 
     fn wake(&mut self, to: NodeName) {
-        self.state.woken.insert(to);
+        self.state.links_to_wake.insert(to);
     }
 }
 

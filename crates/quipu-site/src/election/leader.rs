@@ -28,7 +28,7 @@ pub(super) struct Leader {
     /// The effects of the tasks that have run, with the position of their entry.
     effects: Vec<(Position, Vec<Effect>)>,
     /// The monotonic clock at the latest proposal.
-    proposed: MonotonicTime,
+    last_proposal: MonotonicTime,
     /// The site that an operator wants as the leader, after the entry at this position.
     successor: Option<(NodeName, Position)>,
     /// The entry after whose commit the group's clock jumps forward to this site's clock. No task runs until then.
@@ -54,7 +54,7 @@ impl Leader {
             homes: Homes::for_draft(),
             sessions: Sessions::default(),
             effects: Vec::new(),
-            proposed: MonotonicTime::ZERO,
+            last_proposal: MonotonicTime::ZERO,
             successor: None,
             catching_up: None,
             next_catch_up: MonotonicTime::ZERO,
@@ -109,7 +109,7 @@ impl Leader {
         if arrival == Arrival::First {
             self.homes.unlink(site, &mut self.draft);
         }
-        if arrival == Arrival::Stray || envelope.content.is_empty() {
+        if arrival == Arrival::OutOfSequence || envelope.content.is_empty() {
             return Ok(arrival);
         }
 
@@ -156,7 +156,7 @@ impl Leader {
         let mut effects = Vec::new();
         self.enter(host.cx);
         if let Err(handover) = self.confirm_moves(peers, host) {
-            self.leave(None, raft, host);
+            self.leave_and_propose(None, raft, host);
             // Voters remember the smallest lag of each term. If the lag grew within a term, locks would expire early.
             if handover.lag > self.draft.lag() {
                 raft.renew_term(handover.lag, host);
@@ -183,10 +183,10 @@ impl Leader {
         };
         self.homes.serve(peers, cx);
         // Results reach the sites with the commit.
-        while self.homes.take_answered().is_some() {}
+        while self.homes.take_site_with_results().is_some() {}
 
         let successor = self.draft.homes.take_successor();
-        self.leave(None, raft, host);
+        self.leave_and_propose(None, raft, host);
         if !effects.is_empty() {
             self.effects.push((raft.last_position(), effects));
         }
@@ -253,11 +253,11 @@ impl Leader {
         self.enter(host.cx);
         draft::trim(&mut self.draft, host.cx.store, now.monotonic.0);
         self.suspend_without_quorum(host.cx);
-        self.leave(None, raft, host);
+        self.leave_and_propose(None, raft, host);
 
         if let Some(voters) = raft.next_voters() {
             self.propose_empty(Some(voters), raft, host);
-        } else if now.monotonic >= self.proposed + REPORT_INTERVAL
+        } else if now.monotonic >= self.last_proposal + REPORT_INTERVAL
             && raft.unapplied().len() == 0
             && RaftGroupReport::is_awaited(host.cx.store)
         {
@@ -275,10 +275,10 @@ impl Leader {
     /// between would end early.
     fn catch_up(&mut self, raft: &mut Raft, host: &mut Host<'_, '_>) {
         self.enter(host.cx);
-        let is_prolonged = draft::extend_locks(&mut self.draft, host.cx.store);
-        self.leave(None, raft, host);
+        let is_extended = draft::extend_locks(&mut self.draft, host.cx.store);
+        self.leave_and_propose(None, raft, host);
 
-        if !is_prolonged {
+        if !is_extended {
             self.next_catch_up = host.cx.now.monotonic + CATCH_UP_INTERVAL;
         } else if raft.unapplied().len() == 0 {
             self.end_lag(raft);
@@ -340,10 +340,10 @@ impl Leader {
     ) {
         self.enter(host.cx);
         continue_raft_group(&mut self.draft, self.term, voters.clone());
-        self.leave(voters, raft, host);
+        self.leave_and_propose(voters, raft, host);
     }
 
-    /// Brings the draft up to date. Each use of the draft lies between this and [`Self::leave`].
+    /// Brings the draft up to date. Each use of the draft lies between this and [`Self::leave_and_propose`].
     fn enter(&mut self, cx: &mut Cx<'_>) {
         draft::enter(&mut self.draft, cx.store);
         self.advance_clock(cx.now);
@@ -365,7 +365,12 @@ impl Leader {
     }
 
     /// Proposes the new frames of the draft. The last one has new `voters`, if there are any.
-    fn leave(&mut self, mut voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
+    fn leave_and_propose(
+        &mut self,
+        mut voters: Option<Vec<Voter>>,
+        raft: &mut Raft,
+        host: &mut Host<'_, '_>,
+    ) {
         self.draft.take_frames().for_each(drop);
         draft::leave(&mut self.draft, host.cx.store);
 
@@ -373,9 +378,9 @@ impl Leader {
         // underestimate the lag, and the next leader would expire locks early.
         let time = WallTime(self.draft.now()).min(self.running_time(host.cx.now));
 
-        let proposed = raft.last_position().index;
+        let last_index = raft.last_position().index;
         let mut frames = draft::open_frames(&self.draft)
-            .filter(|frame| frame.last > proposed)
+            .filter(|frame| frame.last > last_index)
             .peekable();
         while let Some(frame) = frames.next() {
             let entry = RaftEntry {
@@ -391,7 +396,7 @@ impl Leader {
             if !raft.propose(entry, host) {
                 return;
             }
-            self.proposed = host.cx.now.monotonic;
+            self.last_proposal = host.cx.now.monotonic;
         }
     }
 }

@@ -187,7 +187,7 @@ impl Election {
     }
 
     /// Returns true if a site, or the shared log for `None`, should get committed entries from this site at once.
-    pub(crate) fn feeds(&self, site: Option<NodeName>) -> bool {
+    pub(crate) fn sends_committed_to(&self, site: Option<NodeName>) -> bool {
         self.active().is_some_and(|Joined { raft, .. }| match site {
             None => raft.is_leader(),
             Some(site) if raft.is_leader() => raft.has_skipped(site),
@@ -264,8 +264,8 @@ impl Election {
     }
 
     /// Takes the next site whose link should be woken to send at once.
-    pub(crate) fn take_woken(&mut self) -> Option<NodeName> {
-        self.host.woken.pop_first()
+    pub(crate) fn take_link_to_wake(&mut self) -> Option<NodeName> {
+        self.host.links_to_wake.pop_first()
     }
 
     /// Returns the site to which requests for the elected home go.
@@ -406,20 +406,20 @@ impl Election {
             return;
         }
 
-        self.follow_store(peers, cx);
+        self.join_current_group(peers, cx);
         if self.with_raft(cx, Joined::advance) == Some(true) {
             // The clients of these sites may wait for a result in the new entries.
-            let fed: Vec<NodeName> = peers
+            let receivers: Vec<NodeName> = peers
                 .linked_names()
-                .filter(|name| self.feeds(Some(*name)))
+                .filter(|name| self.sends_committed_to(Some(*name)))
                 .collect();
-            self.host.woken.extend(fed);
+            self.host.links_to_wake.extend(receivers);
         }
         // The latest entry can have ended the Raft group.
-        self.follow_store(peers, cx);
+        self.join_current_group(peers, cx);
         let route = self.active().and_then(Joined::route);
         peers.set_vacant(self.is_active && route.is_none(), cx.store);
-        self.router.follow(route, homes, &mut self.host, cx);
+        self.router.set_route(route, homes, &mut self.host, cx);
 
         let Some(Joined {
             group,
@@ -447,7 +447,7 @@ impl Election {
     }
 
     /// Joins the Raft group that the store names, or becomes inactive if there is none.
-    fn follow_store(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+    fn join_current_group(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_witness() {
             return;
         }
@@ -534,7 +534,7 @@ impl Joined {
 
         while let Some(entry) = self.raft.next_committed() {
             // If this copy is corrupt, another site sends the frame.
-            _ = host.cx.learn(entry.frame.clone());
+            _ = host.cx.receive_frame(entry.frame.clone());
             if !self.on_applied(host) {
                 break;
             }

@@ -31,19 +31,19 @@ impl Router {
     }
 
     /// Sends all open requests again if the route has changed.
-    pub(super) fn follow(
+    pub(super) fn set_route(
         &mut self,
         route: Option<Route>,
         homes: &mut Homes,
         host: &mut HostState,
         cx: &Cx<'_>,
     ) {
-        if self.session.follow(route, cx.now) {
+        if self.session.set_route(route, cx.now) {
             homes.requests.unlink(NodeName::new(ELECTED));
             if let Some(route) = route
                 && route.next_hop != cx.name()
             {
-                host.woken.insert(route.next_hop);
+                host.links_to_wake.insert(route.next_hop);
             }
         }
     }
@@ -80,7 +80,7 @@ impl Router {
         while homes.requests.has_unsent(NodeName::new(ELECTED)) {
             for content in next_messages(homes, peers, cx) {
                 if let Message::ForLeader(envelope) = self.session.wrap(me.as_str(), &content)
-                    && leader.receive(me, envelope, peers, cx) == Ok(Arrival::Stray)
+                    && leader.receive(me, envelope, peers, cx) == Ok(Arrival::OutOfSequence)
                 {
                     self.session.on_lost(envelope.session);
                 }
@@ -119,7 +119,7 @@ impl Election {
             .as_mut()
             .and_then(|joined| joined.leader.as_mut())
         {
-            Some(leader) => leader.receive(via, envelope, peers, cx)? != Arrival::Stray,
+            Some(leader) => leader.receive(via, envelope, peers, cx)? != Arrival::OutOfSequence,
             None => envelope.site == via.as_str() && self.relay(envelope, cx),
         };
 
@@ -156,7 +156,7 @@ impl Election {
 
         *relayed += envelope.content.len();
         cx.send(route.next_hop, &Message::ForLeader(envelope));
-        self.host.woken.insert(route.next_hop);
+        self.host.links_to_wake.insert(route.next_hop);
         true
     }
 }

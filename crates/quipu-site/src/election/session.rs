@@ -39,7 +39,7 @@ impl OwnSession {
     }
 
     /// Begins a new session if the route has changed. Returns true if it has.
-    pub(super) fn follow(&mut self, route: Option<Route>, now: Now) -> bool {
+    pub(super) fn set_route(&mut self, route: Option<Route>, now: Now) -> bool {
         let is_new = self.route != route;
         if is_new {
             // The clock also orders the sessions of different incarnations.
@@ -99,7 +99,7 @@ pub(super) enum Arrival {
     /// The envelope is the next in sequence.
     Next,
     /// An earlier envelope is missing, or the session has ended.
-    Stray,
+    OutOfSequence,
 }
 
 impl Sessions {
@@ -122,7 +122,7 @@ impl Sessions {
         } else if is_next {
             Arrival::Next
         } else {
-            return Arrival::Stray;
+            return Arrival::OutOfSequence;
         };
 
         self.0.insert(
@@ -185,20 +185,33 @@ mod tests {
 
     #[test]
     fn nothing_after_a_gap_counts_until_the_next_session() {
-        use Arrival::{First, Next, Stray};
+        use Arrival::{First, Next, OutOfSequence};
         let mut sessions = Sessions::default();
         let arrivals = [(5, 1), (5, 0), (5, 1), (5, 3), (5, 4), (6, 0)]
             .map(|(session, sequence)| receive(&mut sessions, "tokyo", session, sequence));
-        assert_eq!(arrivals, [Stray, First, Next, Stray, Stray, First]);
+        assert_eq!(
+            arrivals,
+            [
+                OutOfSequence,
+                First,
+                Next,
+                OutOfSequence,
+                OutOfSequence,
+                First
+            ]
+        );
         assert!(sessions.end_via("tokyo".into()).is_some());
-        assert_eq!(receive(&mut sessions, "tokyo", 6, 1), Stray);
+        assert_eq!(receive(&mut sessions, "tokyo", 6, 1), OutOfSequence);
     }
 
     #[test]
     fn a_relay_cannot_bring_back_an_earlier_session() {
         let mut sessions = Sessions::default();
         assert_eq!(receive(&mut sessions, "oslo", 6, 0), Arrival::First);
-        assert_eq!(receive(&mut sessions, "tokyo", 5, 0), Arrival::Stray);
+        assert_eq!(
+            receive(&mut sessions, "tokyo", 5, 0),
+            Arrival::OutOfSequence
+        );
         // The site's clock may have been set back.
         assert_eq!(receive(&mut sessions, "oslo", 4, 0), Arrival::First);
     }

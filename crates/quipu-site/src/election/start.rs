@@ -24,7 +24,7 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     let candidates = candidates(links, peers, cx);
     cx.store.peers.set_candidates(candidates);
 
-    let decides = homes.readiness.decides(cx.store, cx.replica);
+    let can_decide = homes.readiness.can_decide(cx.store, cx.replica);
     for (prefix, _) in cx.store.awaited_elections() {
         let site = cx
             .store
@@ -32,12 +32,12 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
             .all()
             .get(&prefix)
             .map(|home| home.site.as_str());
-        let is_over = match site {
-            Some(site) if site == cx.name().as_str() => decides && elect(&prefix, cx.store),
+        let is_done = match site {
+            Some(site) if site == cx.name().as_str() => can_decide && elect(&prefix, cx.store),
             Some(site) => site == ELECTED,
             None => !prefix.is_empty(),
         };
-        if is_over {
+        if is_done {
             cx.store.set_awaited_election(&prefix, None);
         }
     }
@@ -87,8 +87,10 @@ fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
         add(cx.name(), cx.store.directories.own(), false);
     }
     for name in members::others(cx.store) {
-        let is_fit = peers.was_in_sync(name) && peers.is_reachable(name.as_str(), cx.store);
-        if is_fit && let Some(directory) = peers.get_linked(name).and_then(Peer::voter) {
+        let is_eligible = peers.was_in_sync(name) && peers.is_reachable(name.as_str(), cx.store);
+        if is_eligible
+            && let Some(directory) = peers.get_linked(name).and_then(Peer::voter_directory)
+        {
             add(name, directory, false);
         }
     }

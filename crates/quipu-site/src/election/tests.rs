@@ -242,7 +242,7 @@ fn a_message_is_published_only_after_the_commit() {
 }
 
 #[test]
-fn a_watch_notices_an_open_proposal_whose_change_was_undone() {
+fn a_watch_notices_an_uncommitted_change_that_was_undone() {
     let mut cluster = Cluster::of_three();
     cluster.decide(0, "SETNX k 1");
     cluster
@@ -300,7 +300,7 @@ fn a_blocked_client_follows_the_leader() {
 }
 
 #[test]
-fn a_site_that_does_not_hear_the_leader_asks_through_a_relay() {
+fn a_site_that_is_cut_off_from_the_leader_sends_requests_through_a_relay() {
     let mut cluster = Cluster::of_three();
     cluster.cut.push([0, 2]);
     let request = cluster.ask(2, task("SETNX lock oslo"));
@@ -452,7 +452,7 @@ fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
 }
 
 #[test]
-fn a_voter_whose_disk_hangs_is_no_spare_for_any_site() {
+fn every_site_reports_a_voter_whose_disk_hangs_as_stalled() {
     let mut cluster = Cluster::of_three();
     let oslo = *cluster.hosts[0]
         .election()

@@ -15,7 +15,7 @@ use crate::protocol::Task;
 /// The blocked clients of a home. A *ticket* is a client's position in the order of arrival.
 #[derive(Default)]
 pub(crate) struct Blocked {
-    last: u64,
+    last_ticket: u64,
     /// The clients by ticket.
     clients: BTreeMap<u64, BlockedClient>,
     /// The tickets by the incarnation and number of the request.
@@ -43,7 +43,7 @@ impl Blocked {
         escrow: &mut Escrow,
         store: &mut Store,
     ) {
-        let Some(command) = task.waits() else {
+        let Some(command) = task.blocking_command() else {
             return;
         };
         if self.has(to.id()) {
@@ -59,8 +59,13 @@ impl Blocked {
         }
 
         let wanted = WaitCondition::of(store, database, command, &task.arguments());
-        self.last += 1;
-        self.insert(self.last, BlockedClient { to, task, wanted }, escrow, store);
+        self.last_ticket += 1;
+        self.insert(
+            self.last_ticket,
+            BlockedClient { to, task, wanted },
+            escrow,
+            store,
+        );
     }
 
     pub(super) fn remove(&mut self, id: (ReplicaId, u64), store: &mut Store) {
@@ -116,7 +121,7 @@ impl Blocked {
             };
 
             let database = store.database(client.task.database);
-            if let (Some(command), Ok(database)) = (client.task.waits(), database) {
+            if let (Some(command), Ok(database)) = (client.task.blocking_command(), database) {
                 client.wanted =
                     WaitCondition::of(store, database, command, &client.task.arguments());
             }
@@ -156,7 +161,7 @@ impl Blocked {
     }
 
     /// Returns the oldest ticket for each condition that clients wait for on a key.
-    pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, WaitCondition)> {
+    pub(super) fn oldest_tickets(&self, name: &[u8]) -> BTreeSet<(u64, WaitCondition)> {
         let kinds = self.keys.get(name).into_iter().flatten();
         kinds
             .filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone())))
@@ -164,7 +169,7 @@ impl Blocked {
     }
 
     /// Returns the oldest ticket among the clients that wait for `wanted` on a key.
-    pub(super) fn first(&self, name: &[u8], wanted: &WaitCondition) -> Option<u64> {
+    pub(super) fn oldest_ticket(&self, name: &[u8], wanted: &WaitCondition) -> Option<u64> {
         self.keys.get(name)?.get(wanted)?.first().copied()
     }
 
@@ -182,7 +187,7 @@ impl Blocked {
         all.sort_unstable();
         Buyers {
             all,
-            newest: self.last,
+            newest: self.last_ticket,
         }
     }
 

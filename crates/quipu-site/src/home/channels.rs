@@ -31,14 +31,14 @@ pub struct TopicHomes {
 }
 
 /// A call of `PUBSUB`.
-enum Inquiry<'a> {
+enum PubsubQuery<'a> {
     /// The channels of a kind that match a pattern.
     Channels(TopicKind, &'a [u8]),
     Subscribers(TopicKind, &'a [&'a [u8]]),
     Patterns,
 }
 
-impl<'a> Inquiry<'a> {
+impl<'a> PubsubQuery<'a> {
     fn parse(call: &'a [&'a [u8]]) -> Option<Self> {
         let [name, subcommand, args @ ..] = call else {
             return None;
@@ -63,21 +63,23 @@ pub(crate) fn placement(store: &Store, call: &[&[u8]]) -> Placement {
     if let Some(message) = Publication::of_call(call) {
         return placement_of_channel(store, message.channel);
     }
-    match Inquiry::parse(call) {
-        Some(Inquiry::Channels(_, pattern)) => placement_of_channel(store, literal_prefix(pattern)),
-        Some(Inquiry::Subscribers(_, channels)) => channels
+    match PubsubQuery::parse(call) {
+        Some(PubsubQuery::Channels(_, pattern)) => {
+            placement_of_channel(store, literal_prefix(pattern))
+        }
+        Some(PubsubQuery::Subscribers(_, channels)) => channels
             .iter()
             .map(|channel| placement_of_channel(store, channel))
             .fold(Placement::Everywhere, Placement::and),
-        Some(Inquiry::Patterns) => placement_of_channel(store, b""),
+        Some(PubsubQuery::Patterns) => placement_of_channel(store, b""),
         None => Placement::Everywhere,
     }
 }
 
 /// Returns the placement of a call that counts the subscribers of one channel, if some are at this site.
 pub(crate) fn placement_of_numsub(store: &Store, audience: &Audience, call: &[&[u8]]) -> Placement {
-    match Inquiry::parse(call) {
-        Some(Inquiry::Subscribers(kind, [channel]))
+    match PubsubQuery::parse(call) {
+        Some(PubsubQuery::Subscribers(kind, [channel]))
             if audience.is_subscribed_here(kind, channel) =>
         {
             placement_from(store, channel, Mode::Decisions)
@@ -129,8 +131,8 @@ pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHome
 }
 
 /// Returns true for a valid call of `PUBLISH`, `SPUBLISH` or `PUBSUB`.
-pub(super) fn is_known(call: &[&[u8]]) -> bool {
-    Publication::of_call(call).is_some() || Inquiry::parse(call).is_some()
+pub(super) fn is_pubsub_call(call: &[&[u8]]) -> bool {
+    Publication::of_call(call).is_some() || PubsubQuery::parse(call).is_some()
 }
 
 /// Fails if a script or transaction publishes on a strong channel away from its home.
@@ -145,11 +147,16 @@ pub(crate) fn check_publication(store: &Store, call: &[&[u8]]) -> Result<(), Wro
 }
 
 /// Writes the reply to a call of `PUBSUB`.
-pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &mut dyn Output) {
+pub(crate) fn write_pubsub_reply(
+    store: &Store,
+    audience: &Audience,
+    call: &[&[u8]],
+    out: &mut dyn Output,
+) {
     let is_strong = |name: &[u8]| placement_of_channel(store, name) != Placement::Everywhere;
-    match Inquiry::parse(call) {
+    match PubsubQuery::parse(call) {
         None => out.error("ERR syntax error"),
-        Some(Inquiry::Channels(kind, pattern)) => {
+        Some(PubsubQuery::Channels(kind, pattern)) => {
             let covers_all_sites = is_strong(literal_prefix(pattern));
             let mut names = audience.topics(kind, &|name| covers_all_sites || is_strong(name));
             names.retain(|name| glob_matches(pattern, name));
@@ -158,14 +165,14 @@ pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &m
                 out.bulk(name);
             }
         }
-        Some(Inquiry::Subscribers(kind, channels)) => {
+        Some(PubsubQuery::Subscribers(kind, channels)) => {
             out.array(2 * channels.len());
             for channel in channels {
                 out.bulk(channel);
                 write_count(audience.subscribers(kind, channel), out);
             }
         }
-        Some(Inquiry::Patterns) => {
+        Some(PubsubQuery::Patterns) => {
             let includes = |pattern: &[u8]| is_strong(b"") || is_strong(literal_prefix(pattern));
             write_count(
                 audience.topics(TopicKind::Pattern, &includes).len() as u64,

@@ -21,14 +21,14 @@ use crate::replica::Cx;
 use crate::replication::{MAX_SILENCE, Peer, Peers};
 
 /// Time within which a site that asks again is given more than it needs, in milliseconds.
-const BUSY: u64 = 10_000;
+const BUSY_WINDOW: u64 = 10_000;
 
 /// The stocks for which this site has buyers.
 #[derive(Default)]
 pub(crate) struct Escrow {
     /// The latest round for each stock, by stored name.
     rounds: BTreeMap<Vec<u8>, Round>,
-    last: u64,
+    last_round: u64,
 }
 
 /// The units that a site requests.
@@ -88,14 +88,14 @@ impl Escrow {
         if self
             .rounds
             .get(stock)
-            .is_some_and(|round| now.since(round.since) >= BUSY)
+            .is_some_and(|round| now.since(round.since) >= BUSY_WINDOW)
         {
             self.rounds.remove(stock);
         }
     }
 
     /// Checks the buyers of a stock if its round is over, and begins the next round for the remaining ones.
-    pub(super) fn check_buyers(
+    pub(super) fn advance_round(
         &mut self,
         name: &[u8],
         buyers: &Buyers,
@@ -130,20 +130,21 @@ impl Escrow {
         }
 
         if wanted > 0 {
-            self.last += 1;
+            self.last_round += 1;
             let needed = (wanted - stock.here).max(0);
-            let is_busy = round.demand.number > 0 && cx.now.monotonic.since(round.since) < BUSY;
+            let is_busy =
+                round.demand.number > 0 && cx.now.monotonic.since(round.since) < BUSY_WINDOW;
             let more = if is_busy {
                 round.demand.more.saturating_mul(2).max(needed)
             } else {
                 0
             };
             let asked = peers
-                .reading(EXTENDED_MESSAGES)
+                .linked_with_format(EXTENDED_MESSAGES)
                 .map(|site| (site, Grant::Unsent))
                 .collect();
             let demand = Demand {
-                number: self.last,
+                number: self.last_round,
                 needed,
                 more,
             };
@@ -239,8 +240,8 @@ pub(crate) fn grant(
     let needed = demand.needed.max(0);
     let extra = demand.more.min((here - needed) / 2).max(0);
     let count = here.min(needed.saturating_add(extra));
-    let keeps = !buyers.all.is_empty() && cx.name() < site;
-    if count > 0 && !keeps && give_stock(cx.store, stock, count, site.as_str()) {
+    let has_priority = !buyers.all.is_empty() && cx.name() < site;
+    if count > 0 && !has_priority && give_stock(cx.store, stock, count, site.as_str()) {
         cx.commit();
     }
 
@@ -259,7 +260,7 @@ pub(crate) fn grant(
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
 pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<SaleError> {
     let units = task.units()?;
-    if peers.reading(EXTENDED_MESSAGES).next().is_some() {
+    if peers.linked_with_format(EXTENDED_MESSAGES).next().is_some() {
         return None;
     }
 
@@ -271,7 +272,7 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
 /// take them.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
     let successor = peers
-        .reading(EXTENDED_MESSAGES)
+        .linked_with_format(EXTENDED_MESSAGES)
         .max_by_key(|site| peers.get(*site).map(Peer::confirmed_offset));
     let mut stocks = own_stocks(store, cells).into_iter();
     stocks.all(|(name, units)| {
@@ -315,9 +316,9 @@ mod tests {
         paris.wal.written = Some(paris.wal.end());
         answer(&mut paris, "tokyo", 2);
         assert_eq!(stock_of(&paris.store, b"tickets").here, 3);
-        assert!(paris.cx().sendable() < paris.wal.end());
+        assert!(paris.cx().sendable_offset() < paris.wal.end());
         paris.wal.written = None;
-        assert_eq!(paris.cx().sendable(), paris.wal.end());
+        assert_eq!(paris.cx().sendable_offset(), paris.wal.end());
     }
 
     /// Otherwise a buyer could be refused although a third site has just given units to the one that answers.

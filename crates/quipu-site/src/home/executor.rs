@@ -125,7 +125,7 @@ impl Executor {
             database: task.database,
             guard,
             limit,
-            is_full: false,
+            has_hit_limit: false,
             is_in_script: false,
             has_written: false,
             ceiling: None,
@@ -199,16 +199,16 @@ pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
     let calls: Vec<_> = task.commands.iter().zip(split_replies(result)).collect();
     for (args, reply) in calls.into_iter().rev() {
         let args = arg_slices(args);
-        let addition = match (task.units(), &decode(reply)[..]) {
+        let undo_call = match (task.units(), &decode(reply)[..]) {
             // A buyer that passed an idempotency id will retry, so its units are not put back.
             (Some(_), [Reply::Integer(_)]) if args.len() == 4 => Some(
                 [args[0], b"ADD", args[2], args[3]]
                     .map(<[u8]>::to_vec)
                     .into(),
             ),
-            (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
+            (_, replies) => undo_command(&args, replies.iter().flat_map(bulk_strings).collect()),
         };
-        if let Some(args) = addition {
+        if let Some(args) = undo_call {
             let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
             if !return_elements(
                 store,
@@ -252,16 +252,16 @@ pub(super) fn decode(recorded: &[u8]) -> Vec<Reply> {
 }
 
 /// Returns all bulk strings in a reply, in order.
-fn texts(reply: &Reply) -> Vec<Vec<u8>> {
+fn bulk_strings(reply: &Reply) -> Vec<Vec<u8>> {
     match reply {
         Reply::Bulk(text) => vec![text.clone()],
-        Reply::Array(parts) => parts.iter().flat_map(texts).collect(),
+        Reply::Array(parts) => parts.iter().flat_map(bulk_strings).collect(),
         _ => Vec::new(),
     }
 }
 
 /// Returns the command that undoes a pop: it adds the elements `taken` back.
-fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
+fn undo_command(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
     if taken.is_empty() {
         return None;
     }
@@ -288,7 +288,7 @@ struct TaskCaller<'a> {
     /// The maximum size of all replies, in bytes.
     limit: usize,
     /// True once a reply was too large. Further attempts would each take the time to fill the limit.
-    is_full: bool,
+    has_hit_limit: bool,
     is_in_script: bool,
     /// True once a command that writes has run.
     has_written: bool,
@@ -320,9 +320,9 @@ impl TaskCaller<'_> {
             return self.execute(command, args, reply);
         }
 
-        let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
+        let limit = (begin + MIN_REPLY).max(if self.has_hit_limit { 0 } else { self.limit });
         if !reply.within(limit, |reply| self.execute(command, args, reply)) {
-            self.is_full = true;
+            self.has_hit_limit = true;
             reply.error(if command.is_none_or(|command| command.writes) {
                 RAN_TOO_LARGE
             } else {
@@ -472,7 +472,11 @@ impl Caller for TaskCaller<'_> {
         if let Some(guard) = self.guard
             && !self.task.user.is_empty()
         {
-            guard.check(&self.task.user, args, self.task.waits().is_some())?;
+            guard.check(
+                &self.task.user,
+                args,
+                self.task.blocking_command().is_some(),
+            )?;
         }
         Ok(())
     }
@@ -501,14 +505,19 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
-        if !channels::is_known(args) {
+        if !channels::is_pubsub_call(args) {
             return false;
         }
         match (self.admit(args), Publication::of_call(args)) {
             (Err(error), _) => out.error(error.as_str()),
             (Ok(()), Some(message)) => self.publish(args, message, out),
             (Ok(()), None) => {
-                channels::answer(self.scope.store, &self.scope.peers.audience, args, out);
+                channels::write_pubsub_reply(
+                    self.scope.store,
+                    &self.scope.peers.audience,
+                    args,
+                    out,
+                );
             }
         }
         true
@@ -538,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_return_to_their_places_in_any_order() {
+    fn elements_return_to_their_positions_in_any_order() {
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [1, 3, 0, 2]] {
             let mut paris = Host::new("paris");
             paris.store.upgrade_format(quipu_store::FORMAT);
@@ -557,8 +566,8 @@ mod tests {
     }
 
     #[test]
-    fn what_was_taken_is_added_again() {
-        for (line, taken, addition) in [
+    fn each_pop_has_a_command_that_undoes_it() {
+        for (line, taken, undo_call) in [
             ("SPOP s", "a", "SADD s a"),
             ("LPOP l 2", "a b", "LPUSH l b a"),
             ("rpop l", "c", "RPUSH l c"),
@@ -578,8 +587,8 @@ mod tests {
                 .split_whitespace()
                 .map(|arg| arg.as_bytes().to_vec())
                 .collect();
-            let args = addition_of(&args, taken).unwrap_or_default().join(&b' ');
-            assert_eq!(String::from_utf8_lossy(&args), addition, "{line}");
+            let args = undo_command(&args, taken).unwrap_or_default().join(&b' ');
+            assert_eq!(String::from_utf8_lossy(&args), undo_call, "{line}");
         }
     }
 }

@@ -119,7 +119,7 @@ impl Inbox {
 
     /// Records a request that this site does not run now. Its site sends it again after the move of its home.
     pub(super) fn skip(&mut self, serial: u64, task: &Task) {
-        if task.waits().is_none() {
+        if task.blocking_command().is_none() {
             self.skipped.insert(serial, task.key.clone());
         }
     }

@@ -122,12 +122,12 @@ pub(crate) struct Homes {
     pub(crate) escrow: Escrow,
     inboxes: BTreeMap<NodeName, Inbox>,
     /// The sites for which there are new results.
-    answered: BTreeSet<NodeName>,
+    sites_with_results: BTreeSet<NodeName>,
     positions: Positions,
     limits: Limits,
     /// The store's incarnation and its revision of the home map when requests and blocked clients were last assigned
     /// to homes.
-    sorted_by: Option<(ReplicaId, u64)>,
+    assigned_revision: Option<(ReplicaId, u64)>,
     /// True if this site is about to stop, and executes nothing more for others.
     is_closed: bool,
 }
@@ -164,9 +164,9 @@ impl Homes {
             ..
         } = scope;
 
-        let decides = self.readiness.decides(store, replica);
+        let can_decide = self.readiness.can_decide(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
-        let runs_here = is_home && (decides || task.waits_everywhere()) && !replica.is_loading();
+        let runs_here = is_home && (can_decide || task.blocks_locally()) && !replica.is_loading();
         if runs_here {
             let reply = self.executor.run(
                 &task,
@@ -182,7 +182,7 @@ impl Homes {
             if !is_null(&reply) {
                 return Ok(reply);
             }
-            if decides && let Some(rejection) = escrow::refuse_at_once(&task, store, peers) {
+            if can_decide && let Some(rejection) = escrow::refuse_at_once(&task, store, peers) {
                 return Ok(error(&rejection.to_string()));
             }
         }
@@ -216,9 +216,9 @@ impl Homes {
             return;
         }
 
-        if self.decides(cx) && !cx.replica.is_loading() {
+        if self.can_decide(cx) && !cx.replica.is_loading() {
             cx.store.set_time(cx.now.wall.0);
-            self.decide_own(peers, cx);
+            self.run_own_requests(peers, cx);
         }
         self.requests.time_out(&mut self.blocked, peers, cx);
     }
@@ -239,8 +239,8 @@ impl Homes {
     /// back, because it dropped them meanwhile.
     fn follow_moves(&mut self, cx: &mut Cx<'_>) {
         let revision = Some((cx.store.id(), cx.store.homes.revision()));
-        if self.sorted_by != revision {
-            self.sorted_by = revision;
+        if self.assigned_revision != revision {
+            self.assigned_revision = revision;
             // The sites of these clients ask the new home.
             self.blocked.remove_if(cx.store, |client, store| {
                 is_elsewhere(&client.task, store, cx.replica)
@@ -250,7 +250,7 @@ impl Homes {
     }
 
     /// Executes the requests of this site's own clients, if it is the home by now.
-    fn decide_own(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+    fn run_own_requests(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         loop {
             // The previous request may have moved the home.
             self.follow_moves(cx);
@@ -262,7 +262,7 @@ impl Homes {
                 None => self.reply(to, Vec::new(), cx),
                 Some(_) if self.blocked.has(to.id()) => {}
                 Some(mut task) => {
-                    watch::check_expiry(&mut task, cx.store);
+                    watch::finish_version_check(&mut task, cx.store);
                     self.run_or_block(to, task, &Vec::new(), peers, cx);
                 }
             }
@@ -346,8 +346,8 @@ impl Homes {
     }
 
     /// Takes a site for which there are new results.
-    pub(crate) fn take_answered(&mut self) -> Option<NodeName> {
-        self.answered.pop_first()
+    pub(crate) fn take_site_with_results(&mut self) -> Option<NodeName> {
+        self.sites_with_results.pop_first()
     }
 
     /// Ends this site's requests that have a result, executes the received requests, and checks the buyers of bounded
@@ -371,7 +371,7 @@ impl Homes {
             self.serve_blocked(peers, cx);
             self.serve_inboxes(peers, cx);
         }
-        self.check_buyers(peers, cx);
+        self.advance_escrow_rounds(peers, cx);
     }
 
     /// Serves the blocked clients for whom there are elements now, and commits the results.
@@ -381,14 +381,14 @@ impl Homes {
     }
 
     /// Refuses the buyers for whom there are too few units, and begins the next round for the others.
-    pub(crate) fn check_buyers(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+    pub(crate) fn advance_escrow_rounds(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         for stock in self.escrow.stocks() {
             let buyers = self.blocked.buyers(&stock);
             if buyers.all.is_empty() {
                 self.escrow.expire(&stock, cx.now.monotonic);
-            } else if self.decides(cx) {
+            } else if self.can_decide(cx) {
                 // A site that has not caught up with the linked sites may not even know all members.
-                let verdict = self.escrow.check_buyers(&stock, &buyers, peers, cx);
+                let verdict = self.escrow.advance_round(&stock, &buyers, peers, cx);
                 for (ticket, rejection) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
                         self.reply(buyer.to, error(&rejection), cx);
@@ -406,8 +406,8 @@ impl Homes {
         self.is_closed = true;
     }
 
-    const fn decides(&self, cx: &Cx<'_>) -> bool {
-        self.readiness.decides(cx.store, cx.replica)
+    const fn can_decide(&self, cx: &Cx<'_>) -> bool {
+        self.readiness.can_decide(cx.store, cx.replica)
     }
 
     /// Forgets the requests and the blocked clients of a site.
@@ -427,7 +427,7 @@ impl Homes {
         cx: &mut Cx<'_>,
     ) {
         let reply = self.run_for(to, &task, peers, cx);
-        if task.waits().is_some() && is_null(&reply) {
+        if task.blocking_command().is_some() && is_null(&reply) {
             self.blocked.add(to, task, &mut self.escrow, cx.store);
         } else {
             self.reply(to, previews::abbreviate(&task, previews, reply), cx);
@@ -450,7 +450,7 @@ impl Homes {
             .entry(incarnation.node)
             .or_default()
             .count_result(&reply);
-        self.answered.insert(incarnation.node);
+        self.sites_with_results.insert(incarnation.node);
     }
 
     /// Executes a task. Its keyspace events also go to the site that has asked.
@@ -500,7 +500,7 @@ impl Homes {
     fn serve_inboxes(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         let end = self.executor.clock().map(|now| now + MAX_TURN);
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
-            while self.decides(cx)
+            while self.can_decide(cx)
                 && !self.is_congested(name, peers, cx)
                 && let Some(request) = self
                     .inboxes
@@ -549,21 +549,22 @@ impl Homes {
             return inbox.skip(to.number, &task);
         }
 
-        inbox.scripts.provide(&task, cx.store);
+        inbox.scripts.load_into_cache(&task, cx.store);
         self.blocked.remove(to.id(), cx.store);
         if versioned_keys(&task).next().is_some() {
             // The comparison reads the latest changes from the WAL.
             self.commit_results(cx);
             cx.commit();
             load_watched(&task, cx.store, cx.source.as_deref_mut());
-            self.positions.check(&mut task, &version, known, cx);
+            self.positions
+                .resolve_version_checks(&mut task, &version, known, cx);
         }
         self.run_or_block(to, task, &previews, peers, cx);
     }
 
     /// Serves the blocked clients for whom there are elements now. The caller commits the results.
     fn serve_ready_keys(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
-        if self.decides(cx) {
+        if self.can_decide(cx) {
             self.blocked.resume(cx.store);
         }
         while cx.store.watches.has_ready() && !cx.replica.is_loading() {
@@ -578,8 +579,8 @@ impl Homes {
 
     /// Serves the clients that wait for what a key has, in the order in which they came.
     fn serve_key(&mut self, name: &[u8], peers: &Peers, cx: &mut Cx<'_>) {
-        let mut firsts = self.blocked.firsts(name);
-        while let Some((ticket, wanted)) = firsts.pop_first() {
+        let mut oldest_tickets = self.blocked.oldest_tickets(name);
+        while let Some((ticket, wanted)) = oldest_tickets.pop_first() {
             #[cfg(test)]
             crate::testing::count_work();
             if !wanted.is_satisfied(cx.store, name) {
@@ -587,11 +588,12 @@ impl Homes {
             }
 
             // `XREAD` decides nothing, unless its key has a home.
-            let only_reads = |task: &Task| {
-                task.waits().is_some_and(|command| !command.writes)
+            let is_local_read = |task: &Task| {
+                task.blocking_command()
+                    .is_some_and(|command| !command.writes)
                     && home_of(task, cx.store, cx.replica).is_none()
             };
-            if !self.decides(cx) && !self.blocked.task(ticket).is_some_and(only_reads) {
+            if !self.can_decide(cx) && !self.blocked.task(ticket).is_some_and(is_local_read) {
                 self.blocked.stall(name);
                 continue;
             }
@@ -599,8 +601,8 @@ impl Homes {
             if let Some(client) = self.blocked.take(ticket, cx.store) {
                 self.serve_client(client, peers, cx);
             }
-            if let Some(next) = self.blocked.first(name, &wanted) {
-                firsts.insert((next, wanted));
+            if let Some(next) = self.blocked.oldest_ticket(name, &wanted) {
+                oldest_tickets.insert((next, wanted));
             }
         }
     }

@@ -16,7 +16,7 @@ use crate::replication::Peers;
 use crate::wal;
 
 /// Time after a start within which an elected home can still commit earlier requests, in milliseconds.
-const OPEN_FOR: u64 = 10_000 + MAX_CLOCK_SKEW;
+const COMMIT_WINDOW: u64 = 10_000 + MAX_CLOCK_SKEW;
 
 /// The requests of earlier incarnations whose results may still arrive.
 #[derive(Default)]
@@ -80,12 +80,12 @@ impl Orphans {
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
         // An entry made after this start follows everything that an elected home had proposed earlier.
-        let is_open = |report: RaftGroupReport| {
+        let may_still_commit = |report: RaftGroupReport| {
             peers
                 .started()
-                .is_none_or(|started| report.time < started + OPEN_FOR)
+                .is_none_or(|started| report.time < started + COMMIT_WINDOW)
         };
-        if RaftGroupReport::of(cx.store).is_some_and(is_open) {
+        if RaftGroupReport::of(cx.store).is_some_and(may_still_commit) {
             awaited.push(NodeName::new(ELECTED));
         }
         self.requests

@@ -43,7 +43,7 @@ pub(crate) struct Readiness {
     /// True if an operator has decided not to wait for sites without a link.
     is_forced: bool,
     /// The time of the first tick.
-    begun: Option<MonotonicTime>,
+    first_tick: Option<MonotonicTime>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
     /// Whether the site was loading, and its shared log open, at the latest check.
@@ -51,7 +51,7 @@ pub(crate) struct Readiness {
     /// The sites that this site was waiting for at the latest check.
     ahead: Vec<NodeName>,
     /// True while the site's clock is frozen, because the previous home's clock was behind.
-    follows: bool,
+    is_clock_frozen: bool,
     /// The time at which the lag may next be reduced by a millisecond.
     next_millisecond: MonotonicTime,
     /// The time before which the clock does not try to jump.
@@ -132,7 +132,7 @@ impl Readiness {
             is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading()
                 || replica.is_read_replica(),
             checked: (replica.is_loading(), false),
-            follows: store.restore_lag(),
+            is_clock_frozen: store.restore_lag(),
             ..Self::default()
         }
     }
@@ -156,7 +156,7 @@ impl Readiness {
     /// Lets a read-only site serve its blocked clients. It decides nothing else.
     pub(crate) const fn set_read_only(&mut self) {
         self.is_ready = true;
-        self.follows = false;
+        self.is_clock_frozen = false;
     }
 
     /// Records the changes that this site must get from the sender of a heartbeat before it decides.
@@ -178,7 +178,7 @@ impl Readiness {
             .get(&name)
             .is_none_or(|(known, _)| *known != heartbeat.incarnation);
         // Keep the first target. Otherwise this site would never catch up with a site that keeps writing.
-        if is_first || has_lost && !self.has_lost_to(name, store) {
+        if is_first || has_lost && !self.reports_lost_changes(name, store) {
             self.awaited
                 .insert(name, (heartbeat.incarnation, missing().collect()));
         }
@@ -188,13 +188,13 @@ impl Readiness {
     /// If this site is behind, waits again for a member whose link has ended. While unlinked, that member may receive
     /// the lost decisions from a third site, and become their only holder.
     pub(super) fn unlink(&mut self, name: NodeName, store: &Store) {
-        if self.is_behind && !self.has_lost_to(name, store) {
+        if self.is_behind && !self.reports_lost_changes(name, store) {
             self.awaited.remove(&name);
         }
     }
 
     /// Marks the site as ready to decide, once no other site can have decisions that it lacks.
-    pub(crate) fn check(
+    pub(crate) fn update(
         &mut self,
         others: &[NodeName],
         store: &mut Store,
@@ -207,7 +207,7 @@ impl Readiness {
 
         let waited = now
             .monotonic
-            .since(*self.begun.get_or_insert(now.monotonic));
+            .since(*self.first_tick.get_or_insert(now.monotonic));
         self.checked = (sources.replica.is_loading(), sources.is_shared_log_open);
         if self.is_ready || sources.replica.is_loading() {
             return;
@@ -217,7 +217,7 @@ impl Readiness {
         let awaits_absent = is_early || self.is_behind && !self.is_forced;
         self.ahead = self.sites_ahead(others, awaits_absent, store, sources);
         let is_complete = !awaits_absent || self.knows_sources(others, is_early, sources);
-        let is_ready = self.ahead.is_empty() && is_complete || self.has_all_of_homes(store);
+        let is_ready = self.ahead.is_empty() && is_complete || self.has_caught_up_with_homes(store);
         let is_only_absent =
             !is_early && !self.ahead.iter().any(|name| sources.peers.is_linked(*name));
         self.has_started |= is_ready || is_only_absent || waited >= MAX_START_DELAY;
@@ -232,7 +232,7 @@ impl Readiness {
 
     /// Accepts the homes that other sites have handed over. If this site's clock is ahead of the previous home's, it
     /// is frozen for the difference, and the site decides nothing meanwhile. Otherwise locks would expire early.
-    pub(crate) fn take_over(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
+    pub(crate) fn accept_handovers(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
         let Sources {
             replica,
             peers,
@@ -246,7 +246,7 @@ impl Readiness {
         // tick.
         if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open)
         {
-            self.check(&members::others(store), store, sources, now);
+            self.update(&members::others(store), store, sources, now);
         }
         // An earlier incarnation may have taken the home already, and passed it on.
         if self.has_lost_changes(store) {
@@ -255,11 +255,11 @@ impl Readiness {
 
         while let Some(handover) = Handover::next(store, None, peers, now) {
             store.set_lag(handover.lag.max(store.lag()));
-            self.follows = true;
+            self.is_clock_frozen = true;
             handover.confirm(store);
         }
-        self.follows = self.follows && store.now() > now.wall.before(store.lag()).0;
-        self.catch_up(store, replica, now);
+        self.is_clock_frozen = self.is_clock_frozen && store.now() > now.wall.before(store.lag()).0;
+        self.catch_up_clock(store, replica, now);
     }
 
     /// Makes the clock of a fixed home jump forward to the host's clock, so that the lags of several moves do not add
@@ -267,10 +267,10 @@ impl Readiness {
     ///
     /// All locks are extended by the size of the jump. A site that lacks decisions would miss some locks, so it
     /// waits.
-    fn catch_up(&mut self, store: &mut Store, replica: &Replica, now: Now) {
+    fn catch_up_clock(&mut self, store: &mut Store, replica: &Replica, now: Now) {
         if store.lag() <= MAX_LAG
             || now.monotonic < self.next_catch_up
-            || !self.decides(store, replica)
+            || !self.can_decide(store, replica)
         {
             return;
         }
@@ -313,8 +313,9 @@ impl Readiness {
         let linked = members::others(store)
             .into_iter()
             .filter_map(|name| Some((name, peers.get_linked(name)?)));
-        let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));
-        let (successor, _) = fit.max_by_key(|(_, peer)| peer.confirmed_offset())?;
+        let eligible =
+            linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));
+        let (successor, _) = eligible.max_by_key(|(_, peer)| peer.confirmed_offset())?;
         for prefix in prefixes {
             store.pass_home(&prefix, successor.as_str(), time);
         }
@@ -326,15 +327,18 @@ impl Readiness {
     }
 
     /// Returns true if the site can decide now about the keys whose home it is, and about keys without a home.
-    pub(crate) const fn decides(&self, store: &Store, replica: &Replica) -> bool {
+    pub(crate) const fn can_decide(&self, store: &Store, replica: &Replica) -> bool {
         (self.is_ready && !store.homes.is_forced() || self.has_started && !store.homes.has_own())
-            && !self.follows
+            && !self.is_clock_frozen
             && !replica.clock().is_unverified()
     }
 
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
-        (store.homes.has_others() || !self.is_ready || self.follows || store.homes.is_forced())
+        (store.homes.has_others()
+            || !self.is_ready
+            || self.is_clock_frozen
+            || store.homes.is_forced())
             && !replica.is_read_replica()
     }
 
@@ -347,7 +351,7 @@ impl Readiness {
         match placement {
             Placement::Everywhere => true,
             Placement::Home { site, .. } => {
-                site == store.id().node.as_str() && self.decides(store, replica)
+                site == store.id().node.as_str() && self.can_decide(store, replica)
             }
             Placement::Several => false,
         }
@@ -423,14 +427,14 @@ impl Readiness {
         };
 
         let is_expected = |name: NodeName| {
-            let ended = peers.get(name).and_then(Peer::unlinked);
+            let ended = peers.get(name).and_then(Peer::unlinked_at);
             let may_return = self.ahead.contains(&name)
                 && ended.is_some_and(|time| store.now() < time + LINK_TIMEOUT);
             awaits_absent && !on_shared_log.contains(&name)
-                || !self.is_forced && (may_return || self.has_lost_to(name, store))
+                || !self.is_forced && (may_return || self.reports_lost_changes(name, store))
         };
         let is_ahead = |name: &NodeName| {
-            !self.has_all_of(*name, store) && (peers.is_linked(*name) || is_expected(*name))
+            !self.has_caught_up_with(*name, store) && (peers.is_linked(*name) || is_expected(*name))
         };
         peers.with_joining(others).filter(is_ahead).collect()
     }
@@ -447,10 +451,10 @@ impl Readiness {
 
     /// Returns true if all homes are other sites, and this site has everything that they reported. If a home later
     /// moves here, the move brings the remaining changes.
-    fn has_all_of_homes(&self, store: &Store) -> bool {
+    fn has_caught_up_with_homes(&self, store: &Store) -> bool {
         store.homes.has_others()
             && !self.has_lost_changes(store)
-            && home_sites(store).all(|site| self.has_all_of(NodeName::new(site), store))
+            && home_sites(store).all(|site| self.has_caught_up_with(NodeName::new(site), store))
     }
 
     /// Returns true if any site has reported changes that this site made and has lost.
@@ -459,11 +463,11 @@ impl Readiness {
             && self
                 .awaited
                 .keys()
-                .any(|name| self.has_lost_to(*name, store))
+                .any(|name| self.reports_lost_changes(*name, store))
     }
 
     /// Returns true if the site `name` has reported changes that this site made and has lost.
-    fn has_lost_to(&self, name: NodeName, store: &Store) -> bool {
+    fn reports_lost_changes(&self, name: NodeName, store: &Store) -> bool {
         let mut awaited = self
             .awaited
             .get(&name)
@@ -473,7 +477,7 @@ impl Readiness {
     }
 
     /// Returns true if the site `name` has sent a heartbeat, and all changes awaited from it have arrived.
-    fn has_all_of(&self, name: NodeName, store: &Store) -> bool {
+    fn has_caught_up_with(&self, name: NodeName, store: &Store) -> bool {
         let awaited = self.awaited.get(&name);
         awaited.is_some_and(|(_, awaited)| awaited.iter().all(|change| store.knows_change(*change)))
     }

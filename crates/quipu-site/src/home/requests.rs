@@ -28,22 +28,22 @@ const MAX_BATCH: usize = 1 << 20;
 const MAX_PREVIEWS: usize = 64 << 20;
 
 /// Time after which a request is sent again, in milliseconds.
-const AGAIN: u64 = 1000;
+const RESEND_AFTER: u64 = 1000;
 
 /// Time after which the request of a blocked client is sent again, in milliseconds.
-const AGAIN_WAITING: u64 = 10_000;
+const RESEND_BLOCKED_AFTER: u64 = 10_000;
 
 /// The retransmission delay grows by 1 ms for this many bytes of a request, since a large request takes long on a
 /// slow link.
 const BYTES_PER_MILLISECOND: usize = 16;
 
 /// Time between two scans for requests to send again, in milliseconds.
-const REPEAT_INTERVAL: u64 = 250;
+const SCAN_INTERVAL: u64 = 250;
 
 /// Maximum number of requests that one scan retransmits: first for non-blocking requests, then for blocking requests.
 /// A link loses nothing until it ends, so retransmission is only a safeguard. Its traffic must not grow with the
 /// number of clients.
-const MAX_REPEATS: [usize; 2] = [16, 1];
+const MAX_RESENDS: [usize; 2] = [16, 1];
 
 /// The open requests, by the host's numbers. Ending one takes its client out of [`Blocked`].
 #[derive(Default)]
@@ -65,7 +65,7 @@ pub(crate) struct Requests {
     /// The incarnation that has asked.
     incarnation: Option<ReplicaId>,
     /// The number of the last request before the latest recall.
-    recalled: u64,
+    last_recalled: u64,
 }
 
 /// A request of this site.
@@ -75,15 +75,15 @@ struct Request {
     size: usize,
     since: MonotonicTime,
     /// The latest time at which the home was reachable.
-    present: MonotonicTime,
+    reachable_at: MonotonicTime,
     /// The site in whose outbox the request is.
     home: NodeName,
     /// The number by which homes know the request, once it was sent.
     serial: Option<u64>,
     /// The time at which it is sent again.
-    repeat: MonotonicTime,
+    resend_at: MonotonicTime,
     /// True if the client waits for an element. It does not give up.
-    waits: bool,
+    is_blocking: bool,
     /// `None` while the home should execute the request.
     withdrawal: Option<Withdrawal>,
     /// The number of changes of each key that is watched by version, when the request began.
@@ -142,11 +142,11 @@ impl Requests {
         let request = Request {
             size,
             since: now.monotonic,
-            present: now.monotonic,
+            reachable_at: now.monotonic,
             home: store.id().node,
             serial: None,
-            repeat: MonotonicTime::ZERO,
-            waits: task.waits().is_some(),
+            resend_at: MonotonicTime::ZERO,
+            is_blocking: task.blocking_command().is_some(),
             withdrawal: None,
             previews: Previews::default(),
             changes: versioned_keys(&task)
@@ -155,7 +155,7 @@ impl Requests {
             task,
         };
 
-        if !request.waits {
+        if !request.is_blocking {
             self.timed.insert(self.last);
         }
         self.open.insert(self.last, request);
@@ -187,11 +187,11 @@ impl Requests {
 
     /// Withdraws the requests of all clients that wait for an element.
     pub(crate) fn recall(&mut self, blocked: &mut Blocked, store: &mut Store, replica: &Replica) {
-        self.recalled = self.last;
+        self.last_recalled = self.last;
         let waiting = self
             .open
             .iter()
-            .filter(|(_, request)| request.waits && request.withdrawal.is_none());
+            .filter(|(_, request)| request.is_blocking && request.withdrawal.is_none());
         for number in waiting.map(|(number, _)| *number).collect::<Vec<_>>() {
             self.withdraw(number, Withdrawal::Recalled, blocked, store, replica);
         }
@@ -208,7 +208,7 @@ impl Requests {
     pub(crate) fn unlink(&mut self, home: NodeName) {
         let Some(RequestQueue {
             unsent,
-            repeats,
+            resends,
             scripts,
             ..
         }) = self.outboxes.get_mut(&home)
@@ -217,7 +217,7 @@ impl Requests {
         };
         *scripts = LinkScripts::default();
         unsent.extend(
-            std::mem::take(repeats)
+            std::mem::take(resends)
                 .into_iter()
                 .flatten()
                 .map(|(_, number)| number),
@@ -243,10 +243,10 @@ impl Requests {
             requests.push((serial, task));
         }
 
-        let needs_all = requests
+        let needs_full_version = requests
             .iter()
             .any(|(_, task)| versioned_keys(task).next().is_some());
-        let version = wire::encode(&if needs_all {
+        let version = wire::encode(&if needs_full_version {
             cx.store.version()
         } else {
             cx.store.frontier()
@@ -266,7 +266,7 @@ impl Requests {
         let mut message = Message::Requests {
             incarnation,
             version,
-            before: self.before(),
+            before: self.first_unanswered_serial(),
             requests,
         }
         .encode();
@@ -328,7 +328,8 @@ impl Requests {
         // The site that was first asked can become the home again, and must not run the request a second time. It
         // needs no reply.
         if let Some(serial) = self.open.get(&number).and_then(|request| request.serial) {
-            cx.store.answer(cx.store.id(), serial, self.before(), &[]);
+            cx.store
+                .answer(cx.store.id(), serial, self.first_unanswered_serial(), &[]);
         }
         self.end(number, reply, blocked, cx);
     }
@@ -342,18 +343,18 @@ impl Requests {
             };
 
             let silence = peers.silence_of(request.home.as_str(), cx.store);
-            request.present = request
-                .present
+            request.reachable_at = request
+                .reachable_at
                 .max(silence.map_or(MonotonicTime::ZERO, |silence| now.before(silence)));
             if let Some(outbox) = self.outboxes.get(&request.home) {
-                let (answered, time) = outbox.answered;
+                let (last_number, time) = outbox.last_result;
                 // The home is working through a pipeline, so the timeout starts at its latest result.
-                if answered < number {
+                if last_number < number {
                     request.since = request.since.max(time);
                 }
             }
 
-            if now.since(request.present) >= max_silence(request.home.as_str())
+            if now.since(request.reachable_at) >= max_silence(request.home.as_str())
                 || now.since(request.since) >= TIMEOUT
             {
                 let outcome = match request.serial {
@@ -385,7 +386,7 @@ impl Requests {
     /// Returns the homes of the open requests from before the latest recall.
     pub(crate) fn undrained(&self) -> impl Iterator<Item = NodeName> {
         self.open
-            .range(..=self.recalled)
+            .range(..=self.last_recalled)
             .map(|(_, request)| request.home)
     }
 
@@ -397,7 +398,7 @@ impl Requests {
     }
 
     /// Returns the serial number below which all requests have their results.
-    fn before(&self) -> u64 {
+    fn first_unanswered_serial(&self) -> u64 {
         self.sent
             .keys()
             .next()
@@ -412,7 +413,7 @@ impl Requests {
         };
         self.outboxes
             .entry(request.home)
-            .and_modify(|outbox| outbox.remove(number, request.repeat));
+            .and_modify(|outbox| outbox.remove(number, request.resend_at));
         request.home =
             home_of(&request.task, store, replica).map_or(store.id().node, NodeName::new);
         self.outboxes
@@ -460,8 +461,8 @@ impl Requests {
             self.sent.insert(self.last_serial, number);
             self.last_serial
         });
-        let waits = request.waits && request.withdrawal.is_none();
-        request.repeat = outbox.record_sent(number, task.size(), waits, cx.now.monotonic);
+        let is_blocking = request.is_blocking && request.withdrawal.is_none();
+        request.resend_at = outbox.record_sent(number, task.size(), is_blocking, cx.now.monotonic);
         Some((serial, task))
     }
 
@@ -469,10 +470,10 @@ impl Requests {
         let Some(request) = self.close(number, blocked, cx.store) else {
             return;
         };
-        if !request.waits {
+        if !request.is_blocking {
             self.outboxes
                 .entry(request.home)
-                .and_modify(|outbox| outbox.answered = (number, cx.now.monotonic));
+                .and_modify(|outbox| outbox.last_result = (number, cx.now.monotonic));
         }
 
         match request.withdrawal {
@@ -490,7 +491,7 @@ impl Requests {
         let request = self.open.remove(&number)?;
         self.outboxes
             .entry(request.home)
-            .and_modify(|outbox| outbox.remove(number, request.repeat));
+            .and_modify(|outbox| outbox.remove(number, request.resend_at));
         self.bytes -= request.size;
         self.preview_bytes -= request.previews.bytes();
         self.timed.remove(&number);
@@ -513,11 +514,11 @@ impl Requests {
 struct RequestQueue {
     /// The requests to send at once, oldest first.
     unsent: BTreeSet<u64>,
-    /// The sent requests by retransmission time, in two sets as in [`MAX_REPEATS`].
-    repeats: [BTreeSet<(MonotonicTime, u64)>; 2],
-    next_repeat: MonotonicTime,
+    /// The sent requests by retransmission time, in two sets as in [`MAX_RESENDS`].
+    resends: [BTreeSet<(MonotonicTime, u64)>; 2],
+    next_scan: MonotonicTime,
     /// The number and the time of the latest result that the home had no reason to delay.
-    answered: (u64, MonotonicTime),
+    last_result: (u64, MonotonicTime),
     /// The scripts that the home has received over the present link.
     scripts: LinkScripts,
     /// The incarnation that has last sent requests to this home.
@@ -525,11 +526,11 @@ struct RequestQueue {
 }
 
 impl RequestQueue {
-    /// Removes a request that would be sent again at the time `repeat`.
-    fn remove(&mut self, number: u64, repeat: MonotonicTime) {
+    /// Removes a request that would be sent again at the time `resend_at`.
+    fn remove(&mut self, number: u64, resend_at: MonotonicTime) {
         self.unsent.remove(&number);
-        for repeats in &mut self.repeats {
-            repeats.remove(&(repeat, number));
+        for resends in &mut self.resends {
+            resends.remove(&(resend_at, number));
         }
     }
 
@@ -538,21 +539,25 @@ impl RequestQueue {
         &mut self,
         number: u64,
         size: usize,
-        waits: bool,
+        is_blocking: bool,
         now: MonotonicTime,
     ) -> MonotonicTime {
-        let repeat =
-            now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
-        self.repeats[usize::from(waits)].insert((repeat, number));
-        repeat
+        let resend_at =
+            now + if is_blocking {
+                RESEND_BLOCKED_AFTER
+            } else {
+                RESEND_AFTER
+            } + (size / BYTES_PER_MILLISECOND) as u64;
+        self.resends[usize::from(is_blocking)].insert((resend_at, number));
+        resend_at
     }
 
     /// Queues some requests that are due for retransmission. Returns true if a message must be sent now.
     fn prepare(&mut self, incarnation: ReplicaId, now: MonotonicTime) -> bool {
-        if now >= self.next_repeat {
-            self.next_repeat = now + REPEAT_INTERVAL;
-            for (repeats, max) in self.repeats.iter_mut().zip(MAX_REPEATS) {
-                let due = repeats.extract_if(..=(now, u64::MAX), |_| true).take(max);
+        if now >= self.next_scan {
+            self.next_scan = now + SCAN_INTERVAL;
+            for (resends, max) in self.resends.iter_mut().zip(MAX_RESENDS) {
+                let due = resends.extract_if(..=(now, u64::MAX), |_| true).take(max);
                 self.unsent.extend(due.map(|(_, number)| number));
             }
         }

@@ -24,12 +24,12 @@ impl fmt::Display for WrongHome {
             Self::Key(home) => write!(
                 f,
                 "CROSSSLOT {} decides about this key: pass it to the script in KEYS",
-                shown(home)
+                display_name(home)
             ),
             Self::Channel(home) => write!(
                 f,
                 "ERR {} orders the messages of this channel: publish outside the script, or pass the channel as a key",
-                shown(home)
+                display_name(home)
             ),
             Self::Several => f.write_str(SEVERAL),
         }
@@ -72,7 +72,7 @@ impl Placement {
 pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME lists them";
 
 /// Returns the name of a home in a message to a client.
-pub(super) fn shown(home: &str) -> &str {
+pub(super) fn display_name(home: &str) -> &str {
     if home == ELECTED {
         "the elected home"
     } else {
@@ -186,10 +186,10 @@ pub(crate) fn placement_of_key(store: &Store, key: &[u8], from: Mode) -> Placeme
 ///
 /// A task that was meant for the home stays there if the mode changes. Otherwise it could run at both sites.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
-    let is_bound = task
-        .waits_from()
+    let needs_home = task
+        .min_home_mode()
         .is_none_or(|from| store.homes.mode_of(&task.key) >= from);
-    if !is_bound || replica.is_read_replica() {
+    if !needs_home || replica.is_read_replica() {
         return None;
     }
     site_of(store, &task.key)

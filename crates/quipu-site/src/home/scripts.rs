@@ -18,7 +18,7 @@ const SCRIPTS: u8 = 6;
 const MAX_BYTES: usize = 16 << 20;
 
 /// Approximate size of an entry, beside its text.
-const ENTRY: usize = 128;
+const ENTRY_OVERHEAD: usize = 128;
 
 /// The scripts that a home has received over one link, by hash. Both ends keep the same list.
 #[derive(Default)]
@@ -30,11 +30,14 @@ pub(super) struct LinkScripts {
 impl LinkScripts {
     /// Adds a script, or removes it if there is no text. Returns false if there is no room.
     pub(super) fn set(&mut self, hash: &[u8], text: Option<&[u8]>) -> bool {
-        self.bytes -= self.texts.remove(hash).map_or(0, |old| ENTRY + old.len());
+        self.bytes -= self
+            .texts
+            .remove(hash)
+            .map_or(0, |old| ENTRY_OVERHEAD + old.len());
         let Some(text) = text else { return true };
-        let fits = self.bytes + ENTRY + text.len() <= MAX_BYTES;
+        let fits = self.bytes + ENTRY_OVERHEAD + text.len() <= MAX_BYTES;
         if fits {
-            self.bytes += ENTRY + text.len();
+            self.bytes += ENTRY_OVERHEAD + text.len();
             self.texts.insert(hash.to_vec(), text.to_vec());
         }
         fits
@@ -71,7 +74,7 @@ impl LinkScripts {
     }
 
     /// Puts the scripts that a task calls into the script cache.
-    pub(super) fn provide(&self, task: &Task, store: &mut Store) {
+    pub(super) fn load_into_cache(&self, task: &Task, store: &mut Store) {
         for (hash, _) in task.commands.iter().filter_map(|args| called_script(args)) {
             if store.scripts.text(hash).is_none()
                 && let Some(text) = self.texts.get(hash)

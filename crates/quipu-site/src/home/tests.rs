@@ -267,6 +267,6 @@ fn a_request_does_not_run_here_after_one_that_has_moved_the_home() {
     }
     paris.store.set_home(b"", "paris", FORCED);
     let (mut cx, homes, peers) = paris.parts();
-    homes.decide_own(peers, &mut cx);
+    homes.run_own_requests(peers, &mut cx);
     assert!(matches!(paris.out[..], [Effect::Answer(1, _)]) && !paris.store.has(b"two"));
 }

@@ -56,7 +56,7 @@ impl Positions {
 
     /// Searches the changes of the watched keys that a site lacked. It had `version`, and had confirmed the WAL
     /// before `known`.
-    pub(super) fn check(
+    pub(super) fn resolve_version_checks(
         &self,
         task: &mut Task,
         version: &VersionVector,
@@ -68,7 +68,7 @@ impl Positions {
             .back_from(known)
             .find_map(|start| search(&names, version, start, cx))
         {
-            Some(SearchResult::Nothing) => check_expiry(task, cx.store),
+            Some(SearchResult::Nothing) => finish_version_check(task, cx.store),
             Some(SearchResult::Change | SearchResult::TooMuch) | None => {
                 apply_version_check(task, false);
             }
@@ -135,7 +135,7 @@ fn keys_with(task: &Task, mark: [u8; 20]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Ends the comparison of large keys that have no new changes. Expiry is the only thing left to look for.
-pub(super) fn check_expiry(task: &mut Task, store: &Store) {
+pub(super) fn finish_version_check(task: &mut Task, store: &Store) {
     let is_unchanged = keys_with(task, BY_VERSION).all(|name| store.has(name));
     apply_version_check(task, is_unchanged);
 }

@@ -30,14 +30,14 @@ pub(crate) fn expire(
     }
 
     let mut others = members::others(store);
-    let hidden = others
+    let earliest_peer_time = others
         .iter()
         .map(|name| peers.get(*name).map_or(0, Peer::time))
         .min();
-    let decided = RaftGroupReport::of(store).map_or(u64::MAX, |report| report.time);
+    let group_time = RaftGroupReport::of(store).map_or(u64::MAX, |report| report.time);
     let mut count = store.remove_expired(
         0,
-        hidden.unwrap_or(now.wall.0).min(decided),
+        earliest_peer_time.unwrap_or(now.wall.0).min(group_time),
         &peers.known_by_all(&others, store),
         MAX_EXPIRED,
     );
@@ -47,7 +47,7 @@ pub(crate) fn expire(
         others.retain(|name| peers.is_linked(*name));
         count = count.max(store.remove_expired(
             since,
-            until.min(decided),
+            until.min(group_time),
             &peers.known_by_all(&others, store),
             MAX_EXPIRED,
         ));
@@ -68,7 +68,7 @@ pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>
             time: absence.until,
             members,
         };
-        for name in peers.reading(EXTENDED_MESSAGES) {
+        for name in peers.linked_with_format(EXTENDED_MESSAGES) {
             cx.send(name, &message);
         }
     }
@@ -91,7 +91,10 @@ impl Absence {
             .filter(|name| !peers.is_linked(*name));
 
         let since = |name| {
-            let unlinked = peers.get(name).and_then(Peer::unlinked).unwrap_or(started);
+            let unlinked = peers
+                .get(name)
+                .and_then(Peer::unlinked_at)
+                .unwrap_or(started);
             match shared_log {
                 None => unlinked,
                 // An older release can read the shared log without appending anything.

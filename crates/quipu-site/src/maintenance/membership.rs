@@ -29,10 +29,10 @@ impl Membership {
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;
-        let reads = |name| peers.get_linked(name).map_or(OLDEST, Peer::newest_format);
+        let format_of = |name| peers.get_linked(name).map_or(OLDEST, Peer::newest_format);
         self.outdated = peers
             .with_joining(others)
-            .filter(|name| reads(*name) < newest)
+            .filter(|name| format_of(*name) < newest)
             .collect();
 
         if !cx.replica.is_loading() {
@@ -40,7 +40,7 @@ impl Membership {
                 self.outdated
                     .iter()
                     .copied()
-                    .map(reads)
+                    .map(format_of)
                     .fold(newest, u8::min),
             );
             if !self.has_set_modes {

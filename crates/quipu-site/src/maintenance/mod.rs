@@ -26,7 +26,7 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
         on_links.retain(|name| !on_shared_log.contains(name));
     }
     cx.out.push(Effect::DropWalBefore(
-        limit.min(peers.needed(&on_links, cx.store)),
+        limit.min(peers.update_needed_offset(&on_links, cx.store)),
     ));
 }
 
@@ -90,7 +90,7 @@ mod tests {
     use quipu_store::{FORMAT, keys_of, merges_edits};
 
     use super::*;
-    use crate::replication::JOINS_WITHIN;
+    use crate::replication::JOIN_TIMEOUT;
     use crate::testing::Host;
     use crate::{Input, Message};
 
@@ -180,7 +180,7 @@ mod tests {
         paris.at(60_000).step(Input::Tick);
         assert!(paris.store.keys.has_edits());
 
-        paris.at(JOINS_WITHIN + 2000).step(Input::Tick);
+        paris.at(JOIN_TIMEOUT + 2000).step(Input::Tick);
         assert!(!paris.store.keys.has_edits() && !merges_edits(&paris.store));
     }
 

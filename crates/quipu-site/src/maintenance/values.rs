@@ -9,14 +9,14 @@ use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
 /// Time after which a site asks again, in milliseconds.
-const AGAIN: u64 = 1000;
+const RETRY_AFTER: u64 = 1000;
 
 /// Time for which only the author's site is asked, so that only one site answers, in milliseconds.
-const AUTHOR_ONLY: u64 = 5000;
+const AUTHOR_ONLY_FOR: u64 = 5000;
 
 /// Time after which a value that no member has counts as lost, in milliseconds. A killed process can lose a
 /// value that others know only by its patches; its client has no answer then.
-const LOST: u64 = 30_000;
+const LOST_AFTER: u64 = 30_000;
 
 /// Maximum number of keys that a site asks for at a time. The answers can be long.
 const MAX_KEYS: usize = 100;
@@ -24,18 +24,18 @@ const MAX_KEYS: usize = 100;
 /// The requests for missing values.
 #[derive(Default)]
 pub(crate) struct ValueRequests {
-    keys: BTreeMap<Vec<u8>, Asked>,
+    keys: BTreeMap<Vec<u8>, KeyRetry>,
     /// The time at which a read replica last asked for the strings with conflicts.
     pub(super) conflicts_asked: MonotonicTime,
 }
 
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct KeyRetry {
     since: MonotonicTime,
     next: MonotonicTime,
     /// The time since which all members could have answered.
-    complete: MonotonicTime,
+    all_linked_since: MonotonicTime,
 }
 
 impl ValueRequests {
@@ -53,15 +53,15 @@ impl ValueRequests {
                 .binary_search_by(|(missing, _)| missing.cmp(key))
                 .is_ok()
         };
-        self.keys.retain(|key, asked| {
+        self.keys.retain(|key, retry| {
             if !is_missing(key) {
-                *asked = Asked {
+                *retry = KeyRetry {
                     since: now,
-                    complete: now,
-                    ..*asked
+                    all_linked_since: now,
+                    ..*retry
                 };
             }
-            asked.next > now || is_missing(key)
+            retry.next > now || is_missing(key)
         });
 
         // A value can only count as lost while all members are linked.
@@ -77,14 +77,14 @@ impl ValueRequests {
 
         let mut count = 0;
         for (key, author) in missing {
-            let asked = self.keys.entry(key.clone()).or_insert(Asked {
+            let retry = self.keys.entry(key.clone()).or_insert(KeyRetry {
                 since: now,
                 next: MonotonicTime::ZERO,
-                complete: now,
+                all_linked_since: now,
             });
             match &members {
-                None => asked.complete = now,
-                Some(members) if now.since(asked.complete) >= LOST => {
+                None => retry.all_linked_since = now,
+                Some(members) if now.since(retry.all_linked_since) >= LOST_AFTER => {
                     // Only one site gives the value up, on behalf of all: the author's site, or the first member if
                     // the author was removed.
                     let decider = if members.contains(&author) {
@@ -99,13 +99,13 @@ impl ValueRequests {
                 Some(_) => {}
             }
 
-            if count == MAX_KEYS || asked.next > now {
+            if count == MAX_KEYS || retry.next > now {
                 continue;
             }
 
             count += 1;
-            asked.next = now + AGAIN;
-            let is_late = now.since(asked.since) >= AUTHOR_ONLY;
+            retry.next = now + RETRY_AFTER;
+            let is_late = now.since(retry.since) >= AUTHOR_ONLY_FOR;
             let linked = peers
                 .linked_names()
                 .filter(|name| *name == author || is_late || !peers.is_linked(author));
@@ -150,7 +150,7 @@ mod tests {
         );
         let asks = |time| reader.at(time).step(Input::Tick).contains(&request);
         assert_eq!(
-            [0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(asks),
+            [0, AUTHOR_ONLY_FOR - RETRY_AFTER, AUTHOR_ONLY_FOR].map(asks),
             [false, false, true]
         );
     }
@@ -162,7 +162,10 @@ mod tests {
             paris.at(time).step(Input::Tick);
             !paris.store.missing_values().is_empty()
         };
-        assert_eq!([0, LOST - 1, LOST].map(misses), [true, true, false]);
+        assert_eq!(
+            [0, LOST_AFTER - 1, LOST_AFTER].map(misses),
+            [true, true, false]
+        );
         assert_eq!(paris.call("GET k"), Reply::Bulk(b"new".to_vec()));
     }
 }

@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn formats_follow_what_the_first_release_reads() {
+    fn the_formats_are_encoded_after_the_fields_of_the_first_release() {
         let hello = Hello {
             formats: (4, 9),
             directory: 7,

@@ -32,7 +32,7 @@ impl Task {
     /// Returns the keys for whose elements the task waits.
     pub fn sources(&self) -> Vec<&[u8]> {
         let args = self.arguments();
-        self.waits()
+        self.blocking_command()
             .map(|command| command.sources(&args).map(|at| args[at]).collect())
             .unwrap_or_default()
     }
@@ -48,19 +48,20 @@ impl Task {
     }
 
     /// Returns the command if it waits for an element.
-    pub(crate) fn waits(&self) -> Option<&'static CommandSpec> {
-        let command = self.can_wait()?;
+    pub(crate) fn blocking_command(&self) -> Option<&'static CommandSpec> {
+        let command = self.blockable_command()?;
         command.waits(&self.arguments()).then_some(command)
     }
 
     /// Returns true if the task is a command that waits at the site of its client.
-    pub(crate) fn waits_everywhere(&self) -> bool {
-        self.can_wait().is_some_and(|command| !command.has_home())
+    pub(crate) fn blocks_locally(&self) -> bool {
+        self.blockable_command()
+            .is_some_and(|command| !command.has_home())
     }
 
     /// Returns the weakest mode in which the task runs at the home, if it is a command that waits.
-    pub(crate) fn waits_from(&self) -> Option<Mode> {
-        let command = self.waits()?;
+    pub(crate) fn min_home_mode(&self) -> Option<Mode> {
+        let command = self.blocking_command()?;
         Some(if command.has_home() {
             Mode::Decisions
         } else {
@@ -70,7 +71,7 @@ impl Task {
 
     /// Returns the number of units that the only command takes from a bounded counter.
     pub(crate) fn units(&self) -> Option<i64> {
-        self.can_wait()?.units(&self.arguments())
+        self.blockable_command()?.units(&self.arguments())
     }
 
     /// Returns true if the task may take something. A transaction of several commands may also have used it.
@@ -103,7 +104,7 @@ impl Task {
     }
 
     /// Returns the only command, if it is one that can block. A transaction never blocks.
-    fn can_wait(&self) -> Option<&'static CommandSpec> {
+    fn blockable_command(&self) -> Option<&'static CommandSpec> {
         #[cfg(test)]
         crate::testing::count_work();
         let [args] = &self.commands[..] else {

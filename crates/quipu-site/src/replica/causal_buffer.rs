@@ -24,7 +24,7 @@ impl CausalBuffer {
     pub fn receive(&mut self, store: &mut Store, bytes: Rope) -> Result<Vec<Frame>, FrameError> {
         let frame = Frame::from_bytes(bytes)?;
         let mut learned = Vec::new();
-        self.add(store, frame, &mut learned)?;
+        self.apply_or_buffer(store, frame, &mut learned)?;
         self.unblock(store, &mut learned);
         Ok(learned)
     }
@@ -34,7 +34,7 @@ impl CausalBuffer {
         let mut tried = 0;
         while tried < learned.len() {
             tried = learned.len();
-            self.apply_firsts(store, learned);
+            self.apply_ready(store, learned);
         }
         self.early.retain(|_, frames| !frames.is_empty());
     }
@@ -43,7 +43,7 @@ impl CausalBuffer {
     pub(super) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
         let mut learned = Vec::new();
         self.stuck = None;
-        self.apply_firsts(store, &mut learned);
+        self.apply_ready(store, &mut learned);
         self.unblock(store, &mut learned);
         learned
     }
@@ -56,7 +56,7 @@ impl CausalBuffer {
 
     /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the
     /// frames for the WAL, or none if some are missing.
-    pub(super) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
+    pub(super) fn apply_stuck(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
         let frames = self
             .stuck
@@ -93,11 +93,11 @@ impl CausalBuffer {
     }
 
     /// Applies the waiting frames of each author up to the first that is still too early.
-    fn apply_firsts(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
+    fn apply_ready(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
         for author in self.early.keys().copied().collect::<Vec<_>>() {
             while let Some((_, frame)) = self.early.get_mut(&author).and_then(BTreeMap::pop_first) {
                 // A waiting frame with corrupt changes is dropped. It is sent again.
-                if self.add(store, frame, learned) == Ok(true) {
+                if self.apply_or_buffer(store, frame, learned) == Ok(true) {
                     break;
                 }
             }
@@ -105,7 +105,7 @@ impl CausalBuffer {
     }
 
     /// Applies a frame and adds it to `learned`, after earlier own changes. Returns true if it has to wait.
-    fn add(
+    fn apply_or_buffer(
         &mut self,
         store: &mut Store,
         frame: Frame,

@@ -41,7 +41,7 @@ impl Confirmed {
         self.version.clone().joined(&own)
     }
 
-    pub(crate) const fn is_behind(&self) -> bool {
+    pub(crate) const fn has_pending(&self) -> bool {
         self.next.is_some()
     }
 }

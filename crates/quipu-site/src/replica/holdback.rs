@@ -16,7 +16,7 @@ pub(crate) struct Holdback {
     escrow: WalOffset,
     /// True while the directory is marked as behind, so that a restart would first catch up with all members. Results
     /// may then be sent unsynced.
-    is_marked: bool,
+    is_marked_behind: bool,
     /// True if frames were held back since the last call of `take_withheld`.
     has_withheld: bool,
 }
@@ -32,12 +32,12 @@ impl Holdback {
         self.escrow = end;
     }
 
-    pub(super) const fn set_marked_behind(&mut self, is_marked: bool) {
-        self.is_marked = is_marked;
+    pub(super) const fn set_marked_behind(&mut self, is_marked_behind: bool) {
+        self.is_marked_behind = is_marked_behind;
     }
 
     /// Returns the WAL position up to which this site's own frames may be sent.
-    pub(super) fn sendable(&mut self, wal: &dyn Wal) -> WalOffset {
+    pub(super) fn sendable_offset(&mut self, wal: &dyn Wal) -> WalOffset {
         let results = if self.has_unwritten_results(wal) {
             wal.durable()
         } else {
@@ -57,7 +57,7 @@ impl Holdback {
     }
 
     pub(crate) fn has_unwritten_results(&self, wal: &dyn Wal) -> bool {
-        self.results > WalOffset::ZERO && self.results > wal.durable() && !self.is_marked
+        self.results > WalOffset::ZERO && self.results > wal.durable() && !self.is_marked_behind
     }
 
     pub(crate) fn has_unsynced_escrow(&self, wal: &dyn Wal) -> bool {
@@ -66,6 +66,6 @@ impl Holdback {
 
     /// Returns true if all frames may be sent although the WAL cannot be written.
     pub(crate) fn allows_unwritten(&self, wal: &dyn Wal) -> bool {
-        self.is_marked && !self.has_unsynced_escrow(wal)
+        self.is_marked_behind && !self.has_unsynced_escrow(wal)
     }
 }

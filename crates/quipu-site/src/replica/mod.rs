@@ -52,7 +52,7 @@ pub(crate) struct Replica {
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<VersionVector>,
     /// The time from which the site may ask for a snapshot for a stuck frame, or 0 before the first tick.
-    next_request: MonotonicTime,
+    next_snapshot_request: MonotonicTime,
 }
 
 impl Replica {
@@ -73,7 +73,7 @@ impl Replica {
             is_read_replica: settings.address == ON_SHARED_LOG,
             rejection: None,
             target: None,
-            next_request: MonotonicTime::ZERO,
+            next_snapshot_request: MonotonicTime::ZERO,
             settings,
         };
         store.races.mark_recovered();
@@ -105,7 +105,7 @@ impl Replica {
     }
 
     /// Ends the loading state, so that clients may use the data.
-    pub(crate) fn open(&mut self, store: &mut Store) {
+    pub(crate) fn finish_loading(&mut self, store: &mut Store) {
         self.target = None;
         self.rejection = None;
         self.register(store);
@@ -118,22 +118,22 @@ impl Replica {
     }
 
     /// Returns true if the site should ask a peer with this version for a snapshot now, for a stuck frame.
-    pub(crate) fn requests_snapshot(&mut self, theirs: &VersionVector, now: Now) -> bool {
+    pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &VersionVector, now: Now) -> bool {
         let is_helpful = self
             .buffer
             .stuck()
             .is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
-        let is_due = is_helpful && now.monotonic >= self.next_request;
+        let is_due = is_helpful && now.monotonic >= self.next_snapshot_request;
         if is_due {
-            self.next_request = now.monotonic + STUCK_INTERVAL;
+            self.next_snapshot_request = now.monotonic + STUCK_INTERVAL;
         }
         is_due
     }
 
     /// Records whether the data directory is marked as behind. While it is, results may be sent before they are
     /// written.
-    pub(crate) const fn set_marked_behind(&mut self, is_marked: bool) {
-        self.holdback.set_marked_behind(is_marked);
+    pub(crate) const fn set_marked_behind(&mut self, is_marked_behind: bool) {
+        self.holdback.set_marked_behind(is_marked_behind);
     }
 
     /// Returns true if own frames were held back since the last call.
@@ -188,7 +188,7 @@ impl Replica {
 
     /// Returns true if the store has changes that heartbeats cannot confirm yet.
     pub(crate) const fn has_unconfirmed(&self) -> bool {
-        self.confirmed.is_behind()
+        self.confirmed.has_pending()
     }
 
     pub(crate) const fn settings(&self) -> &Settings {
@@ -225,7 +225,7 @@ impl Cx<'_> {
     }
 
     /// Shows the operator the state of a link.
-    pub(crate) fn show(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
+    pub(crate) fn show_link_state(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
         self.out.push(Effect::LinkState(link, state.into()));
     }
 
@@ -245,12 +245,12 @@ impl Cx<'_> {
     }
 
     /// Returns the WAL position up to which this site's own frames may be sent.
-    pub(crate) fn sendable(&mut self) -> WalOffset {
-        self.replica.holdback.sendable(self.wal)
+    pub(crate) fn sendable_offset(&mut self) -> WalOffset {
+        self.replica.holdback.sendable_offset(self.wal)
     }
 
     /// Returns the version for a heartbeat.
-    pub(crate) fn confirmed(&mut self) -> VersionVector {
+    pub(crate) fn advance_confirmed_version(&mut self) -> VersionVector {
         self.replica.confirmed.advance(self.store, self.wal)
     }
 
@@ -260,12 +260,12 @@ impl Cx<'_> {
     }
 
     /// Receives a peer's frame. It goes to the WAL once it is applied, after this site's own changes.
-    pub(crate) fn learn(&mut self, frame: Rope) -> Result<(), FrameError> {
+    pub(crate) fn receive_frame(&mut self, frame: Rope) -> Result<(), FrameError> {
         let was_stuck = self.replica.buffer.stuck().is_some();
         let learned = self.replica.buffer.receive(self.store, frame)?;
         self.append(learned);
         if !was_stuck {
-            self.free_stuck();
+            self.apply_stuck_flushes();
         }
         Ok(())
     }
@@ -277,10 +277,10 @@ impl Cx<'_> {
     }
 
     /// Applies a flush that has been stuck since the start, if this is the first tick.
-    pub(crate) fn free_stuck_at_start(&mut self) {
-        if self.replica.next_request == MonotonicTime::ZERO {
-            self.free_stuck();
-            self.replica.next_request = self.now.monotonic;
+    pub(crate) fn apply_stuck_flushes_at_start(&mut self) {
+        if self.replica.next_snapshot_request == MonotonicTime::ZERO {
+            self.apply_stuck_flushes();
+            self.replica.next_snapshot_request = self.now.monotonic;
         }
     }
 
@@ -319,7 +319,7 @@ impl Cx<'_> {
 
     /// Applies the stuck flushes, which must reapply frames that the store no longer keeps in memory. The WAL still
     /// has those frames, because the author of the flush lacked them.
-    fn free_stuck(&mut self) {
+    fn apply_stuck_flushes(&mut self) {
         if self.replica.buffer.stuck().is_some() {
             self.commit();
         }
@@ -334,7 +334,7 @@ impl Cx<'_> {
             });
             drop(is_unseen);
 
-            let learned = self.replica.buffer.free(self.store, unseen);
+            let learned = self.replica.buffer.apply_stuck(self.store, unseen);
             if learned.is_empty() {
                 return;
             }
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn exchanged_databases_are_not_a_member() {
+    fn swapdb_does_not_change_the_members() {
         let mut paris = Host::new("paris");
         paris.step(crate::Input::Tick);
         let members = paris.members();

@@ -20,7 +20,7 @@ impl Replica {
     /// Begins to check the host's clock.
     #[cold]
     pub(crate) fn start_clock(&mut self, store: &Store, now: Now) {
-        let voters = self.voters(members::others(store).len());
+        let voters = self.comparable_clocks(members::others(store).len());
         self.clock
             .start(now, voters, WallTime(store.latest_write()), self.is_new());
     }
@@ -33,7 +33,7 @@ impl Replica {
 
     /// Records the number of other members. Returns true if clients now wait for their clocks.
     pub(crate) fn tick_clock(&mut self, members: usize) -> (bool, Option<Due>) {
-        let awaits_clocks = self.clock.set_members(self.voters(members));
+        let awaits_clocks = self.clock.set_members(self.comparable_clocks(members));
         let due = self.clock.tick(self.is_new());
         (awaits_clocks, due)
     }
@@ -102,7 +102,7 @@ impl Replica {
     }
 
     /// Returns the number of members whose clocks count. A read replica has no links to them.
-    const fn voters(&self, members: usize) -> usize {
+    const fn comparable_clocks(&self, members: usize) -> usize {
         if self.is_read_replica { 0 } else { members }
     }
 

@@ -43,11 +43,15 @@ impl Audience {
     pub fn record(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
         let number = self
             .here
-            .of(kind, name)
+            .count(kind, name)
             .saturating_add_signed(if has_grown { 1 } else { -1 });
         self.here.set(kind, name, number);
 
-        for site in self.sites.values_mut().filter(|site| site.knows(kind)) {
+        for site in self
+            .sites
+            .values_mut()
+            .filter(|site| site.exchanges_counts(kind))
+        {
             // A subscription that ends before it is reported leaves no entry, so the backlog of a slow link stays
             // bounded.
             let topic = (kind, name.to_vec());
@@ -90,7 +94,9 @@ impl Audience {
             format: Some(newest),
             ..RemoteAudience::default()
         };
-        let kinds = TopicKind::ALL.into_iter().filter(|kind| site.knows(*kind));
+        let kinds = TopicKind::ALL
+            .into_iter()
+            .filter(|kind| site.exchanges_counts(*kind));
         let topics = kinds.flat_map(|kind| {
             self.here
                 .names(kind)
@@ -128,7 +134,7 @@ impl Audience {
 
         let counts = topics
             .iter()
-            .map(|(kind, name)| (*kind, Bytes::new(name), self.here.of(*kind, name)));
+            .map(|(kind, name)| (*kind, Bytes::new(name), self.here.count(*kind, name)));
         let is_complete = site.unsent.is_empty();
         let message = if site.format >= Some(BARRIERS) {
             let barrier = site.unsent_barrier.take_if(|_| is_complete);
@@ -149,7 +155,13 @@ impl Audience {
     }
 
     /// Records the number of subscribers that another site reports for a topic.
-    pub(crate) fn learn(&mut self, from: NodeName, kind: TopicKind, name: &[u8], number: u64) {
+    pub(crate) fn set_remote_count(
+        &mut self,
+        from: NodeName,
+        kind: TopicKind,
+        name: &[u8],
+        number: u64,
+    ) {
         if let Some(site) = self.sites.get_mut(&from) {
             site.counts.set(kind, name, number);
         }
@@ -161,7 +173,7 @@ impl Audience {
     }
 
     pub(crate) fn is_subscribed_here(&self, kind: TopicKind, name: &[u8]) -> bool {
-        self.here.of(kind, name) > 0
+        self.here.count(kind, name) > 0
     }
 
     /// Returns the number of clients of the linked sites that receive a message on a channel.
@@ -184,14 +196,14 @@ impl Audience {
             || self
                 .sites
                 .get(&site)
-                .is_some_and(|site| !site.knows(TopicKind::Channel))
+                .is_some_and(|site| !site.exchanges_counts(TopicKind::Channel))
     }
 
     /// Returns the number of subscribers of exactly this topic, here and at the linked sites.
     pub(crate) fn subscribers(&self, kind: TopicKind, name: &[u8]) -> u64 {
         self.linked()
-            .map(|counts| counts.of(kind, name))
-            .fold(self.here.of(kind, name), u64::saturating_add)
+            .map(|counts| counts.count(kind, name))
+            .fold(self.here.count(kind, name), u64::saturating_add)
     }
 
     /// Returns the topics with subscribers here, and those at linked sites for which `includes` is true.
@@ -217,7 +229,7 @@ impl Audience {
 
 impl RemoteAudience {
     /// Returns true if the site is linked, and its release exchanges the numbers of this kind.
-    fn knows(&self, kind: TopicKind) -> bool {
+    fn exchanges_counts(&self, kind: TopicKind) -> bool {
         let first_format = if kind == TopicKind::ShardChannel {
             BARRIERS
         } else {
@@ -236,7 +248,7 @@ impl SubscriberCounts {
         }
     }
 
-    fn of(&self, kind: TopicKind, name: &[u8]) -> u64 {
+    fn count(&self, kind: TopicKind, name: &[u8]) -> u64 {
         self.0[kind as usize].get(name).copied().unwrap_or(0)
     }
 
@@ -250,7 +262,7 @@ impl SubscriberCounts {
             .filter(|(pattern, _)| kind == TopicKind::Channel && glob_matches(pattern, channel));
         matching
             .map(|(_, number)| *number)
-            .fold(self.of(kind, channel), u64::saturating_add)
+            .fold(self.count(kind, channel), u64::saturating_add)
     }
 }
 

@@ -32,10 +32,10 @@ pub(crate) fn max_silence(site: &str) -> u64 {
 
 /// Time for which a peer may lack changes that the WAL no longer has, before it is sent a snapshot, in milliseconds.
 /// A third site may supply the changes meanwhile.
-const GAP: u64 = 2000;
+const GAP_TIMEOUT: u64 = 2000;
 
 /// Time for which a site that has begun to join may still become a member, in milliseconds.
-pub(crate) const JOINS_WITHIN: u64 = 3_600_000;
+pub(crate) const JOIN_TIMEOUT: u64 = 3_600_000;
 
 /// The other sites. One that is joining is linked, but not a member yet.
 #[derive(Default)]
@@ -81,7 +81,7 @@ impl Peers {
         if name == me
             || self
                 .get_linked(name)
-                .is_some_and(|peer| !peer.has_been(theirs.incarnation))
+                .is_some_and(|peer| !peer.has_incarnation(theirs.incarnation))
         {
             return refused(&format!(
                 "two sites have the name {name}: give each its own with --site"
@@ -167,7 +167,11 @@ impl Peers {
     }
 
     /// Returns the first position of the WAL that a linked site or one of these members can need.
-    pub(crate) fn needed(&mut self, members: &[NodeName], store: &Store) -> WalOffset {
+    pub(crate) fn update_needed_offset(
+        &mut self,
+        members: &[NodeName],
+        store: &Store,
+    ) -> WalOffset {
         // A member that was not linked since the start may need the whole WAL.
         let has_unknown = members.iter().any(|name| !self.all.contains_key(name));
         let mut needed = if has_unknown {
@@ -178,7 +182,7 @@ impl Peers {
 
         for (name, peer) in &mut self.all {
             if peer.is_linked() || members.contains(name) {
-                needed = needed.min(peer.needed(store));
+                needed = needed.min(peer.update_needed_offset(store));
             }
         }
         needed
@@ -207,7 +211,7 @@ impl Peers {
         self.started = self.started.map(|_| time);
         self.vacant_since = self.vacant_since.map(|_| time);
         for peer in self.all.values_mut() {
-            peer.unlinked = peer.unlinked.map(|_| time);
+            peer.unlinked_at = peer.unlinked_at.map(|_| time);
         }
     }
 
@@ -265,7 +269,7 @@ impl Peers {
     }
 
     /// Returns the names of the linked sites that read a format.
-    pub(crate) fn reading(&self, format: u8) -> impl Iterator<Item = NodeName> {
+    pub(crate) fn linked_with_format(&self, format: u8) -> impl Iterator<Item = NodeName> {
         self.linked()
             .filter(move |(_, peer)| peer.newest_format() >= format)
             .map(|(name, _)| name)
@@ -288,8 +292,8 @@ impl Peers {
         let is_recent = move |peer: &Peer| {
             peer.is_linked()
                 || peer
-                    .unlinked
-                    .is_some_and(|since| now < since + JOINS_WITHIN)
+                    .unlinked_at
+                    .is_some_and(|since| now < since + JOIN_TIMEOUT)
         };
         let joining = self
             .iter()
@@ -362,11 +366,11 @@ pub struct Peer {
     incarnation: Option<ReplicaId>,
     /// The incarnation that began the link. A snapshot replaces it, maybe before slower handshakes end.
     linked_as: Option<ReplicaId>,
-    reads: u8,
+    newest_format: u8,
     /// The site's directory id, if the site can vote.
-    voter: Option<u64>,
+    voter_directory: Option<u64>,
     progress: FrameProgress,
-    known: WalOffset,
+    confirmed: WalOffset,
     /// The first WAL position that may have to be reapplied after a `FLUSHALL` of the peer, because the peer may have
     /// lacked that frame.
     needed: WalOffset,
@@ -381,7 +385,7 @@ pub struct Peer {
     was_in_sync: bool,
     is_idle: bool,
     backlog: Backlog,
-    unlinked: Option<u64>,
+    unlinked_at: Option<u64>,
     absent: (u64, BTreeMap<NodeName, u64>),
     transfer: Transfer,
     /// The version of the latest snapshot for the site. The site may lack much until it has all of this.
@@ -431,7 +435,7 @@ impl Peer {
 
     /// Returns the first position of the WAL that the site may lack.
     pub const fn confirmed_offset(&self) -> WalOffset {
-        self.known
+        self.confirmed
     }
 
     /// Returns the wall clock at the site's latest heartbeat.
@@ -441,7 +445,7 @@ impl Peer {
 
     /// Returns the newest format that the site can read.
     pub const fn newest_format(&self) -> u8 {
-        self.reads
+        self.newest_format
     }
 
     /// Returns true if the site had nothing but a heartbeat to send at the latest
@@ -460,8 +464,8 @@ impl Peer {
     }
 
     /// Returns the site's directory id, if the site can vote.
-    pub(crate) const fn voter(&self) -> Option<u64> {
-        self.voter
+    pub(crate) const fn voter_directory(&self) -> Option<u64> {
+        self.voter_directory
     }
 
     pub(crate) fn writes_as(&self, incarnation: ReplicaId) -> bool {
@@ -469,7 +473,7 @@ impl Peer {
     }
 
     /// Returns true if an incarnation is this site's, and not that of another process with its name.
-    fn has_been(&self, incarnation: ReplicaId) -> bool {
+    fn has_incarnation(&self, incarnation: ReplicaId) -> bool {
         self.writes_as(incarnation) || self.linked_as == Some(incarnation)
     }
 
@@ -495,8 +499,8 @@ impl Peer {
     }
 
     /// Returns the time at which the latest link ended.
-    pub(crate) const fn unlinked(&self) -> Option<u64> {
-        self.unlinked
+    pub(crate) const fn unlinked_at(&self) -> Option<u64> {
+        self.unlinked_at
     }
 
     /// Returns the content of the site's latest [`Message::Absent`].
@@ -509,7 +513,7 @@ impl Peer {
     }
 
     /// Returns true while the site is sent a snapshot instead of frames.
-    pub(crate) const fn gets_snapshot(&self) -> bool {
+    pub(crate) const fn is_sending_snapshot(&self) -> bool {
         !matches!(self.transfer, Transfer::None)
     }
 
@@ -518,9 +522,9 @@ impl Peer {
         self.is_on_shared_log = is_on_shared_log;
         self.incarnation = Some(hello.incarnation);
         self.linked_as = self.incarnation;
-        self.reads = hello.formats.1;
+        self.newest_format = hello.formats.1;
         let can_vote = hello.directory != 0 && hello.role == Role::Voter;
-        self.voter = can_vote.then_some(hello.directory);
+        self.voter_directory = can_vote.then_some(hello.directory);
         self.arrived = MonotonicTime::ZERO;
         self.progress.rewind();
         if hello.cluster == 0 && !is_on_shared_log {
@@ -530,7 +534,7 @@ impl Peer {
 
     pub(crate) fn unlink(&mut self, time: u64) {
         self.is_linked = false;
-        self.unlinked = Some(time);
+        self.unlinked_at = Some(time);
         self.absent = Default::default();
         self.transfer = Transfer::None;
         self.gap = None;
@@ -593,13 +597,13 @@ impl Peer {
                     } else {
                         IN_SYNC
                     };
-                    cx.show(name, state);
+                    cx.show_link_state(name, state);
                 }
             }
         }
 
         // Clients may wait for this. If the WAL lacks something, the next frames to send show it.
-        self.pass_known(cx);
+        self.skip_confirmed(cx);
     }
 
     /// Sends a heartbeat with this site's encoded version.
@@ -608,7 +612,7 @@ impl Peer {
         if let Some(until) = self.snapshot_until
             && self.has_snapshot()
         {
-            self.progress.pass(until);
+            self.progress.confirm_up_to(until);
         }
 
         let incarnation = cx.store.id();
@@ -628,12 +632,12 @@ impl Peer {
     }
 
     /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if a read fails.
-    /// `owns_group` is as in [`Sender`].
+    /// `sends_group_frames` is as in [`Sender`].
     pub(crate) fn send_frames(
         &mut self,
         name: NodeName,
         room: usize,
-        owns_group: bool,
+        sends_group_frames: bool,
         cx: &mut Cx<'_>,
     ) -> bool {
         let me = cx.name();
@@ -645,14 +649,14 @@ impl Peer {
         };
         let sender = Sender {
             name: me,
-            until: cx.sendable(),
-            owns_group,
+            until: cx.sendable_offset(),
+            sends_group_frames,
             urgent: &urgent,
         };
 
         self.is_idle = true;
         if self.is_on_shared_log {
-            self.pass_known(cx);
+            self.skip_confirmed(cx);
             return true;
         }
         if self.backlog.has_data {
@@ -666,7 +670,7 @@ impl Peer {
         };
         let Ok(size) = self
             .progress
-            .next(cx.wal, sender, cx.now.monotonic, room, &mut send)
+            .send_due(cx.wal, sender, cx.now.monotonic, room, &mut send)
         else {
             if self.has_snapshot() && !cx.replica.is_loading() {
                 let reason =
@@ -677,8 +681,8 @@ impl Peer {
         };
 
         self.is_idle = size == 0 && !self.progress.is_reading();
-        self.update_known(cx);
-        if self.has_gap(cx) {
+        self.update_confirmed(cx);
+        if self.update_gap(cx) {
             let reason = format!("{name} lacks changes that the log of {me} no longer has");
             self.begin_snapshot(name, &reason, cx);
         }
@@ -689,7 +693,7 @@ impl Peer {
     pub(crate) fn begin_snapshot(&mut self, name: NodeName, reason: &str, cx: &mut Cx<'_>) {
         let problem = format!("{reason}: it receives a full snapshot");
         cx.send(name, &Message::Problem(&problem));
-        cx.show(name, problem);
+        cx.show_link_state(name, problem);
         self.transfer = Transfer::Wanted;
         self.gap = None;
         self.is_idle = false;
@@ -756,7 +760,7 @@ impl Peer {
     }
 
     /// Returns the first position of the WAL that the site can need.
-    fn needed(&mut self, store: &Store) -> WalOffset {
+    fn update_needed_offset(&mut self, store: &Store) -> WalOffset {
         let (version, known) = self.reached.get_or_insert_with(|| {
             (
                 self.progress.version().clone(),
@@ -767,7 +771,7 @@ impl Peer {
             self.needed = *known;
             self.reached = None;
         }
-        self.needed.min(self.known)
+        self.needed.min(self.confirmed)
     }
 
     /// Returns true if the site has reported all changes of its latest snapshot, or was sent none.
@@ -777,30 +781,34 @@ impl Peer {
 
     /// Returns true if the site lacks changes that the WAL no longer has, and nobody else has sent them for a
     /// while. This happens if the site was forgotten and returns, or if its directory is an old backup.
-    fn has_gap(&mut self, cx: &Cx<'_>) -> bool {
+    fn update_gap(&mut self, cx: &Cx<'_>) -> bool {
         if cx.replica.is_loading() {
             self.gap.take_if(|since| *since != MonotonicTime::ZERO);
             return false;
         }
-        if !self.has_snapshot() || !self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
+        if !self.has_snapshot()
+            || !self
+                .progress
+                .lacks_trimmed_changes(cx.wal, &cx.store.version())
+        {
             self.gap = None;
             return false;
         }
 
         let since = *self.gap.get_or_insert(cx.now.monotonic);
-        cx.now.monotonic.since(since) >= GAP
+        cx.now.monotonic.since(since) >= GAP_TIMEOUT
     }
 
     /// Advances the position up to which the site has the WAL.
-    fn pass_known(&mut self, cx: &mut Cx<'_>) {
-        if self.progress.pass_known(cx.wal).is_ok() {
-            self.update_known(cx);
+    fn skip_confirmed(&mut self, cx: &mut Cx<'_>) {
+        if self.progress.skip_confirmed(cx.wal).is_ok() {
+            self.update_confirmed(cx);
         }
     }
 
-    fn update_known(&mut self, cx: &mut Cx<'_>) {
-        if self.known != self.progress.confirmed_offset() {
-            self.known = self.progress.confirmed_offset();
+    fn update_confirmed(&mut self, cx: &mut Cx<'_>) {
+        if self.confirmed != self.progress.confirmed_offset() {
+            self.confirmed = self.progress.confirmed_offset();
             cx.out.push(Effect::Confirmed);
         }
     }
@@ -849,7 +857,7 @@ mod tests {
 
     /// A flush can arrive after a later heartbeat, and then needs the frames that its author lacked.
     #[test]
-    fn the_wal_is_kept_until_all_that_a_site_had_is_here() {
+    fn the_wal_is_kept_until_all_changes_that_a_peer_has_reported_have_arrived() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
         let other = paris.link_to("tokyo", 1);
         paris.cx().commit();
@@ -861,10 +869,19 @@ mod tests {
         );
         assert_eq!(paris.peer(other.node).unwrap().confirmed_offset(), end);
         assert_eq!(
-            paris.site.peers.needed(&[], &paris.site.store),
+            paris
+                .site
+                .peers
+                .update_needed_offset(&[], &paris.site.store),
             WalOffset::ZERO
         );
         paris.learn(tokyo.store.take_frames());
-        assert_eq!(paris.site.peers.needed(&[], &paris.site.store), end);
+        assert_eq!(
+            paris
+                .site
+                .peers
+                .update_needed_offset(&[], &paris.site.store),
+            end
+        );
     }
 }

@@ -20,19 +20,19 @@ use crate::protocol::{MonotonicTime, WalOffset};
 use crate::wal::{Entry, Wal};
 
 /// Time that a peer has to get a frame from its author before others pass it on, in milliseconds.
-const PASS_ON_AFTER: u64 = 300;
+const RELAY_AFTER: u64 = 300;
 
 /// Time without progress of a peer after which everything that it lacks is sent again, in milliseconds.
-const AGAIN_AFTER: u64 = 1500;
+const RESEND_AFTER: u64 = 1500;
 
-/// Bytes in flight that add a millisecond to [`AGAIN_AFTER`]. A peer confirms only written frames.
+/// Bytes in flight that add a millisecond to [`RESEND_AFTER`]. A peer confirms only written frames.
 const BYTES_PER_MS: u64 = 10_000;
 
 /// Number of bytes in flight to a peer at which sending pauses.
 const WINDOW: usize = 4 << 20;
 
 /// Maximum number of frames that one call reads, so that the caller can do other work.
-const STEPS: usize = 1000;
+const MAX_READS: usize = 1000;
 
 /// The site that sends frames to a peer.
 #[derive(Clone, Copy)]
@@ -41,14 +41,14 @@ pub(crate) struct Sender<'a> {
     /// The WAL position up to which the site's own frames may be sent.
     pub(crate) until: WalOffset,
     /// True if the frames of the elected home count as the site's own, because the peer gets no proposals.
-    pub(crate) owns_group: bool,
+    pub(crate) sends_group_frames: bool,
     /// The authors whose frames are passed on at once, because the peer has no link to them.
     pub(crate) urgent: &'a [NodeName],
 }
 
 impl Sender<'_> {
     fn owns(&self, author: NodeName) -> bool {
-        author == self.name || self.owns_group && author.as_str() == ELECTED
+        author == self.name || self.sends_group_frames && author.as_str() == ELECTED
     }
 }
 
@@ -59,11 +59,11 @@ pub(crate) struct FrameProgress {
     incarnation: Option<ReplicaId>,
     version: VersionVector,
     /// The peer has every frame before this position.
-    known: WalOffset,
+    confirmed: WalOffset,
     /// Own frames before this position were sent.
-    own: WalOffset,
+    next_own: WalOffset,
     /// Frames of others before this position were sent, or the peer had them.
-    others: WalOffset,
+    next_relayed: WalOffset,
     in_flight: usize,
     /// The time of the peer's last progress.
     last_progress: MonotonicTime,
@@ -73,15 +73,15 @@ pub(crate) struct FrameProgress {
     in_transit: MonotonicTime,
     /// The time of the latest heartbeat that has arrived at the peer.
     arrived: MonotonicTime,
-    /// The latest call of [`FrameProgress::next`] has read [`STEPS`] frames, and there may be more to send.
+    /// The latest call of [`FrameProgress::send_due`] has read [`MAX_READS`] frames, and there may be more to send.
     is_reading: bool,
     /// The first frame that the peer lacked at the latest check.
-    lacked: Option<Lacked>,
+    first_missing: Option<FirstMissingFrame>,
 }
 
 /// The header of a frame in the WAL. Every heartbeat is compared with it, and rereading a frame is slow.
 #[derive(Clone, Debug)]
-struct Lacked {
+struct FirstMissingFrame {
     position: WalOffset,
     next: WalOffset,
     last: (ReplicaId, u64),
@@ -119,8 +119,8 @@ impl FrameProgress {
 
     /// Sends everything again that the peer has not confirmed, for example over a new link.
     pub(crate) const fn rewind(&mut self) {
-        self.own = self.known;
-        self.others = self.known;
+        self.next_own = self.confirmed;
+        self.next_relayed = self.confirmed;
         self.in_flight = 0;
     }
 
@@ -138,16 +138,16 @@ impl FrameProgress {
     }
 
     /// Records that the peer has every frame before a position.
-    pub(crate) fn pass(&mut self, position: WalOffset) {
-        self.known = self.known.max(position);
+    pub(crate) fn confirm_up_to(&mut self, position: WalOffset) {
+        self.confirmed = self.confirmed.max(position);
     }
 
     /// Returns the position before which the peer has every frame.
     pub(crate) const fn confirmed_offset(&self) -> WalOffset {
-        self.known
+        self.confirmed
     }
 
-    /// Returns true if the next call of [`FrameProgress::next`] should not wait for a commit.
+    /// Returns true if the next call of [`FrameProgress::send_due`] should not wait for a commit.
     pub(crate) const fn is_reading(&self) -> bool {
         self.is_reading
     }
@@ -156,16 +156,16 @@ impl FrameProgress {
     /// their size.
     ///
     /// # Errors
-    /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
-    pub(crate) fn next(
+    /// [`UnreadableFrame`] if the peer lacks a frame that the WAL no longer has.
+    pub(crate) fn send_due(
         &mut self,
         wal: &mut dyn Wal,
         me: Sender<'_>,
         now: MonotonicTime,
         limit: usize,
         send: &mut impl FnMut(&Frame),
-    ) -> Result<usize, Forgotten> {
-        let mut steps = self.pass_known(wal)?;
+    ) -> Result<usize, UnreadableFrame> {
+        let mut reads_left = self.skip_confirmed(wal)?;
         assert!(
             me.until <= wal.end(),
             "frames up to {} may be sent, but the WAL ends at {}",
@@ -173,20 +173,20 @@ impl FrameProgress {
             wal.end()
         );
 
-        let timeout = AGAIN_AFTER + self.in_flight as u64 / BYTES_PER_MS;
-        if self.known == wal.end() {
+        let timeout = RESEND_AFTER + self.in_flight as u64 / BYTES_PER_MS;
+        if self.confirmed == wal.end() {
             self.last_progress = now;
         } else if now.since(self.last_progress) >= timeout && self.arrived > self.in_transit {
-            debug!(peer = ?self.incarnation, from = %self.known, "resending unconfirmed frames");
+            debug!(peer = ?self.incarnation, from = %self.confirmed, "resending unconfirmed frames");
             self.rewind();
             self.last_progress = now;
         }
 
-        self.own = self.own.max(self.known);
-        self.others = self.others.max(self.known);
+        self.next_own = self.next_own.max(self.confirmed);
+        self.next_relayed = self.next_relayed.max(self.confirmed);
         let mut size = 0;
         while size < limit && self.in_flight + size < WINDOW {
-            let Some(frame) = self.next_frame(wal, me, now, &mut steps)? else {
+            let Some(frame) = self.next_frame(wal, me, now, &mut reads_left)? else {
                 break;
             };
             size += frame.bytes.len();
@@ -200,7 +200,7 @@ impl FrameProgress {
             self.sent = now;
         }
         self.in_flight += size;
-        self.is_reading = steps == 0;
+        self.is_reading = reads_left == 0;
         if self.is_reading && size == 0 {
             // The peer cannot make progress until the scan finds a frame to send. Without this reset, the scan could
             // time out and restart forever.
@@ -212,30 +212,30 @@ impl FrameProgress {
     /// Skips the frames that the peer has. Returns the number of frames that can still be read.
     ///
     /// # Errors
-    /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
-    pub(crate) fn pass_known(&mut self, wal: &mut dyn Wal) -> Result<usize, Forgotten> {
-        self.known = self.known.max(wal.begin());
-        let mut steps = STEPS;
-        while steps > 0
-            && let Some(after) = self.after_known(wal)?
+    /// [`UnreadableFrame`] if the peer lacks a frame that the WAL no longer has.
+    pub(crate) fn skip_confirmed(&mut self, wal: &mut dyn Wal) -> Result<usize, UnreadableFrame> {
+        self.confirmed = self.confirmed.max(wal.begin());
+        let mut reads_left = MAX_READS;
+        while reads_left > 0
+            && let Some(after) = self.after_confirmed(wal)?
         {
             assert!(
-                after > self.known,
+                after > self.confirmed,
                 "the frame at {} ends at {after}",
-                self.known
+                self.confirmed
             );
-            self.known = after;
-            steps -= 1;
+            self.confirmed = after;
+            reads_left -= 1;
         }
 
         // `WAIT` counts on this position, and the WAL is deleted up to it.
         assert!(
-            self.known <= wal.end(),
+            self.confirmed <= wal.end(),
             "a peer has the WAL up to {}, which ends at {}",
-            self.known,
+            self.confirmed,
             wal.end()
         );
-        Ok(steps)
+        Ok(reads_left)
     }
 
     /// Returns the next frame to send: an overdue frame of another site, or else a frame of this site.
@@ -244,49 +244,49 @@ impl FrameProgress {
         wal: &'a mut dyn Wal,
         me: Sender<'_>,
         now: MonotonicTime,
-        steps: &mut usize,
-    ) -> Result<Option<&'a Frame>, Forgotten> {
-        while self.others < wal.end() && *steps > 0 {
-            *steps -= 1;
-            let at = self.others;
-            let Entry { frame, since, next } = wal.skim(at).ok_or(Forgotten)?;
+        reads_left: &mut usize,
+    ) -> Result<Option<&'a Frame>, UnreadableFrame> {
+        while self.next_relayed < wal.end() && *reads_left > 0 {
+            *reads_left -= 1;
+            let at = self.next_relayed;
+            let Entry { frame, since, next } = wal.skim(at).ok_or(UnreadableFrame)?;
             let author = frame.incarnation.node;
             let is_wanted = author != me.name && self.lacks(&(frame.incarnation, frame.last));
-            if is_wanted && now.since(since) < PASS_ON_AFTER && !me.urgent.contains(&author) {
+            if is_wanted && now.since(since) < RELAY_AFTER && !me.urgent.contains(&author) {
                 break;
             }
-            self.others = next;
+            self.next_relayed = next;
             if is_wanted {
-                return Ok(Some(wal.read(at).ok_or(Forgotten)?.frame));
+                return Ok(Some(wal.read(at).ok_or(UnreadableFrame)?.frame));
             }
         }
 
-        while self.own < me.until && *steps > 0 {
-            *steps -= 1;
-            let at = self.own;
-            let Entry { frame, next, .. } = wal.skim(at).ok_or(Forgotten)?;
-            self.own = next;
+        while self.next_own < me.until && *reads_left > 0 {
+            *reads_left -= 1;
+            let at = self.next_own;
+            let Entry { frame, next, .. } = wal.skim(at).ok_or(UnreadableFrame)?;
+            self.next_own = next;
             if me.owns(frame.incarnation.node) && self.lacks(&(frame.incarnation, frame.last)) {
-                return Ok(Some(wal.read(at).ok_or(Forgotten)?.frame));
+                return Ok(Some(wal.read(at).ok_or(UnreadableFrame)?.frame));
             }
         }
         Ok(None)
     }
 
-    /// Returns the position after the frame at `known`, if the peer has that frame.
-    fn after_known(&mut self, wal: &mut dyn Wal) -> Result<Option<WalOffset>, Forgotten> {
-        let position = self.known;
+    /// Returns the position after the frame at `confirmed`, if the peer has that frame.
+    fn after_confirmed(&mut self, wal: &mut dyn Wal) -> Result<Option<WalOffset>, UnreadableFrame> {
+        let position = self.confirmed;
         if position >= wal.end() {
             return Ok(None);
         }
 
-        if let Some(lacked) = &self.lacked
-            && lacked.position == position
+        if let Some(first_missing) = &self.first_missing
+            && first_missing.position == position
         {
-            return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
+            return Ok((!self.lacks(&first_missing.last)).then_some(first_missing.next));
         }
 
-        let Entry { frame, next, .. } = wal.skim(position).ok_or(Forgotten)?;
+        let Entry { frame, next, .. } = wal.skim(position).ok_or(UnreadableFrame)?;
         if !self.lacks(&(frame.incarnation, frame.last)) {
             return Ok(Some(next));
         }
@@ -294,7 +294,7 @@ impl FrameProgress {
         // The WAL holds only valid frames.
         let mut needs = frame.seen().unwrap_or_default();
         needs.push((frame.incarnation, frame.first - 1));
-        self.lacked = Some(Lacked {
+        self.first_missing = Some(FirstMissingFrame {
             position,
             next,
             last: (frame.incarnation, frame.last),
@@ -305,20 +305,20 @@ impl FrameProgress {
 
     /// True if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes
     /// until it gets that one from another site. `version` is the version of everything up to the WAL's end.
-    pub(crate) fn lacks_forgotten(&self, wal: &dyn Wal, version: &VersionVector) -> bool {
+    pub(crate) fn lacks_trimmed_changes(&self, wal: &dyn Wal, version: &VersionVector) -> bool {
         if self.incarnation.is_none() {
             return false;
         }
-        if self.known >= wal.end() {
+        if self.confirmed >= wal.end() {
             return !self.version.includes(version);
         }
         // The peer has all earlier frames of the WAL, so whatever else this frame builds on is older.
-        let Some(lacked) = &self.lacked else {
+        let Some(first_missing) = &self.first_missing else {
             return false;
         };
-        lacked.position == self.known
-            && self.lacks(&lacked.last)
-            && lacked.needs.iter().any(|change| self.lacks(change))
+        first_missing.position == self.confirmed
+            && self.lacks(&first_missing.last)
+            && first_missing.needs.iter().any(|change| self.lacks(change))
     }
 
     fn lacks(&self, (incarnation, number): &(ReplicaId, u64)) -> bool {
@@ -328,7 +328,7 @@ impl FrameProgress {
 
 /// A frame that a peer may lack cannot be read from the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Forgotten;
+pub(crate) struct UnreadableFrame;
 
 #[cfg(test)]
 mod tests {
@@ -373,11 +373,11 @@ mod tests {
             let own = Sender {
                 name: "paris".into(),
                 until: self.wal.end(),
-                owns_group: false,
+                sends_group_frames: false,
                 urgent: &[],
             };
             self.peer
-                .next(
+                .send_due(
                     &mut self.wal,
                     own,
                     MonotonicTime(now),
@@ -415,26 +415,26 @@ mod tests {
         for now in (200..=60_000).step_by(100) {
             link.peer.on_queued(MonotonicTime(now));
             link.receive_report(0, now, now);
-            link.peer.pass_known(&mut link.wal).unwrap();
+            link.peer.skip_confirmed(&mut link.wal).unwrap();
         }
         assert_eq!((link.send(70_000), link.wal.reads), (0, 0));
     }
 
     #[test]
     fn a_long_wal_is_read_in_parts_without_waiting_between_them() {
-        let mut link = Link::with_frames(3 * STEPS);
-        link.receive_report(3 * STEPS, 0, 1);
+        let mut link = Link::with_frames(3 * MAX_READS);
+        link.receive_report(3 * MAX_READS, 0, 1);
         let mut calls = 1;
         while link.send(1) > 0 || link.peer.is_reading() {
             calls += 1;
         }
         assert_eq!((link.peer.confirmed_offset(), calls), (link.wal.end(), 4));
-        assert!(link.wal.reads < 4 * STEPS, "{} reads", link.wal.reads);
+        assert!(link.wal.reads < 4 * MAX_READS, "{} reads", link.wal.reads);
     }
 
     #[test]
     fn a_slow_search_of_a_long_wal_does_not_begin_again() {
-        let mut link = Link::with_frames(20 * STEPS);
+        let mut link = Link::with_frames(20 * MAX_READS);
         assert!((1..100).any(|call| {
             link.receive_report(0, 200 * call, 200 * call);
             link.send(200 * call) > 0

@@ -13,7 +13,7 @@ const LOST: &str = "the shared log has lost messages that no snapshot covers: wa
     changes (start or forget the members that are down)";
 
 /// Time for which a site waits for links, and for the usual writer to save the snapshot, in milliseconds.
-const DELAY: u64 = 3000;
+const REPAIR_DELAY: u64 = 3000;
 
 /// The messages that the engine has removed, and their effect on this site.
 #[derive(Default)]
@@ -86,7 +86,7 @@ impl Loss {
         let Some(since) = self.since else {
             return false;
         };
-        let has_waited = cx.now.monotonic >= since.monotonic + DELAY;
+        let has_waited = cx.now.monotonic >= since.monotonic + REPAIR_DELAY;
         if !self.has_missed() {
             return is_first || has_waited;
         }

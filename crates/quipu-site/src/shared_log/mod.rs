@@ -39,19 +39,19 @@ use crate::protocol::{
     StoredMessage, WalOffset,
 };
 use crate::replica::{Cx, members, version_up_to};
-use crate::replication::{FrameProgress, JOINS_WITHIN, Peers, Sender};
+use crate::replication::{FrameProgress, JOIN_TIMEOUT, Peers, Sender};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
 use error::LoadError;
 use keepalive::Keepalives;
 use loss::Loss;
-use parts::{Incoming, Orphan, OutgoingContent};
+use parts::{Incoming, MissingFirstPart, OutgoingContent};
 use save::{Saver, Title};
 
 pub(crate) use keepalive::KEEPALIVES;
 
 /// Delay before a site loads a snapshot whose changes it lacks, in ms. A later message may have them.
-const GAP: u64 = 2000;
+const RELOAD_DELAY: u64 = 2000;
 
 /// Bounds of the time before the next session, in milliseconds.
 const RETRY: std::ops::Range<u64> = 100..500;
@@ -63,7 +63,7 @@ const SYNCED_AFTER: u64 = 300_000;
 #[derive(Default)]
 pub(crate) struct SharedLog {
     /// True while the site leads the elected home. It then appends committed entries like its own frames.
-    pub(crate) owns_group: bool,
+    pub(crate) sends_group_frames: bool,
     stage: Stage,
     /// The time at which the next session begins.
     next_session: MonotonicTime,
@@ -79,9 +79,9 @@ pub(crate) struct SharedLog {
     /// The WAL position up to which the shared log is durable, the next such position, and its time.
     kept: (WalOffset, WalOffset, MonotonicTime),
     /// The position of this site's last message.
-    own: u64,
+    last_own: u64,
     /// The number of messages that the site has made.
-    messages: u64,
+    message_count: u64,
     /// The newest frames in the content that is being appended, and true if it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
     outgoing: OutgoingContent,
@@ -167,7 +167,7 @@ impl SharedLog {
             EngineReply::Failed => self.end_session(cx.now.monotonic + cx.random(RETRY)),
             EngineReply::Began { first, last, own } => self.begin_session(first, last, own, cx),
             EngineReply::Appended(position) => self.on_appended(position, cx),
-            EngineReply::Read(messages) => self.read_all(messages, snapshots, cx),
+            EngineReply::Read(messages) => self.receive_messages(messages, snapshots, cx),
             EngineReply::Part(part) => self.load(part, snapshots, peers, cx),
             EngineReply::Saved => {
                 if let Some((position, version)) = self.saver.resume(self.read, cx) {
@@ -188,12 +188,12 @@ impl SharedLog {
         }
         if self.is_open() {
             self.incoming.drop_abandoned(cx.now.monotonic);
-            self.check_gap(cx);
+            self.update_gap(cx);
         }
         if !self.joining.is_empty() {
             let members = members::names(cx.store);
             self.joining.retain(|name, since| {
-                !members.contains(name) && cx.now.monotonic < *since + JOINS_WITHIN
+                !members.contains(name) && cx.now.monotonic < *since + JOIN_TIMEOUT
             });
         }
 
@@ -217,10 +217,10 @@ impl SharedLog {
     }
 
     /// Returns the position of the site's WAL from which the shared log may need frames again.
-    pub(crate) fn needed(&mut self, cx: &mut Cx<'_>) -> WalOffset {
+    pub(crate) fn update_needed_offset(&mut self, cx: &mut Cx<'_>) -> WalOffset {
         if cx.replica.is_read_replica() {
             // The directory can be a member's that will write again, whose last frames the shared log lacks.
-            let _ = self.progress.pass_known(cx.wal);
+            let _ = self.progress.skip_confirmed(cx.wal);
         }
         let (kept, next, since) = self.kept;
         if cx.now.monotonic >= since + SYNCED_AFTER {
@@ -249,7 +249,7 @@ impl SharedLog {
             }
         }
 
-        self.check_gap(cx);
+        self.update_gap(cx);
         let is_complete =
             self.is_open() && !self.is_incomplete() && cx.replica.buffer().stuck().is_none();
         if !is_complete
@@ -266,7 +266,7 @@ impl SharedLog {
             members::create_cluster(cx.store, self.owner, cx.replica.settings());
         }
         if members::cluster(cx.store) != 0 {
-            cx.replica.open(cx.store);
+            cx.replica.finish_loading(cx.store);
         }
     }
 
@@ -317,10 +317,10 @@ impl SharedLog {
     fn begin_session(&mut self, first: u64, last: u64, own: u64, cx: &mut Cx<'_>) {
         self.reset_progress(cx.now);
         if !(first..=last).contains(&self.read.position) {
-            self.forget(cx.now);
+            self.start_over(cx.now);
         }
 
-        self.own = own;
+        self.last_own = own;
         self.loss.begin(first, last);
         self.incoming.refresh(cx.now.monotonic);
         if cx.replica.is_read_replica() {
@@ -350,7 +350,7 @@ impl SharedLog {
     }
 
     /// Forgets what was read and starts over, because the engine has lost messages.
-    fn forget(&mut self, now: Now) {
+    fn start_over(&mut self, now: Now) {
         self.read = Mark::default();
         self.newest = None;
         self.kept = (WalOffset::ZERO, WalOffset::ZERO, now.monotonic);
@@ -379,7 +379,7 @@ impl SharedLog {
         self.record_stored(version, now);
     }
 
-    fn check_gap(&mut self, cx: &mut Cx<'_>) {
+    fn update_gap(&mut self, cx: &mut Cx<'_>) {
         if !self.has_gap() {
             let read = if self.lacks_snapshot(cx.store) {
                 None
@@ -388,7 +388,7 @@ impl SharedLog {
             };
             self.loss.on_gap_closed(read, cx);
         } else if self.loss.on_gap(cx) {
-            self.forget(cx.now);
+            self.start_over(cx.now);
             self.end_session(cx.now.monotonic);
         }
     }
@@ -402,8 +402,8 @@ impl SharedLog {
         cx.commit();
         let own = Sender {
             name: cx.name(),
-            until: cx.sendable(),
-            owns_group: self.owns_group,
+            until: cx.sendable_offset(),
+            sends_group_frames: self.sends_group_frames,
             urgent: &[],
         };
 
@@ -415,14 +415,18 @@ impl SharedLog {
                 postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
             last.join(&version_up_to(frame.incarnation, frame.last));
         };
-        let sent = self.progress.next(
+        let sent = self.progress.send_due(
             cx.wal,
             own,
             cx.now.monotonic,
             self.outgoing.batch(),
             &mut add,
         );
-        if sent.is_err() || self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
+        if sent.is_err()
+            || self
+                .progress
+                .lacks_trimmed_changes(cx.wal, &cx.store.version())
+        {
             self.saver.require();
         }
 
@@ -438,8 +442,9 @@ impl SharedLog {
 
     /// Appends frames up to the version `last`. A site without a cluster names the one it would create.
     fn append(&mut self, new_cluster: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
-        self.messages += 1;
-        self.keepalives.on_append(self.messages, cx.store.now());
+        self.message_count += 1;
+        self.keepalives
+            .on_append(self.message_count, cx.store.now());
         let announced = self.newest.as_ref().filter(|newest| newest.is_unannounced);
         let announced = announced.map(|newest| (newest.position, wire::encode(&newest.version)));
 
@@ -450,7 +455,7 @@ impl SharedLog {
         let head = Head {
             cluster,
             incarnation: cx.store.id(),
-            number: self.messages,
+            number: self.message_count,
             snapshot: announced
                 .as_ref()
                 .map(|(position, version)| (*position, Bytes::new(version))),
@@ -467,12 +472,12 @@ impl SharedLog {
         let Some(part) = self.outgoing.next(cx.now.monotonic) else {
             return false;
         };
-        request(EngineRequest::Append(self.own, part), cx);
+        request(EngineRequest::Append(self.last_own, part), cx);
         true
     }
 
     fn on_appended(&mut self, position: u64, cx: &mut Cx<'_>) {
-        self.own = position;
+        self.last_own = position;
         self.outgoing.acknowledge(cx.now.monotonic);
         if self.append_part(cx) {
             return;
@@ -492,7 +497,12 @@ impl SharedLog {
         self.append_frames(cx);
     }
 
-    fn read_all(&mut self, messages: &[StoredMessage], snapshots: &mut Snapshots, cx: &mut Cx<'_>) {
+    fn receive_messages(
+        &mut self,
+        messages: &[StoredMessage],
+        snapshots: &mut Snapshots,
+        cx: &mut Cx<'_>,
+    ) {
         for stored in messages {
             let checksum = crc32fast::hash(&stored.message);
             // Another message at a known position shows that the engine has lost its end.
@@ -503,7 +513,7 @@ impl SharedLog {
                     .newest
                     .as_ref()
                     .is_some_and(|newest| newest.position == stored.position);
-                self.forget(cx.now);
+                self.start_over(cx.now);
                 self.loss.forget_read();
                 return self.end_session(cx.now.monotonic);
             }
@@ -544,7 +554,7 @@ impl SharedLog {
         self.saver.count_message(stored.message.len());
 
         let added = self.incoming.add(stored, cx.now.monotonic);
-        if let Err(Orphan) = added {
+        if let Err(MissingFirstPart) = added {
             // The first part of this content was removed.
             self.loss.record_removed(stored.position);
         }
@@ -555,7 +565,7 @@ impl SharedLog {
     fn apply(&mut self, content: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
         let (head, mut rest) =
             postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::corrupt)?;
-        self.check_cluster(head.cluster, cx.store)?;
+        self.record_owner(head.cluster, cx.store)?;
         if ![0, self.owner].contains(&head.cluster) {
             return Ok(());
         }
@@ -590,7 +600,7 @@ impl SharedLog {
                 last.join(&version_up_to(frame.incarnation, frame.last));
             }
             if !is_own {
-                cx.learn(frame.bytes)?;
+                cx.receive_frame(frame.bytes)?;
             }
         }
 
@@ -599,7 +609,7 @@ impl SharedLog {
     }
 
     /// Learns to which cluster the shared log belongs. Fails if this site belongs to another one.
-    fn check_cluster(&mut self, number: u64, store: &Store) -> Result<(), Reason> {
+    fn record_owner(&mut self, number: u64, store: &Store) -> Result<(), Reason> {
         if self.owner == 0 {
             self.owner = number;
         }
@@ -631,13 +641,13 @@ impl SharedLog {
         cx: &mut Cx<'_>,
     ) {
         let result = match self.stage {
-            Stage::Choosing => self.choose(part, cx),
+            Stage::Choosing => self.receive_title(part, cx),
             Stage::Loading => self.load_part(part, snapshots, peers, cx),
             _ => Ok(()),
         };
         if let Err(error) = result {
             show(error.to_string(), cx);
-            self.end_session(cx.now.monotonic + GAP);
+            self.end_session(cx.now.monotonic + RELOAD_DELAY);
         }
     }
 
@@ -647,7 +657,8 @@ impl SharedLog {
             self.behind_since = None;
             return false;
         }
-        let is_due = cx.now.monotonic >= *self.behind_since.get_or_insert(cx.now.monotonic) + GAP;
+        let is_due =
+            cx.now.monotonic >= *self.behind_since.get_or_insert(cx.now.monotonic) + RELOAD_DELAY;
         if is_due {
             self.reload(cx.now);
         }
@@ -673,7 +684,7 @@ impl SharedLog {
     }
 
     /// Loads the whole snapshot if this site lacks changes that may be nowhere else, or else reads messages.
-    fn choose(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
+    fn receive_title(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
         let title: Option<Title<'_>> = title
             .map(postcard::from_bytes)
             .transpose()
@@ -682,7 +693,7 @@ impl SharedLog {
 
         if self.covered() > position {
             // The engine has lost the newest snapshot.
-            self.forget(cx.now);
+            self.start_over(cx.now);
         }
         self.is_snapshot_ahead |= position >= self.fence;
         if self.is_snapshot_ahead {
@@ -690,7 +701,7 @@ impl SharedLog {
         }
 
         if let Some(title) = title {
-            self.check_cluster(title.cluster, cx.store)
+            self.record_owner(title.cluster, cx.store)
                 .map_err(LoadError::OtherCluster)?;
             let version: VersionVector =
                 wire::decode(title.version).map_err(|_| LoadError::Corrupt)?;
@@ -776,5 +787,5 @@ fn request(request: EngineRequest, cx: &mut Cx<'_>) {
 
 /// Shows the operator the state of the shared log.
 fn show(state: impl Into<Cow<'static, str>>, cx: &mut Cx<'_>) {
-    cx.show(NodeName::new("log"), state);
+    cx.show_link_state(NodeName::new("log"), state);
 }

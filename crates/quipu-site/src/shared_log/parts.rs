@@ -20,7 +20,7 @@ const LAST: u8 = 2;
 const MIN_PART: usize = 16 << 10;
 
 /// The time of an append below which parts grow, in milliseconds. They shrink above twice this time.
-const FAST: u64 = 750;
+const FAST_APPEND: u64 = 750;
 
 /// Time without a new part after which a content is dropped, in ms. Its author's session has ended.
 const PART_TIMEOUT: u64 = 60_000;
@@ -86,9 +86,9 @@ impl OutgoingContent {
     pub(super) fn acknowledge(&mut self, now: MonotonicTime) {
         let size = std::mem::take(&mut self.in_flight);
         let time = now.since(self.latest);
-        if time < FAST && size >= self.batch() {
+        if time < FAST_APPEND && size >= self.batch() {
             self.limit = MAX_MESSAGE.min(2 * self.limit);
-        } else if time > 2 * FAST && size > MIN_PART {
+        } else if time > 2 * FAST_APPEND && size > MIN_PART {
             self.limit = MIN_PART.max(size / 2);
         }
     }
@@ -108,7 +108,7 @@ impl OutgoingContent {
 pub(super) struct Incoming(BTreeMap<NodeName, (MonotonicTime, Vec<u8>)>);
 
 /// The error for a part of a content whose beginning is missing.
-pub(super) struct Orphan;
+pub(super) struct MissingFirstPart;
 
 impl Incoming {
     pub(super) fn is_empty(&self) -> bool {
@@ -120,14 +120,14 @@ impl Incoming {
         &mut self,
         stored: &StoredMessage,
         now: MonotonicTime,
-    ) -> Result<Option<Vec<u8>>, Orphan> {
+    ) -> Result<Option<Vec<u8>>, MissingFirstPart> {
         let Some((flags, part)) = stored.message.split_first() else {
             return Ok(None);
         };
         let mut content = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
             Some((_, content)) => content,
-            None => return Err(Orphan),
+            None => return Err(MissingFirstPart),
         };
 
         content.extend_from_slice(part);

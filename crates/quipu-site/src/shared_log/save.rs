@@ -28,7 +28,7 @@ pub(super) struct Saver {
     /// The store's flush count when the newest snapshot began. A new site could not apply the later flushes.
     flushes: u64,
     /// The size of the messages since the newest snapshot.
-    grown: u64,
+    bytes_since_snapshot: u64,
     /// The size of the latest snapshot that this site has made.
     size: u64,
     /// An earlier snapshot: its position and the time at which it was found.
@@ -52,9 +52,9 @@ enum SaveStep {
     Chunk(Cursor),
     End,
     /// The shared log must have the WAL up to this position.
-    Waits(WalOffset),
+    AwaitFrames(WalOffset),
     /// The engine was asked to complete the snapshot.
-    Ends,
+    AwaitCompletion,
 }
 
 impl Saver {
@@ -67,18 +67,19 @@ impl Saver {
     }
 
     pub(super) const fn count_message(&mut self, size: usize) {
-        self.grown += size as u64;
+        self.bytes_since_snapshot += size as u64;
     }
 
     /// Records a complete snapshot of any site.
     pub(super) fn record_snapshot(&mut self, position: u64, now: MonotonicTime) {
         self.covered.get_or_insert((position, now));
-        self.grown = 0;
+        self.bytes_since_snapshot = 0;
     }
 
     /// Returns true if this site should save a snapshot. `is_first` marks the site that usually saves them.
     pub(super) fn is_due(&self, is_first: bool, cx: &Cx<'_>) -> bool {
-        let has_grown = self.grown > cx.replica.settings().snapshot_after.max(self.size);
+        let has_grown =
+            self.bytes_since_snapshot > cx.replica.settings().snapshot_after.max(self.size);
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }
 
@@ -96,8 +97,9 @@ impl Saver {
             (Some(saving), _) if saving.mark.position < newest && !self.is_required => {
                 self.cancel();
             }
-            (Some(saving), _) if matches!(saving.next, SaveStep::Waits(end) if known >= end) => {
-                saving.next = SaveStep::Ends;
+            (Some(saving), _) if matches!(saving.next, SaveStep::AwaitFrames(end) if known >= end) =>
+            {
+                saving.next = SaveStep::AwaitCompletion;
                 request(
                     EngineRequest::Save(SnapshotStep::End(saving.mark.position)),
                     cx,
@@ -113,12 +115,12 @@ impl Saver {
         cx.commit();
         let saving = self.saving.as_mut()?;
         let (part, next) = match saving.next {
-            SaveStep::Ends => return self.end(cx),
+            SaveStep::AwaitCompletion => return self.end(cx),
             _ if saving.source != (cx.store.id(), cx.store.flushes()) => {
                 self.begin(read, cx);
                 return None;
             }
-            SaveStep::Waits(_) => return None,
+            SaveStep::AwaitFrames(_) => return None,
             SaveStep::Title => {
                 let version = wire::encode(&saving.version);
                 let cluster = members::cluster(cx.store);
@@ -150,7 +152,7 @@ impl Saver {
                 let version = wire::encode(&cx.store.version());
                 (
                     Message::SnapshotEnd(Bytes::new(&version)).encode(),
-                    SaveStep::Waits(cx.wal.end()),
+                    SaveStep::AwaitFrames(cx.wal.end()),
                 )
             }
         };

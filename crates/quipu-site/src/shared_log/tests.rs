@@ -48,8 +48,7 @@ fn read(host: &mut Host, position: u64, messages: &[StoredMessage]) -> Vec<Effec
 }
 
 #[test]
-fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster()
-{
+fn a_shared_log_belongs_to_the_first_writer_even_if_that_has_no_cluster_yet() {
     let mut sites = [site("paris", 0), site("stray", 5)];
     let stored = [begin(&mut sites[0], 1), begin(&mut sites[1], 2)];
     let is_complaint = |effect: &&Effect| matches!(effect, Effect::LinkState(_, text) if text.contains("another cluster"));
@@ -372,7 +371,7 @@ fn after_first_part() -> World {
 }
 
 #[test]
-fn a_session_can_end_between_the_parts_of_a_content() {
+fn a_session_can_end_between_the_parts_of_a_payload() {
     let mut world = after_first_part();
     let incarnation = |world: &World| world.sites[1].shared_log.as_ref().unwrap().incarnation;
     let before = incarnation(&world);
@@ -383,7 +382,7 @@ fn a_session_can_end_between_the_parts_of_a_content() {
 }
 
 #[test]
-fn an_unfinished_content_does_not_prevent_snapshots_for_good() {
+fn an_unfinished_payload_does_not_prevent_snapshots_forever() {
     let mut world = after_first_part();
     world.stop(0);
     world.write_snapshot(1);

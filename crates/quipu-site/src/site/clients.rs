@@ -70,7 +70,7 @@ impl Site {
         command: &CommandSpec,
         arguments: &[&[u8]],
     ) -> bool {
-        let decides = || {
+        let needs_home = || {
             self.store
                 .database(database)
                 .is_ok_and(|database| command.needs_home(&self.store, database, arguments))
@@ -79,7 +79,7 @@ impl Site {
             && command
                 .only_key(arguments)
                 .is_some_and(|key| self.store.homes.mode_of(key) != Mode::Strong)
-            && !(command.may_need_home(arguments.len()) && decides())
+            && !(command.may_need_home(arguments.len()) && needs_home())
     }
 
     /// Returns where a command runs. With `reads_here`, reading commands run everywhere.
@@ -159,7 +159,7 @@ impl Site {
 
     /// Writes the reply to a call of `PUBSUB`, from what this site knows.
     pub fn run_pubsub_command(&self, call: &[&[u8]], out: &mut dyn Output) {
-        channels::answer(&self.store, &self.peers.audience, call, out);
+        channels::write_pubsub_reply(&self.store, &self.peers.audience, call, out);
     }
 
     /// Returns the numbers of subscribers at all sites.
@@ -255,8 +255,8 @@ impl Site {
     /// [`Input::Writable`](crate::Input::Writable) for its link at once.
     pub fn take_link_to_wake(&mut self) -> Option<NodeName> {
         self.homes
-            .take_answered()
-            .or_else(|| self.election.take_woken())
+            .take_site_with_results()
+            .or_else(|| self.election.take_link_to_wake())
     }
 
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise
@@ -385,20 +385,20 @@ impl Site {
 
     /// Records whether the directory is marked as behind, so that a restart would call [`Site::mark_behind`]. While
     /// it is, peers may be sent results that the WAL lacks.
-    pub const fn set_marked_behind(&mut self, is_marked: bool) {
-        self.replica.set_marked_behind(is_marked);
+    pub const fn set_marked_behind(&mut self, is_marked_behind: bool) {
+        self.replica.set_marked_behind(is_marked_behind);
     }
 
     /// Returns true if the site can pass its homes on despite an unwritable WAL: it may send all its frames.
     pub fn can_hand_over_without_wal(&self, wal: &impl Wal) -> bool {
         self.replica.holdback().allows_unwritten(wal)
-            && self.homes.readiness.decides(&self.store, &self.replica)
+            && self.homes.readiness.can_decide(&self.store, &self.replica)
     }
 
     /// Moves the homes of this stopping site to the linked member that has most of the WAL. Returns its name.
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
-        self.take_over(now);
+        self.accept_handovers(now);
         let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let sources = Sources {
             replica: &self.replica,

@@ -30,7 +30,7 @@ impl Site {
             formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
             bootstrap: if self.is_unattached() {
-                self.bootstrap.offer()
+                self.bootstrap.offered_checksum()
             } else {
                 0
             },
@@ -104,7 +104,7 @@ impl Site {
         } else if let Some(hello) = self.election.links.get(voter.name) {
             (hello.role != Role::NonVoter).then_some(hello.directory)
         } else if self.is_reachable(voter.name.as_str()) {
-            self.peer(voter.name).and_then(Peer::voter)
+            self.peer(voter.name).and_then(Peer::voter_directory)
         } else {
             return Presence::Unreachable;
         };
@@ -202,7 +202,7 @@ impl Site {
     }
 
     /// Sends a heartbeat, the frames that the peer lacks and requests, or else the next part of a snapshot.
-    pub(super) fn send(
+    pub(super) fn fill_link(
         &mut self,
         name: NodeName,
         room: usize,
@@ -215,7 +215,7 @@ impl Site {
             return Ok(());
         }
 
-        let takes_readings =
+        let can_send_readings =
             self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
         let Self {
             store,
@@ -227,12 +227,12 @@ impl Site {
             ..
         } = self;
         let cx = &mut io.cx(store, replica);
-        if takes_readings && let Some(reading) = cx.replica.next_reading(name) {
+        if can_send_readings && let Some(reading) = cx.replica.next_reading(name) {
             cx.send(name, &Message::Clock(reading));
         }
 
         cx.commit();
-        let version = wire::encode(&cx.confirmed());
+        let version = wire::encode(&cx.advance_confirmed_version());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
 
         // Send the subscriber counts first, so that a request sees the subscribers that this site had when it was
@@ -240,15 +240,19 @@ impl Site {
         let has_requests = peers
             .get(name)
             .is_none_or(|peer| peer.backlog().has_requests);
-        let may_request = !has_requests && peers.audience.send(name, cx.out);
+        let may_send_requests = !has_requests && peers.audience.send(name, cx.out);
         let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else {
             return Ok(());
         };
 
-        if peer.gets_snapshot() {
+        if peer.is_sending_snapshot() {
             return peer.send_snapshot(name, room, cx);
         }
-        if may_request_snapshot && cx.replica.requests_snapshot(peer.reported(), cx.now) {
+        if may_request_snapshot
+            && cx
+                .replica
+                .try_begin_snapshot_request(peer.reported(), cx.now)
+        {
             cx.send(name, &Message::Stuck);
         }
         peer.send_heartbeat(name, &version, cx);
@@ -257,20 +261,20 @@ impl Site {
             .rejoin
             .send(name, snapshots.is_receiving(), peers, cx);
 
-        let owns_group = election.feeds(Some(name));
+        let sends_group_frames = election.sends_committed_to(Some(name));
         let is_wal_readable = peers
             .get_mut(name)
-            .is_some_and(|peer| peer.send_frames(name, room, owns_group, cx));
+            .is_some_and(|peer| peer.send_frames(name, room, sends_group_frames, cx));
         if is_wal_readable {
             if peers.get(name).is_some_and(|peer| !peer.backlog().has_data) {
                 election.send_entries(name, room, cx);
             }
-            if may_request {
+            if may_send_requests {
                 peers.send_read_keys(name, cx);
                 homes.send_requests(name, peers, cx);
                 election.send_requests(name, homes, peers, cx);
             }
-            homes.check_buyers(peers, cx);
+            homes.advance_escrow_rounds(peers, cx);
             homes.escrow.send(name, cx);
         }
         Ok(())
@@ -319,12 +323,12 @@ impl Site {
                 };
                 self.receive_heartbeat(name, heartbeat, io);
             }
-            Message::Frame(frame) => cx.learn(frame[..].into())?,
+            Message::Frame(frame) => cx.receive_frame(frame[..].into())?,
             Message::Absent { time, members } => {
                 peers.update(name, |peer| peer.record_absent(time, &members));
             }
-            Message::Problem(problem) => cx.show(name, problem.to_owned()),
-            Message::Stuck => peers.update(name, |peer| refill(name, peer, cx)),
+            Message::Problem(problem) => cx.show_link_state(name, problem.to_owned()),
+            Message::Stuck => peers.update(name, |peer| begin_snapshot_for_flush(name, peer, cx)),
             Message::Subscribers(counts) => {
                 for (is_pattern, topic, number) in counts {
                     let kind = if is_pattern {
@@ -332,12 +336,12 @@ impl Site {
                     } else {
                         TopicKind::Channel
                     };
-                    peers.audience.learn(name, kind, topic, number);
+                    peers.audience.set_remote_count(name, kind, topic, number);
                 }
             }
             Message::Subscriptions { counts, barrier } => {
                 for (kind, topic, number) in counts {
-                    peers.audience.learn(name, kind, topic, number);
+                    peers.audience.set_remote_count(name, kind, topic, number);
                 }
                 if let Some(barrier) = barrier {
                     cx.out.push(Effect::Subscribers(name, barrier));
@@ -466,8 +470,8 @@ impl Site {
 }
 
 /// Sends a snapshot to a site that cannot apply a `FLUSHALL`, unless one is on its way.
-fn refill(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
-    if peer.is_linked() && !peer.gets_snapshot() && !cx.replica.is_loading() {
+fn begin_snapshot_for_flush(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
+    if peer.is_linked() && !peer.is_sending_snapshot() && !cx.replica.is_loading() {
         peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
     }
 }

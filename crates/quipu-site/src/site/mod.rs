@@ -204,7 +204,7 @@ impl Site {
             }
             Input::SharedLog(reply) => {
                 if let Some(shared_log) = &mut self.shared_log {
-                    shared_log.owns_group = self.election.feeds(None);
+                    shared_log.sends_group_frames = self.election.sends_committed_to(None);
                     shared_log.receive(reply, &mut self.snapshots, &mut self.peers, cx);
                 }
                 self.serve_requests(io);
@@ -217,7 +217,7 @@ impl Site {
                 }
             }
             Input::Writable(name, room) => {
-                if let Err(reason) = self.send(name, room, io) {
+                if let Err(reason) = self.fill_link(name, room, io) {
                     io.out.push(Effect::Unlink(name, reason));
                 }
             }
@@ -420,7 +420,7 @@ impl Site {
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.commit();
-        cx.free_stuck_at_start();
+        cx.apply_stuck_flushes_at_start();
         self.snapshots.save_if_due(&mut self.peers, cx);
 
         let others = members::others(cx.store);
@@ -481,7 +481,7 @@ impl Site {
         if self.is_unattached() && self.bootstrap.tick(self.store.id(), io.now.monotonic) {
             let number = io.cx(&mut self.store, &mut self.replica).random(1..);
             members::create_cluster(&mut self.store, number, self.replica.settings());
-            self.replica.open(&mut self.store);
+            self.replica.finish_loading(&mut self.store);
         }
     }
 
@@ -505,7 +505,7 @@ impl Site {
 
         let releasable = shared_log
             .as_mut()
-            .map_or(WalOffset::MAX, |log| log.needed(cx))
+            .map_or(WalOffset::MAX, |log| log.update_needed_offset(cx))
             .min(snapshots.newest());
         if let Some(shared_log) = shared_log
             && cx.replica.is_read_replica()
@@ -528,7 +528,7 @@ impl Site {
             peers,
             is_shared_log_open,
         };
-        homes.readiness.check(others, cx.store, sources, cx.now);
+        homes.readiness.update(others, cx.store, sources, cx.now);
         homes.readiness.reduce_lag(cx.store, cx.now);
 
         expiry::expire(cx.store, cx.replica, peers, shared_log.as_ref(), cx.now);
@@ -543,7 +543,7 @@ impl Site {
             &mut self.peers,
             &mut io.cx(&mut self.store, &mut self.replica),
         );
-        self.take_over(io.now);
+        self.accept_handovers(io.now);
         self.homes
             .serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
     }
@@ -563,7 +563,7 @@ impl Site {
     }
 
     /// Confirms the moves of homes to this site, as far as it is ready for them.
-    fn take_over(&mut self, now: Now) {
+    fn accept_handovers(&mut self, now: Now) {
         let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let sources = Sources {
             replica: &self.replica,
@@ -572,7 +572,7 @@ impl Site {
         };
         self.homes
             .readiness
-            .take_over(&mut self.store, sources, now);
+            .accept_handovers(&mut self.store, sources, now);
     }
 
     fn open_if_complete(&mut self) {

@@ -34,7 +34,7 @@ pub(crate) struct Snapshots {
     /// True if a snapshot must begin although the WAL is short.
     is_requested: bool,
     /// The time from which the next snapshot may begin.
-    next: MonotonicTime,
+    next_begin: MonotonicTime,
     /// [`Store::flushes`] when the latest snapshot began.
     flushes: u64,
 }
@@ -59,11 +59,11 @@ impl Snapshots {
         // After a flush the data set is small, and a snapshot frees disk space.
         let is_needed =
             self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
-        let is_free = !self.is_in_progress() && cx.now.monotonic >= self.next;
+        let can_begin = !self.is_in_progress() && cx.now.monotonic >= self.next_begin;
         // A peer's snapshot can contain changes whose frames have not arrived yet. Recovery could not recognize these
         // changes, so the store is saved only after the frames have arrived.
         if (is_long || is_needed)
-            && is_free
+            && can_begin
             && cx.replica.has_reached_target(cx.store) != Some(false)
         {
             self.begin(peers, cx);
@@ -165,7 +165,7 @@ impl Snapshots {
     pub(crate) fn open_if_complete(&mut self, store: &mut Store, replica: &mut Replica) {
         if replica.has_reached_target(store) == Some(true) && self.awaited.is_none() {
             self.rejoin.end_merge();
-            replica.open(store);
+            replica.finish_loading(store);
         }
     }
 
@@ -205,14 +205,14 @@ impl Snapshots {
     fn save_replacement(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         self.unfinished = None;
         self.begun = self.ended;
-        self.next = MonotonicTime::ZERO;
+        self.next_begin = MonotonicTime::ZERO;
         self.awaited = Some(WalOffset::MAX);
         self.save_if_due(peers, cx);
     }
 
     fn begin(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         if !self.rejoin.merge(peers, cx) {
-            self.next = MonotonicTime::MAX;
+            self.next_begin = MonotonicTime::MAX;
             return;
         }
 
@@ -234,7 +234,7 @@ impl Snapshots {
         self.unfinished = Some((cx.wal.end(), Cursor::default()));
         self.begun = Some(cx.wal.end());
         self.awaited = self.awaited.and(self.begun);
-        self.next = cx.now.monotonic + cx.replica.settings().snapshot_every;
+        self.next_begin = cx.now.monotonic + cx.replica.settings().snapshot_every;
         self.flushes = cx.store.flushes();
         self.is_requested = false;
     }

@@ -55,7 +55,7 @@ struct Refused {
     /// The version of the snapshot.
     target: VersionVector,
     /// The number of its changes that this site lacked at the latest tick.
-    lacked: u64,
+    missing: u64,
     /// This site's version at the rejection, or `None` once another snapshot is worth a try.
     ours: Option<VersionVector>,
 }
@@ -88,7 +88,7 @@ impl Rejoin {
         let is_partner = self.merge_partner(peers, cx) == Some(name);
         if is_partner && self.unmerged.replace(cx.store.snapshot()).is_none() {
             self.is_merging = true;
-            cx.show(name, MERGING);
+            cx.show_link_state(name, MERGING);
         }
         is_partner
     }
@@ -101,7 +101,7 @@ impl Rejoin {
         cx.commit();
         if cx.store.merge(own).is_err() {
             let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
-            cx.show(cx.name(), problem);
+            cx.show_link_state(cx.name(), problem);
             return false;
         }
         cx.retry_buffered();
@@ -157,7 +157,7 @@ impl Rejoin {
         let ours = (!is_joining && !cx.replica.is_loading()).then(|| cx.store.version());
         link.refused = Some(Refused {
             target,
-            lacked: 0,
+            missing: 0,
             ours,
         });
         Ok(())
@@ -176,18 +176,18 @@ impl Rejoin {
             let Some(mut refused) = link.refused.take() else {
                 continue;
             };
-            let lacked = refused
+            let missing = refused
                 .target
                 .iter()
                 .map(|(author, last)| last.saturating_sub(version.of(author)));
-            let lacked = lacked.fold(0, u64::saturating_add);
-            has_progress |= lacked < std::mem::replace(&mut refused.lacked, lacked);
+            let missing = missing.fold(0, u64::saturating_add);
+            has_progress |= missing < std::mem::replace(&mut refused.missing, missing);
             refused.ours.take_if(|ours| {
                 peers
                     .get(*name)
                     .is_some_and(|peer| peer.reported().includes(ours))
             });
-            if lacked > 0 {
+            if missing > 0 {
                 link.refused = Some(refused);
             }
         }
@@ -203,7 +203,7 @@ impl Rejoin {
                 "this site and {name} each lack changes that the other's log no longer has: start {absent}, which may have \
                  them, or forget it to merge the snapshots"
             );
-            cx.show(name, text);
+            cx.show_link_state(name, text);
         } else {
             self.needs_merge = since.or(Some(cx.now.monotonic));
         }
@@ -217,7 +217,7 @@ impl Rejoin {
         link.theirs = state;
         if let Some(peer) = peers
             .get_mut(name)
-            .filter(|peer| state.wants_snapshot && !peer.gets_snapshot())
+            .filter(|peer| state.wants_snapshot && !peer.is_sending_snapshot())
         {
             peer.forget_snapshot();
         }
@@ -287,10 +287,10 @@ impl Rejoin {
         }
 
         let state = |name| self.state_of(name, peers).unwrap_or_default();
-        let goes_first = |name: &NodeName| {
+        let has_priority = |name: &NodeName| {
             state(*name).is_merging || *name > cx.name() && state(*name).needs_merge
         };
-        if self.links.keys().any(goes_first) {
+        if self.links.keys().any(has_priority) {
             return None;
         }
         self.diverged(peers).find(|name| state(*name).needs_merge)

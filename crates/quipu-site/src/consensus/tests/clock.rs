@@ -38,7 +38,7 @@ fn a_new_leader_continues_the_clock_also_after_a_power_cut() {
 }
 
 #[test]
-fn votes_tell_the_clock_to_a_candidate_that_has_not_heard_the_leader() {
+fn votes_carry_the_clock_to_a_candidate_without_heartbeats_of_the_leader() {
     let mut cluster = skewed(2000);
     cluster.wires[A][B].is_silent = true;
     cluster.run(1000);

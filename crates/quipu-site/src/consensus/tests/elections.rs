@@ -91,7 +91,7 @@ fn an_idle_cluster_keeps_its_leader_and_writes_nothing() {
 }
 
 #[test]
-fn a_stall_is_no_silence_of_the_others() {
+fn a_stalled_process_does_not_time_out_its_peers() {
     for (stalled, millis) in [
         (&[A, B, C][..], 10_000),
         (&[B, C], 800),
@@ -161,7 +161,7 @@ fn a_voter_without_a_link_to_the_leader_deposes_nobody_and_uses_a_relay() {
 }
 
 #[test]
-fn a_deaf_voter_asks_for_no_votes() {
+fn an_isolated_voter_requests_no_votes() {
     let mut cluster = TestCluster::led("vvvvv");
     cluster.partition(&[E]);
     cluster.run(5000);
@@ -288,7 +288,7 @@ fn a_transfer_waits_until_the_successor_has_the_whole_log() {
 }
 
 #[test]
-fn a_failed_transfer_leaves_the_leader_in_office() {
+fn the_leader_resumes_after_a_failed_transfer() {
     let mut cluster = TestCluster::led("vvw");
     let witness = Some(cluster.name(C));
     assert_eq!(

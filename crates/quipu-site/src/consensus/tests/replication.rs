@@ -180,7 +180,7 @@ fn lost_entries_are_sent_again_and_others_only_once() {
 }
 
 #[test]
-fn open_and_held_entries_are_limited_in_bytes() {
+fn unapplied_and_held_entries_are_limited_in_bytes() {
     const SIZE: usize = MAX_UNAPPLIED_BYTES / 2;
     let mut cluster = TestCluster::scripted("vv");
     cluster.sites[B].host.is_loading = true;

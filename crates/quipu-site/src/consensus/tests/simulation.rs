@@ -113,7 +113,7 @@ fn work(cluster: &mut TestCluster, rng: &mut Rng) {
     }
 }
 
-fn damage(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
+fn corrupt(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     let at = rng.usize(..bytes.len());
     match rng.u8(..5) {
@@ -155,7 +155,7 @@ fn corrupt_messages_cause_no_panic() {
         let members = cluster.members.clone();
         for _ in 0..300 {
             let (from, bytes) = rng.choice(&messages).unwrap();
-            let bytes = damage(bytes, &mut rng);
+            let bytes = corrupt(bytes, &mut rng);
             let Ok(message) = postcard::from_bytes(&bytes) else {
                 continue;
             };
@@ -187,7 +187,7 @@ fn corrupt_records_cause_no_panic() {
         for written in &cluster.sites[A].host.wal {
             if let Written::Record(record) = written {
                 let bytes = if rng.bool() {
-                    damage(record, &mut rng)
+                    corrupt(record, &mut rng)
                 } else {
                     record.to_vec()
                 };

@@ -167,7 +167,7 @@ fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
 }
 
 #[test]
-fn a_home_by_force_first_gets_what_linked_sites_have_of_the_old_one() {
+fn after_a_forced_move_the_home_first_catches_up_with_linked_sites() {
     let (backup, later) = history(&["tokyo", "oslo"]);
     let mut oslo = Host::start("oslo", &backup, &[], false);
     oslo.decides_after(5000);
@@ -175,7 +175,7 @@ fn a_home_by_force_first_gets_what_linked_sites_have_of_the_old_one() {
     write(&mut tokyo, "INCR n");
     oslo.receive_heartbeat_of(&tokyo);
     oslo.store.set_home(b"", "oslo", true);
-    assert!(oslo.may_forward() && !oslo.decides() && !oslo.decides_after(60_000));
+    assert!(oslo.may_forward() && !oslo.can_decide() && !oslo.decides_after(60_000));
     oslo.receive_frames(&later);
     assert!(oslo.decides_after(0));
 }
@@ -202,15 +202,17 @@ fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     exchange(&mut paris, &mut tokyo);
     paris.store.set_home(b"", "tokyo", false);
     exchange(&mut paris, &mut tokyo);
-    assert!(tokyo.homes.readiness.follows && !tokyo.store.homes.has_others());
+    assert!(tokyo.homes.readiness.is_clock_frozen && !tokyo.store.homes.has_others());
     assert_eq!(tokyo.site.hand_over(tokyo.now), Some("paris".into()));
     exchange(&mut paris, &mut tokyo);
-    assert!(paris.decides() && !paris.store.homes.has_others() && tokyo.store.homes.has_others());
+    assert!(
+        paris.can_decide() && !paris.store.homes.has_others() && tokyo.store.homes.has_others()
+    );
     assert_eq!(paris.store.lag(), 0);
 }
 
 #[test]
-fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
+fn a_new_home_extends_the_locks_by_its_lag_and_then_uses_its_own_clock() {
     let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
         now: Now {
             wall: WallTime(wall),
@@ -225,14 +227,14 @@ fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
     paris.store.set_home(b"", "tokyo", false);
     exchange(&mut paris, &mut tokyo);
     // Slewing takes a millisecond from the lag.
-    assert_eq!((tokyo.store.lag(), tokyo.decides()), (2999, false));
+    assert_eq!((tokyo.store.lag(), tokyo.can_decide()), (2999, false));
 
     tokyo.now = Now {
         wall: WallTime(16_000),
         monotonic: MonotonicTime(13_000),
     };
     exchange(&mut paris, &mut tokyo);
-    assert_eq!((tokyo.store.now(), tokyo.decides()), (16_000, true));
+    assert_eq!((tokyo.store.now(), tokyo.can_decide()), (16_000, true));
     assert_eq!(tokyo.call("PEXPIRETIME lock"), Reply::Integer(22_999));
     assert_eq!(tokyo.call("PEXPIRETIME plain"), Reply::Integer(20_000));
     assert!(!tokyo.store.restore_lag());
