@@ -37,6 +37,14 @@
 //! **snapshot** is a copy of the whole data set, which the code also calls the **content**. The **engine** is the
 //! server that stores a shared log, such as NATS JetStream.
 //!
+//! The **host** or **runtime** is the program that drives a [`Site`], and the *host clock* is its machine's wall
+//! clock. A **member** is a site in the cluster's replicated member list. A **peer** is another site that is or was
+//! linked to this one. A **read replica** only reads a shared log, and is neither. A **flush** is a `FLUSHALL` that
+//! replicates as one change.
+//!
+//! A home **decides** when it runs a coordinated command. Other sites send it a [`Task`] as a **request**, and the
+//! home replicates the reply as the request's **result**.
+//!
 //! # Code map
 //! Each layer imports only earlier ones, and its `mod.rs` lists its files.
 //!

@@ -6,18 +6,19 @@ use quipu_store::{FORMAT, Mode};
 
 use crate::protocol::Role;
 
-/// The beginning of the address of a site that uses a shared log. The runtime defines the rest.
+/// The prefix of the address of a site that uses a shared log. The runtime defines the rest of the address.
 pub const ON_SHARED_LOG: &str = "log:";
 
 /// The settings of a site.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The address at which other sites reach this one. One that begins with [`ON_SHARED_LOG`] makes the site
-    /// use a shared log. If nothing follows, the site is read-only, and no other one knows it.
+    /// The address at which other sites reach this one. The prefix [`ON_SHARED_LOG`] makes the site use a shared log.
+    /// The prefix alone makes it a read replica, which no other site knows.
     pub address: String,
     /// The addresses of further sites to link to.
     pub peers: Vec<String>,
-    /// The cluster that the site creates if its directory is empty. Otherwise it joins that of `peers`.
+    /// The number of the cluster that the site creates if its directory is empty. With `None`, it joins that of
+    /// `peers`.
     pub cluster: Option<NonZeroU64>,
     /// The modes of prefixes in a cluster that the site creates.
     pub initial_modes: Vec<(Vec<u8>, Mode)>,
@@ -29,9 +30,9 @@ pub struct Settings {
     pub role: Role,
     /// The time without a message from the leader after which voters elect another one, in milliseconds.
     pub failover_after: u64,
-    /// Minimum growth of the WAL after which a snapshot is saved.
+    /// The minimum growth of the WAL, or of the shared log, after which a snapshot is saved, in bytes.
     pub snapshot_after: u64,
-    /// Minimum time between the starts of two saved snapshots, in ms. One can fail if the disk is full.
+    /// The minimum time between the starts of two snapshots, in milliseconds. It limits the retries on a full disk.
     pub snapshot_every: u64,
     /// Approximate size of the chunks in which a snapshot is saved to the shared log, in bytes.
     pub chunk: usize,
@@ -40,7 +41,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Returns the settings of a site that creates cluster 1, and never saves a snapshot for a long WAL.
+    /// Returns the settings of a site that creates cluster 1, and saves no snapshot merely because its WAL has grown.
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),

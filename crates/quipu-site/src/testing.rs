@@ -58,7 +58,7 @@ impl Wal for TestWal {
     }
 }
 
-/// The world of one site.
+/// A site together with its WAL and its clocks.
 pub(crate) struct Host {
     pub(crate) site: Box<Site>,
     pub(crate) wal: TestWal,
@@ -174,6 +174,7 @@ impl Host {
         out
     }
 
+    /// Steps the site, and then completes any snapshot that it has begun to save.
     pub(crate) fn step_and_save(&mut self, input: Input<'_>) -> Vec<Effect> {
         let mut out = self.step(input);
         while self.is_snapshotting() {
@@ -185,6 +186,7 @@ impl Host {
         out
     }
 
+    /// Offers the link to `to` room for some bytes, and returns the messages that the site sends.
     pub(crate) fn send(&mut self, to: &str, room: usize) -> Vec<Vec<u8>> {
         let message = |effect| match effect {
             Effect::Send(_, message) => Some(message.into_vec()),

@@ -1,10 +1,10 @@
-//! The write-ahead log (WAL) of a site, as the state machine sees it.
+//! The interface through which a site appends to its write-ahead log (WAL), and reads it to replicate.
 
 use quipu_store::Frame;
 
 use crate::protocol::{MonotonicTime, WalOffset};
 
-/// The frames that a site knows, in the order of learning them.
+/// The frames that a site has made or received, in the order in which it applied them.
 pub trait Wal {
     /// The position of the first frame that is kept.
     fn begin(&self) -> WalOffset;
@@ -12,12 +12,12 @@ pub trait Wal {
     /// The position after the last frame.
     fn end(&self) -> WalOffset;
 
-    /// The position before which the WAL survives the end of the process.
+    /// The position before which the WAL has reached the operating system, and survives a crash of the process.
     fn written(&self) -> WalOffset {
         self.end()
     }
 
-    /// The position before which the WAL is as durable as clients expect.
+    /// The position before which the WAL is as durable as the fsync policy promises to clients.
     fn durable(&self) -> WalOffset {
         self.written()
     }

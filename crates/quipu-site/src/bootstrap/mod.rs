@@ -25,7 +25,8 @@ use crate::settings::{ON_SHARED_LOG, Settings};
 /// members more often than this, so any member that is not in the peer list connects in between.
 const BETWEEN_ROUNDS: u64 = 1500;
 
-/// The time for which a hello from a cluster counts as a link, in milliseconds. A handshake times out sooner.
+/// The time for which a hello from an existing cluster pauses the bootstrap, in milliseconds. A handshake times out
+/// sooner.
 const HANDSHAKE_PAUSE: u64 = 10_000;
 
 /// A site's part in the bootstrap. All times are those of its monotonic clock.
@@ -72,7 +73,7 @@ impl Bootstrap {
         }
     }
 
-    /// Records the hello of any site, even one that is not authenticated yet.
+    /// Pauses the bootstrap if a hello comes from an existing cluster, even if its sender is not authenticated yet.
     pub(crate) fn on_hello(&mut self, theirs: &Hello, now: MonotonicTime) {
         if theirs.cluster != 0 {
             self.paused_until = Some(now + HANDSHAKE_PAUSE);

@@ -38,13 +38,14 @@ const MAX_EVENTS: usize = 8;
 /// The state of a site's clock, for the operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockState {
-    /// The time by which the host's clock is ahead, in milliseconds, if the site ignores it.
+    /// The number of milliseconds by which the host clock is ahead (or behind, if negative), while the site ignores it.
     pub error: Option<i64>,
     /// The number of times that the site has begun to ignore it.
     pub faults: u64,
 }
 
-/// The site's time, and its readings. Methods that take evidence return a [`Due`] decision.
+/// The source of the site's time. A method that receives new evidence returns a [`Due`], which the caller must pass to
+/// [`Clock::decide`].
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
     /// `None` until [`Clock::start`].
@@ -73,8 +74,8 @@ struct Exchange {
 pub(crate) struct Due(i128);
 
 impl Clock {
-    /// Begins to check the host's clock. `members` is the number of other members, and `last_write` is the time of the
-    /// last write.
+    /// Begins to check the host's clock. `members` is the number of other members, `last_write` is the time of the
+    /// latest stored write, and `is_new` is true if the site has no data yet.
     pub(crate) fn start(&mut self, now: Now, members: usize, last_write: WallTime, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
@@ -89,7 +90,8 @@ impl Clock {
         self.rule = Some(Vote::new(now, trust, members));
     }
 
-    /// Takes a reading of the host's clocks.
+    /// Records a reading of the host's clocks. Returns a [`Due`] if the wall clock has jumped, or the time is
+    /// unverified. After a long pause of the process, the time becomes unverified.
     #[inline]
     pub(crate) fn read(&mut self, now: Now) -> Option<Due> {
         let rule = self.rule.as_mut()?;
@@ -122,7 +124,7 @@ impl Clock {
         before == Some(0) && members > 0 && self.is_unverified()
     }
 
-    /// Stops the time of a new site that has no links yet.
+    /// Returns the periodic decision, or `None` before the start. Freezes the time of a new site that has no links yet.
     pub(crate) fn tick(&mut self, is_new: bool) -> Option<Due> {
         let rule = self.rule.as_ref()?;
         if is_new && self.exchanges.is_empty() {
@@ -226,7 +228,8 @@ impl Clock {
         }
     }
 
-    /// Ends the wait for another site's clock if one has arrived, or none can be expected.
+    /// Ends the unverified state if a peer's reading has arrived, the site is the only member, or the wait has timed
+    /// out. The timeout does not run while the site is loading.
     pub(crate) fn verify(&mut self, is_loading: bool, is_alone: bool, has_links: bool) {
         let (Some(rule), Some(since)) = (&mut self.rule, &mut self.unverified) else {
             return;
@@ -263,9 +266,7 @@ impl Clock {
         let wall = time(rule.offset(), rule.monotonic);
         let has_jumped = (rule.offset() - before).abs() > MAX_SKEW;
 
-        let error = rule
-            .override_offset
-            .map(|override_offset| rule.host - override_offset);
+        let error = rule.override_offset.map(|used| rule.host - used);
         let error = error
             .map(|lead| i64::try_from(lead).unwrap_or(if lead < 0 { i64::MIN } else { i64::MAX }));
         self.set_error(error);

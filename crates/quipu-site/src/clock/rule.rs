@@ -35,7 +35,7 @@ pub(super) struct Span {
     pub(super) max: i128,
 }
 
-/// The clocks of one site.
+/// One site's clocks, as they count in the vote about the time. This is unrelated to Raft's voters.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Voter {
     /// The time that the site uses.
@@ -52,8 +52,9 @@ pub(super) struct Voter {
 pub(super) struct Vote {
     /// The monotonic clock at the latest reading.
     pub(super) monotonic: MonotonicTime,
-    /// The offset of the host clock. `anchor` is that offset without the recent small jumps.
+    /// The offset of the host clock.
     pub(super) host: i128,
+    /// That offset without the recent small jumps. It follows `host` at the rate [`SLEW`].
     anchor: i128,
     /// The offset of the site's time, while the host clock is ignored.
     pub(super) override_offset: Option<i128>,
@@ -113,7 +114,8 @@ impl Vote {
         }
     }
 
-    /// Reads the host's clocks. Returns true if the wall clock has moved noticeably, so a decision is due.
+    /// Records a reading of the host's clocks, and begins to ignore the wall clock if it has jumped. Returns true if it
+    /// has moved noticeably, so that a decision is due.
     #[inline]
     pub(super) fn read(&mut self, now: Now) -> bool {
         let slew = i128::from((now.monotonic.0 / SLEW).saturating_sub(self.monotonic.0 / SLEW));
@@ -153,7 +155,7 @@ impl Vote {
             self.override_offset = None;
         } else if self
             .override_offset
-            .is_none_or(|override_offset| winner.distance(Span::exact(override_offset)) > MAX_DRIFT)
+            .is_none_or(|used| winner.distance(Span::exact(used)) > MAX_DRIFT)
         {
             self.override_offset = Some(winner.min);
         }

@@ -1,3 +1,5 @@
+//! Tests of sites whose host clocks jump, drift or differ.
+
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
 
@@ -30,8 +32,9 @@ struct Cluster {
 struct Machine {
     site: Host,
     format: u8,
-    /// The errors of the wall clock and of the monotonic one.
+    /// The milliseconds by which the wall clock is ahead of the true time.
     lead: i64,
+    /// The milliseconds by which the monotonic clock has jumped ahead.
     monotonic_lead: u64,
 }
 
@@ -167,6 +170,7 @@ impl Cluster {
         }
     }
 
+    /// Runs all sites for some milliseconds.
     fn pass(&mut self, millis: u64) -> &mut Self {
         for _ in 0..millis.div_ceil(250) {
             self.now += 250;

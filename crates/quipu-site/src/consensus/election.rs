@@ -24,6 +24,7 @@ pub(super) struct Elections {
     leader_term: Term,
     /// The uptime at the latest contact with the leader of `leader_term`.
     leader_contact: u64,
+    /// The number of terms whose leader this site has known since its start.
     leaders_seen: u64,
 }
 

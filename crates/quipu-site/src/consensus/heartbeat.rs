@@ -192,7 +192,7 @@ impl Raft {
         }
     }
 
-    /// Returns true if a site knows the current term's leader. A witness is not a relay: it cannot pass the result back.
+    /// Returns true if a site knows the current term's leader. A witness never relays: it cannot return the result.
     fn can_relay(&self, site: &RaftHeartbeat) -> bool {
         site.leader.is_some() && site.term == self.term() && !site.sender.is_witness
     }

@@ -338,6 +338,7 @@ impl Raft {
         self.members.contains(&site.name)
     }
 
+    /// Returns the length of `count` election timeouts, in milliseconds.
     const fn timeouts(&self, count: u64) -> u64 {
         self.options.timeout.saturating_mul(count)
     }

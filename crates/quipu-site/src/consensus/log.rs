@@ -67,7 +67,7 @@ pub struct RaftLog {
 }
 
 impl RaftLog {
-    /// Adds the next record of the WAL. `applied` is the store's latest entry at that point of the replay.
+    /// Replays the next Raft record of the WAL. `applied` is the store's latest entry at that point of the replay.
     pub fn replay(&mut self, record: &[u8], applied: Position) -> Result<(), FrameError> {
         let (RaftRecord { owner, lag, body }, frame) = RaftRecord::decode(record)?;
         self.claim(owner);

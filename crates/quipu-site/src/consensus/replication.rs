@@ -139,6 +139,7 @@ impl Raft {
         }
     }
 
+    /// Holds the leader's entries, accepts those that are ready, and rejects a probe that shows a lost entry.
     pub(super) fn receive_append(
         &mut self,
         from: NodeName,
@@ -217,6 +218,7 @@ impl Raft {
         }
     }
 
+    /// Sends the acknowledgements that an fsync has made durable, in a heartbeat, and counts them towards the commit.
     pub(super) fn send_synced_acknowledgement(&mut self, host: &mut dyn RaftHost) {
         if !self.acknowledgements.on_synced(host.synced()) {
             return;

@@ -169,7 +169,8 @@ impl HeldEntries {
         *self = Self::default();
     }
 
-    /// Returns true if an entry that the leader has sent is missing, and would be accepted now.
+    /// Returns true if the entry at `position`, which the leader has sent, has not arrived, and will not arrive as a
+    /// frame.
     pub(super) fn has_lost(&self, position: Position, log: &RaftLog) -> bool {
         let is_known = log.contains(position) || position.index <= log.applied().index;
         self.is_empty() && !is_known && !self.arrives_as_frame(position)

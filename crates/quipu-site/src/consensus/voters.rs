@@ -1,5 +1,7 @@
 //! Majorities, and the leader's choice of voters.
 //!
+//! A *full* site is one with data, unlike a witness. A *spare* is an eligible site that is not a voter.
+//!
 //! A group has three voters, or five if five full sites are eligible and none of them is long absent. A witness only
 //! stands in for a missing third site. Each change adds or removes one voter. A replacement removes the old voter
 //! first, so that an absent voter does not enlarge the quorum.

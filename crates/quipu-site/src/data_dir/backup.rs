@@ -8,8 +8,8 @@ use super::{File, Files, READ_SIZE, identity, read_name, replace, write_name};
 /// Maximum number of attempts. An attempt fails if the running site replaces a file during the copy.
 const ATTEMPTS: usize = 10;
 
-/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy holds the
-/// data as of some moment during the call.
+/// Copies a directory into an empty one, and returns the number of bytes copied. Calls `progress` with the number so
+/// far. The copy holds the data as of some moment during the call.
 pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::Result<u64> {
     for _ in 1..ATTEMPTS {
         match copy(from, to, &mut progress) {

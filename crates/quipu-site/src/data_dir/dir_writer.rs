@@ -18,12 +18,12 @@ pub struct DataDirWriter<F: Files> {
     manifest: Manifest,
     /// The unfinished snapshot and its size. `None` if it could not be written.
     snapshot: Option<(F::File, u64)>,
-    /// The reason why the latest snapshot was given up.
+    /// The reason why the latest snapshot has failed.
     error: Option<io::Error>,
 }
 
 impl<F: Files> DataDirWriter<F> {
-    /// Continues with a directory whose newest snapshot covers the WAL before this position.
+    /// Creates the writer for a directory whose newest snapshot, if any, covers the WAL before the position `snapshot`.
     pub fn new(files: F, snapshot: Option<u64>) -> Self {
         let lacks_snapshot = snapshot.is_none()
             && Manifest::read(&files).is_ok_and(|manifest| manifest.lacks_snapshot);
@@ -56,7 +56,7 @@ impl<F: Files> DataDirWriter<F> {
         }
     }
 
-    /// Appends a part to the snapshot. After an error it is given up, and the WAL still has everything.
+    /// Appends a part to the snapshot. An error aborts the snapshot, which loses nothing: the WAL still has everything.
     pub fn add_part(&mut self, part: &Rope) {
         if let Some((file, size)) = &mut self.snapshot {
             let mut record = Rope::with_capacity(HEAD + part.owned_len());
@@ -68,8 +68,8 @@ impl<F: Files> DataDirWriter<F> {
         }
     }
 
-    /// Completes the snapshot, which covers the WAL before `position`, and deletes older snapshots. Returns its size,
-    /// or `None` if it was abandoned.
+    /// Completes the snapshot, which covers the WAL before `position`. Returns its size, or `None` if it has failed.
+    /// The next [`Self::write_manifest`] lists it, and deletes older snapshots.
     ///
     /// The WAL must be synced up to where it ended when the last part was made, because the snapshot can contain
     /// changes up to that point.
@@ -89,7 +89,7 @@ impl<F: Files> DataDirWriter<F> {
         Some(size)
     }
 
-    /// Takes the reason why the latest snapshot was given up.
+    /// Takes the reason why the latest snapshot has failed.
     pub const fn take_error(&mut self) -> Option<io::Error> {
         self.error.take()
     }
@@ -134,7 +134,7 @@ impl<F: Files> DataDirWriter<F> {
         Ok(())
     }
 
-    /// Returns true if [`Self::write_manifest`] would change the manifest.
+    /// Returns true if the WAL files or the synced position differ from the manifest. A new snapshot does not count.
     pub fn is_outdated(&self, segments: &[u64], synced: u64) -> bool {
         self.manifest.synced != synced || self.manifest.segments != segments
     }

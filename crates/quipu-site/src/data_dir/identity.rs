@@ -6,7 +6,7 @@
 //! records its own [mark](File::mark), such as its inode number. In a copied directory the mark no longer matches,
 //! and a backup has no mark.
 //!
-//! The file `behind` says that other sites may have changes of this site that the directory lacks. It is
+//! The marker file `behind` means that other sites may have changes of this site that the directory lacks. It is
 //! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
 
 use std::io;
@@ -78,7 +78,7 @@ pub fn is_behind(files: &impl Files) -> io::Result<bool> {
     Ok(files.list()?.iter().any(|name| name == BEHIND))
 }
 
-/// Marks the directory as behind durably, or removes that mark.
+/// Creates the marker file `behind` durably, or removes it if `behind` is false.
 pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
     match (is_behind(files)?, behind) {
         (true, false) => files.remove(BEHIND),

@@ -5,7 +5,7 @@ use std::io;
 
 use super::{File, Files, read_all, replace};
 
-/// The first line of that file.
+/// The first line of the manifest.
 const TITLE: &str = "quipu folder 1";
 
 /// The files that a directory contains, or must contain.
@@ -21,7 +21,7 @@ pub(super) struct Manifest {
     pub(super) lacks_snapshot: bool,
 }
 
-/// Returns the name of a file of the WAL, or of a snapshot, which begins at this position.
+/// Returns the name of a WAL segment (`kind` is `log`) or of a snapshot (`kind` is `copy`) at this WAL position.
 pub fn file_name(kind: &str, position: u64) -> String {
     format!("{kind}-{position:020}")
 }

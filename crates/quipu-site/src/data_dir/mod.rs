@@ -80,7 +80,7 @@ pub trait File: Clone {
     /// Appends bytes. After an error, some of them may have been written.
     fn append(&self, bytes: &[u8]) -> io::Result<()>;
 
-    /// Shortens the file.
+    /// Truncates the file to this length.
     fn cut(&self, length: u64) -> io::Result<()>;
 
     /// Makes the content durable.

@@ -1,4 +1,4 @@
-//! Opening a directory.
+//! Recovery: loads the newest snapshot of a data directory, replays its WAL, and tells a torn write from corruption.
 
 use std::{fmt, io};
 
@@ -11,7 +11,7 @@ use super::{File, Files, READ_SIZE, Tail, distance, read_all, read_from, replace
 use crate::protocol::WalOffset;
 use crate::site::Opened;
 
-/// An open directory.
+/// The result of [`open`].
 pub struct Found {
     /// The recovered store and Raft log.
     pub content: Opened,
@@ -20,7 +20,7 @@ pub struct Found {
     /// True if the snapshot on which the WAL builds was lost before a [repair](super::repair()). Another site must
     /// send a new one.
     pub lacks_snapshot: bool,
-    /// The WAL ends with an incomplete write. Other sites may have what followed.
+    /// True if the WAL ends with an incomplete write. Other sites may have the frames that were lost.
     pub is_torn: bool,
     /// Messages for the operator.
     pub notes: Vec<String>,
@@ -52,7 +52,8 @@ impl fmt::Display for OpenError {
 
 impl std::error::Error for OpenError {}
 
-/// Opens a possibly empty directory. The store writes as `me`, with the conditions of [`Store::new`].
+/// Recovers the state from a directory, which may be empty. The store writes as the incarnation `me`, which must meet
+/// the conditions of [`Store::new`].
 pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
     let expected = Manifest::read(files).map_err(failed)?;
@@ -119,8 +120,9 @@ impl Found {
         Ok(())
     }
 
-    /// Applies the segment that begins at `base`. It is read in parts, because it can have several large values.
-    /// The last one has no `next`, and is on disk up to the position `synced`.
+    /// Replays the segment that begins at the position `base`. `next` is the beginning of the next segment. The last
+    /// segment has none, and must be intact up to the position `synced`. It is read in parts, because it can hold large
+    /// values.
     fn replay_segment(
         &mut self,
         files: &impl Files,
@@ -250,7 +252,7 @@ fn load_snapshot(
     }
 }
 
-/// Reads the bytes from a position on: several short records, or one long one. The last can be incomplete.
+/// Reads the bytes from a position on: several short records, or one long one. The last record can be incomplete.
 fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
     let mut bytes = vec![0; READ_SIZE];
     let read = fill(file, at, &mut bytes)?;

@@ -8,7 +8,7 @@ pub const HEAD: usize = 8;
 /// The budget of the search for a valid record, as a multiple of the number of bytes searched.
 const HASH_BUDGET: usize = 64;
 
-/// The end of a file after its last valid record.
+/// The kind of bytes that follow the last valid record of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
     /// Nothing follows.
@@ -48,7 +48,7 @@ pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
     (records, at)
 }
 
-/// Examines the bytes after the last valid record.
+/// Classifies the bytes after the last valid record, by searching them for a later valid record.
 pub fn rest(bytes: &[u8]) -> Rest {
     // Most offsets are ruled out cheaply, because the length there would reach beyond the end. The budget protects
     // against values crafted to look like many record headers.

@@ -1,4 +1,4 @@
-//! Repairing a directory.
+//! `quipu repair`: copies the valid records of a corrupt data directory into a new one, and reports what is lost.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -42,7 +42,8 @@ pub struct Lost {
     pub until: u64,
 }
 
-/// Writes what is valid in a corrupt directory into an empty one, and calls `progress` with each file's name.
+/// Copies the valid data of a corrupt directory into an empty one, and calls `progress` with each file's name. `name`
+/// overrides the stored name of the site.
 ///
 /// A member of a cluster gets what is missing from the other sites. With `alone`, the site continues without
 /// them: it writes as this new incarnation, and creates a new cluster.
@@ -157,7 +158,7 @@ impl<F: Files> Repair<'_, F> {
         dir_writer.write_manifest(&segments, end)
     }
 
-    /// Applies all valid records, and skips what is lost.
+    /// Applies all valid records to a store, skips what is lost, and saves the result as the snapshot of a new cluster.
     fn recover_alone(&mut self, me: ReplicaId, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let Self { to, found, .. } = *self;
         let seed = me.incarnation;
@@ -311,7 +312,7 @@ struct Salvaged {
 
     /// The keys that can still be read in lost records.
     lost_keys: Vec<Vec<u8>>,
-    /// True if a lost record removes everything.
+    /// True if a lost record contained a `FLUSHALL`.
     lacks_flush: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Writing the WAL.
+//! Appends to the WAL's segments, syncs them, and rewrites the unsynced records after a disk error.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use quipu_store::Rope;
 use super::manifest::file_name;
 use super::{File, Files, append_rope, distance};
 
-/// The WAL of an opened directory, for its [`WalWriter`].
+/// The state of the WAL after recovery, from which its [`WalWriter`] continues.
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     /// The positions at which the files begin, ascending.
@@ -16,7 +16,7 @@ pub struct Tail {
     pub snapshot: Option<u64>,
     /// The WAL is certainly on disk up to this position.
     pub synced: u64,
-    /// Everything after that position.
+    /// The records after that position.
     pub unsynced: Rope,
 }
 
@@ -44,7 +44,7 @@ pub struct PendingSync<F: File> {
     until: u64,
 }
 
-/// A sync that has ended.
+/// The result of a [`PendingSync`], for [`WalWriter::end_sync`].
 #[derive(Debug)]
 pub struct Synced {
     until: u64,
@@ -52,7 +52,7 @@ pub struct Synced {
 }
 
 impl<F: File> PendingSync<F> {
-    /// Waits for the disk.
+    /// Runs the fsync, and blocks until it returns.
     pub fn run(self) -> Synced {
         Synced {
             until: self.until,
@@ -201,7 +201,8 @@ impl<F: Files> WalWriter<F> {
         }
     }
 
-    /// Omits the files with only records before a position. The [`DataDirWriter`](super::DataDirWriter) deletes them.
+    /// Forgets the segments that end before a position. The [`DataDirWriter`](super::DataDirWriter) deletes their
+    /// files.
     pub fn drop_before(&mut self, position: u64) {
         let count = self
             .tail
@@ -242,6 +243,7 @@ impl<F: Files> WalWriter<F> {
         Ok(())
     }
 
+    /// Returns the position at which the newest segment begins.
     fn base(&self) -> u64 {
         self.tail.segments.last().copied().unwrap_or(0)
     }

@@ -24,7 +24,7 @@ pub(super) struct HostState {
     pub(super) handover: Option<Handover>,
     /// The sites that were linked since Raft last ran.
     pub(super) linked: BTreeSet<NodeName>,
-    /// The sites that were busy but sent a keepalive since Raft last ran.
+    /// The sites that have shown signs of life other than Raft heartbeats since Raft last ran.
     pub(super) alive: BTreeSet<NodeName>,
 }
 

@@ -15,7 +15,7 @@ use crate::protocol::{Effect, Envelope, Message, MonotonicTime, Now, Reason, Wal
 use crate::replica::{Cx, members};
 use crate::replication::Peers;
 
-/// Minimum time between two entries that only report to garbage collection, in milliseconds.
+/// Minimum time between two empty entries that only report the group's progress to garbage collection, in milliseconds.
 const REPORT_INTERVAL: u64 = 1000;
 
 /// The state of the leader in one term.
@@ -25,7 +25,7 @@ pub(super) struct Leader {
     /// The received requests, and the blocked clients of all sites.
     homes: Homes,
     sessions: Sessions,
-    /// The effects of the tasks that have run, with the position of their entry.
+    /// The effects of the tasks that have run, such as published messages. They are released when their entry commits.
     effects: Vec<(Position, Vec<Effect>)>,
     /// The monotonic clock at the latest proposal.
     last_proposal: MonotonicTime,
@@ -151,7 +151,8 @@ impl Leader {
         }
     }
 
-    /// Runs the received requests, serves blocked clients, and proposes the outcome.
+    /// Runs the received requests, serves blocked clients, and proposes the resulting frames. While a handover from a
+    /// fixed home cannot be confirmed, it runs nothing, and may start a new term with a larger clock lag.
     pub(super) fn serve(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
         let mut effects = Vec::new();
         self.enter(host.cx);
@@ -331,7 +332,7 @@ impl Leader {
         }
     }
 
-    /// Proposes an entry with the term, and with new voters if there are any.
+    /// Proposes an entry without commands. It records the term, and the new voters if there are any.
     fn propose_empty(
         &mut self,
         voters: Option<Vec<Voter>>,
@@ -359,12 +360,13 @@ impl Leader {
         self.draft.set_time(now.wall.0.min(limit));
     }
 
-    /// Returns the time that the draft has unless its clock stands still.
+    /// Returns the draft's time as it would be if its clock were not frozen.
     const fn running_time(&self, now: Now) -> WallTime {
         now.wall.before(self.draft.lag())
     }
 
-    /// Proposes the new frames of the draft. The last one has new `voters`, if there are any.
+    /// Ends a use of the draft, and proposes its new frames as entries. The last entry carries the new `voters`, if
+    /// any.
     fn leave_and_propose(
         &mut self,
         mut voters: Option<Vec<Voter>>,

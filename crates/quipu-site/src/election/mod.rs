@@ -39,6 +39,7 @@ pub(crate) struct Election {
     recovered: RaftLog,
     /// The latest Raft group. It is kept while no key has the elected home, because it can become active again.
     joined: Option<Joined>,
+    /// True while some prefix has the elected home, or this site is a witness that has joined a group.
     is_active: bool,
     router: Router,
     host: HostState,
@@ -55,7 +56,7 @@ struct Joined {
     leader: Option<Leader>,
     /// The position of the store's latest entry, as Raft knows it.
     applied: Position,
-    /// True if this site has created the group. It campaigns as soon as another site knows the Raft group.
+    /// True if this site has created the group. It then campaigns at the first Raft message from another site.
     is_founder: bool,
 }
 
@@ -80,7 +81,7 @@ pub struct ElectionStatus {
     pub applied: Position,
     /// The position of the latest entry, committed or not.
     pub position: Position,
-    /// The number of entries that are not committed yet, and their size in bytes.
+    /// The number of entries that are not applied yet, and their size in bytes.
     pub open: (usize, usize),
     /// The number of keys in the leader's draft, and their size in bytes. Zeros at other sites.
     pub draft: (usize, usize),
@@ -186,7 +187,9 @@ impl Election {
         self.with_raft(cx, |joined, host| joined.raft.send_entries(to, room, host));
     }
 
-    /// Returns true if a site, or the shared log for `None`, should get committed entries from this site at once.
+    /// Returns true if this site should send committed entries at once, as ordinary frames, to a site or (for `None`)
+    /// to the shared log. The leader does so for receivers that got no proposals, and a follower for sites that lack a
+    /// leader.
     pub(crate) fn sends_committed_to(&self, site: Option<NodeName>) -> bool {
         self.active().is_some_and(|Joined { raft, .. }| match site {
             None => raft.is_leader(),
@@ -221,10 +224,12 @@ impl Election {
         }
     }
 
+    /// Queues a new link for Raft, which learns of it when it next runs.
     pub(crate) fn link(&mut self, name: NodeName) {
         self.host.linked.insert(name);
     }
 
+    /// Queues a keepalive for Raft, which learns of it when it next runs.
     pub(crate) fn mark_alive(&mut self, name: NodeName) {
         self.host.alive.insert(name);
     }
@@ -401,6 +406,7 @@ impl Election {
         Some(work(joined, &mut host))
     }
 
+    /// Applies committed entries, updates the route to the leader, and runs the pending requests if this site leads.
     fn poll_group(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_read_replica() {
             return;

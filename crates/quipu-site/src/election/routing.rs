@@ -30,7 +30,7 @@ impl Router {
         self.session.route()
     }
 
-    /// Sends all open requests again if the route has changed.
+    /// Sets the route to the leader. If it has changed, begins a new session, and queues all open requests again.
     pub(super) fn set_route(
         &mut self,
         route: Option<Route>,
@@ -48,6 +48,7 @@ impl Router {
         }
     }
 
+    /// Ends a lost session, resets the relay limit of drained links, and sends a keepalive if the route has a relay.
     pub(super) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.session.end_if_broken(None);
         self.relayed.retain(|name, _| {
@@ -161,7 +162,7 @@ impl Election {
     }
 }
 
-/// Returns the next messages that this site would send over a link to the elected home.
+/// Takes the messages with the due requests for the elected home, encoded but not yet in envelopes.
 fn next_messages(homes: &mut Homes, peers: &Peers, cx: &mut Cx<'_>) -> Vec<quipu_store::Rope> {
     let begin = cx.out.len();
     homes.send_requests(NodeName::new(ELECTED), peers, cx);

@@ -28,8 +28,9 @@ pub(super) struct Route {
 pub(super) struct OwnSession {
     route: Option<Route>,
     number: u64,
+    /// The number of envelopes sent in this session.
     sent: u64,
-    /// True if the leader has given the session up. The next tick begins a new one.
+    /// True if the leader has reported the session as lost. The next tick ends it, and a new one begins.
     is_lost: bool,
 }
 

@@ -8,8 +8,8 @@ use crate::protocol::Role;
 use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
-/// Tells the store which sites could be the first voters. Hands the waiting prefixes to the elected home once there
-/// are enough.
+/// Records the linked witnesses, and tells the store which sites could be the first voters. Once there are enough,
+/// moves the waiting prefixes to the elected home.
 pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<'_>) {
     if cx.replica.is_loading() || cx.replica.is_read_replica() || cx.replica.clock().is_unverified()
     {
@@ -43,8 +43,8 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     }
 }
 
-/// Hands a prefix of this site to the elected home, and returns true. Only the home of all keys can create a
-/// Raft group, so the prefix may have to move there first.
+/// Tries to move a prefix of this site to the elected home, and returns true on success. Only the home of the empty
+/// prefix can create a Raft group, so this may move the prefix to that site instead, and return false.
 fn elect(prefix: &[u8], store: &mut Store) -> bool {
     if store.homes.raft_group().is_none() && !has_first_voters(store) {
         return false;

@@ -20,7 +20,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Founds a cluster with an elected home, whose first site leads.
+    /// Creates a cluster with an elected home, whose first site leads.
     fn new(roles: &[Role]) -> Self {
         let open = |(at, role): (usize, &Role)| {
             let name = ["paris", "tokyo", "oslo", "lima"][at];
@@ -61,7 +61,7 @@ impl Cluster {
         Self::new(&[Role::Voter; 3])
     }
 
-    /// Founds a cluster of three in which tokyo's clock is two seconds behind the others.
+    /// Creates a cluster of three in which tokyo's clock is two seconds behind the others.
     fn with_slow_tokyo() -> Self {
         let mut cluster = Self::of_three();
         cluster.skews = [2000, 0, 2000, 0];
@@ -155,6 +155,7 @@ impl Cluster {
         replies.take().pop()
     }
 
+    /// Submits a command at a site, runs the cluster for 200 ms, and returns the reply if it has arrived.
     fn decide(&mut self, at: usize, line: &str) -> Option<Reply> {
         let request = self.ask(at, task(line));
         self.run(200);

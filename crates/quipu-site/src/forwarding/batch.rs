@@ -13,7 +13,7 @@ use crate::site::Site;
 /// Maximum number of commands in a batch. Their replies share the home's limit for one result.
 pub(super) const MAX_BATCH_COMMANDS: usize = 32;
 
-/// The number of commands for which a script counts. The home serves nobody else during a batch.
+/// A script counts as this many commands towards the size of a batch, because the home serves nobody else meanwhile.
 const SCRIPT_WEIGHT: usize = 4;
 
 /// The size at which a batch ends, in bytes.

@@ -264,7 +264,8 @@ impl Forwarder {
         Ok(self.batches.open(site, task, now))
     }
 
-    /// Adds a command to the open batch. Its reply is a [`Delivery::Command`] with the same `is_muted`.
+    /// Adds a command to the open batch. Its reply is a [`Delivery::Command`] with the same `is_muted`. A command that
+    /// changes the script cache also changes this site's cache.
     pub fn push_command(
         &mut self,
         site: &mut Site,
@@ -272,7 +273,7 @@ impl Forwarder {
         args: &[&[u8]],
         is_muted: bool,
     ) {
-        // This site sends a script to whichever site is the home when the script is called.
+        // Keep the local cache current: this site supplies a script to whichever site is the home when it is called.
         if uses_script_cache(command) {
             run_script_command(&mut site.store, &args[1..], &mut Replies::default());
         }
@@ -384,7 +385,8 @@ impl Forwarder {
         self.unflushed >= MAX_UNFLUSHED
     }
 
-    /// Sends the open batch, if there is one. The site is that of [`Self::range`].
+    /// Submits the open batch, and returns its request. Returns `None` if there is no open batch, or the site rejects
+    /// it. A rejection becomes the batch's result. `site` is the site of [`Self::range`].
     pub fn flush(&mut self, site: &mut Site, now: Now) -> Option<SentRequest> {
         self.unflushed = 0;
         self.batches.send(site, now)
@@ -442,7 +444,7 @@ impl Forwarder {
         matches!(self.client, ClientState::Muted)
     }
 
-    /// Returns to the initial state, and gives up all batches. Read [`Self::range`] first.
+    /// Returns to the initial state, and drops all batches. Read [`Self::range`] first.
     ///
     /// The newest batch comes first, so that popped elements return in their original order.
     pub fn abandon(&mut self) -> impl Iterator<Item = Cleanup> + use<> {

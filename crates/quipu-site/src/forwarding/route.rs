@@ -38,7 +38,7 @@ pub struct Context<'a> {
 pub enum LeaderStatus {
     /// The leader is this site, or is linked to it.
     Linked,
-    /// No leader is linked, but an election is likely to end soon.
+    /// No leader is linked, but an election is likely to produce one soon.
     Awaited,
     /// No leader is linked or expected.
     #[default]

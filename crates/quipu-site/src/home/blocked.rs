@@ -23,19 +23,19 @@ pub(crate) struct Blocked {
     /// The tickets, by the stored name of each awaited key and by what the clients wait for. The cost of a key's
     /// change therefore does not depend on the number of clients that stay blocked.
     keys: BTreeMap<Vec<u8>, BTreeMap<WaitCondition, BTreeSet<u64>>>,
-    /// The keys whose clients are served once this site can decide.
+    /// The keys that have elements for their clients, who are not served until this site can decide.
     stalled: BTreeSet<Vec<u8>>,
 }
 
 pub(super) struct BlockedClient {
     pub(super) to: ReplyTo,
     pub(super) task: Task,
-    /// The stored names of the keys, each with what the client wants of it.
+    /// The stored names of the keys, each with the condition that the client waits for.
     wanted: Vec<(Vec<u8>, WaitCondition)>,
 }
 
 impl Blocked {
-    /// Adds a client, unless it is blocked already.
+    /// Blocks a client. Does nothing if it is blocked already, or if its task is not a blocking call.
     pub(super) fn add(
         &mut self,
         to: ReplyTo,
@@ -54,7 +54,7 @@ impl Blocked {
         };
 
         if let Some(args) = pin_stream_positions(store, database, command, &task.arguments()) {
-            // The client waits for what comes after the present entries.
+            // Resolve relative stream ids such as `$` now, so that the client waits for later entries.
             task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
         }
 
@@ -113,7 +113,7 @@ impl Blocked {
         Some(client)
     }
 
-    /// Lets clients wait for the keys that their databases have after `SWAPDB`. They keep their tickets.
+    /// Resolves each client's keys again after `SWAPDB`, and marks them as ready. The clients keep their tickets.
     pub(super) fn follow_databases(&mut self, escrow: &mut Escrow, store: &mut Store) {
         for ticket in self.clients.keys().copied().collect::<Vec<_>>() {
             let Some(mut client) = self.take(ticket, store) else {
@@ -132,7 +132,7 @@ impl Blocked {
         }
     }
 
-    /// Records that a key has something for its clients, but that the site cannot decide yet.
+    /// Records that a key has elements for its clients, but that the site cannot decide yet.
     pub(super) fn stall(&mut self, name: &[u8]) {
         self.stalled.insert(name.to_vec());
     }

@@ -24,9 +24,9 @@ const SENTINEL_CHANNELS: [&[u8]; 2] = [SWITCH_MASTER, b"+replica-reconf-done"];
 /// The homes that must know a subscription before it is confirmed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TopicHomes {
-    /// The home of a strong channel, or of the strong prefix in which a pattern lies.
+    /// The home of a strong channel, or of the strong prefix that contains a pattern's literal prefix.
     pub required: Option<NodeName>,
-    /// The homes of further strong channels that a pattern can match. It does not fail without them.
+    /// The homes of other strong channels that a pattern can match. The subscription succeeds without them.
     pub optional: Vec<NodeName>,
 }
 
@@ -76,7 +76,8 @@ pub(crate) fn placement(store: &Store, call: &[&[u8]]) -> Placement {
     }
 }
 
-/// Returns the placement of a call that counts the subscribers of one channel, if some are at this site.
+/// Returns the placement of `PUBSUB NUMSUB` for one channel: its home in the mode `decisions`, if this site has a
+/// subscriber. The module's documentation has the reason.
 pub(crate) fn placement_of_numsub(store: &Store, audience: &Audience, call: &[&[u8]]) -> Placement {
     match PubsubQuery::parse(call) {
         Some(PubsubQuery::Subscribers(kind, [channel]))
@@ -215,7 +216,7 @@ fn key_of(channel: &[u8]) -> &[u8] {
     rest[digits..].strip_prefix(b"__:").unwrap_or(channel)
 }
 
-/// Returns the beginning that all names which match a pattern have in common.
+/// Returns the part of a glob pattern before its first special character.
 fn literal_prefix(pattern: &[u8]) -> &[u8] {
     pattern
         .split(|byte| b"*?[\\".contains(byte))

@@ -20,7 +20,7 @@ use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
 use crate::replica::Cx;
 use crate::replication::{MAX_SILENCE, Peer, Peers};
 
-/// Time within which a site that asks again is given more than it needs, in milliseconds.
+/// A stock is *busy* if a round follows the previous one within this time, in milliseconds. Its site then prefetches.
 const BUSY_WINDOW: u64 = 10_000;
 
 /// The stocks for which this site has buyers.
@@ -31,7 +31,7 @@ pub(crate) struct Escrow {
     last_round: u64,
 }
 
-/// The units that a site requests.
+/// The units that a site requests in one round.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Demand {
     /// The number of the round.
@@ -44,7 +44,7 @@ pub(crate) struct Demand {
 
 /// The clients that wait here for a stock.
 pub(crate) struct Buyers {
-    /// The ticket of each, ascending, and its number of units.
+    /// The [ticket](super::blocked::Blocked) of each buyer and the units that it wants, by ascending ticket.
     pub(super) all: Vec<(u64, i64)>,
     /// The latest ticket of any blocked client.
     pub(super) newest: u64,
@@ -56,7 +56,7 @@ struct Round {
     demand: Demand,
     /// The time of the request.
     since: MonotonicTime,
-    /// The ticket of the newest buyer at that time.
+    /// The latest ticket of any blocked client at that time.
     newest: u64,
     asked: BTreeMap<NodeName, Grant>,
 }
@@ -74,7 +74,7 @@ enum Grant {
 pub(super) struct Verdict {
     /// The tickets of the buyers for whom there are too few units, each with its error.
     pub(super) refused: Vec<(u64, String)>,
-    /// True if this site has enough for some buyer. Time alone can make a new stock's units available.
+    /// True if this site has enough units for some buyer. A new stock's units can become available without any change.
     pub(super) can_sell: bool,
 }
 
@@ -94,7 +94,8 @@ impl Escrow {
         }
     }
 
-    /// Checks the buyers of a stock if its round is over, and begins the next round for the remaining ones.
+    /// Ends a stock's round if it is over, and returns the buyers to refuse. Begins the next round for the remaining
+    /// buyers.
     pub(super) fn advance_round(
         &mut self,
         name: &[u8],
@@ -158,7 +159,7 @@ impl Escrow {
         verdict
     }
 
-    /// Sends the requests that a site has to receive now.
+    /// Sends a site the requests of all rounds that it has not been sent yet.
     pub(crate) fn send(&mut self, site: NodeName, cx: &mut Cx<'_>) {
         for (name, round) in &mut self.rounds {
             let Some(grant @ Grant::Unsent) = round.asked.get_mut(&site) else {
@@ -199,6 +200,7 @@ impl Escrow {
         }
     }
 
+    /// Returns true if some stock has buyers, or has recently had some.
     pub(crate) fn has_buyers(&self) -> bool {
         !self.rounds.is_empty()
     }
@@ -210,7 +212,7 @@ impl Escrow {
 }
 
 impl Round {
-    /// Returns true if all linked sites have answered, or their time is over.
+    /// Returns true if every asked site has answered or lost its link, or the round has timed out.
     fn is_over(&self, peers: &Peers, cx: &Cx<'_>) -> bool {
         let has_ended =
             |site: &NodeName| !peers.is_linked(*site) || self.has_answered(*site, cx.store);
@@ -223,8 +225,9 @@ impl Round {
     }
 }
 
-/// Transfers units to a site that has buyers, and answers its request. Beyond the units that the buyers need, this
-/// site gives away at most half of what it has left. A site that is loading does not answer.
+/// Transfers units to a site that has buyers, and answers its request. Beyond the units that those buyers need, this
+/// site gives away at most half of what it has left. It gives nothing if it has `buyers` itself and its name sorts
+/// first. A site that is loading does not answer.
 pub(crate) fn grant(
     site: NodeName,
     stock: &[u8],
@@ -268,8 +271,8 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
     stock_of(store, &name).check_sale(units, |_| false).err()
 }
 
-/// Transfers all units of the stocks in these cells of the key table to another site. Returns false if no site can
-/// take them.
+/// Transfers this site's units of the stocks in these cells of the key table to the linked site that is most up to
+/// date. Returns false if some units could not be transferred.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
     let successor = peers
         .linked_with_format(EXTENDED_MESSAGES)

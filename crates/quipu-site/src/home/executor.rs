@@ -31,7 +31,7 @@ const TOO_LARGE: &str =
 const RAN_TOO_LARGE: &str =
     "ERR the command has run at the home, but its reply is too large to be returned";
 
-/// The error for a command that would take something after its transaction's reply reached the limit.
+/// The error for a pop that is skipped, because its transaction's reply has reached the limit.
 const NOT_RUN: &str =
     "ERR the command has not run, because the reply of its transaction is too large for the home";
 
@@ -41,7 +41,8 @@ const MIN_REPLY: usize = 256;
 /// Maximum size of the reply to one task, in bytes. The last string may exceed it.
 const MAX_REPLY: usize = 256 << 20;
 
-/// The bytes that a forwarded transaction may take beyond its arguments. Its changes cannot spill to disk.
+/// The memory that a forwarded transaction may allocate beyond its arguments, in bytes. Its changes cannot spill to
+/// disk.
 const MAX_GROWTH: u64 = 256 << 20;
 
 /// The error for a script that calls a command which the [`Guard`] hides.
@@ -56,7 +57,7 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
     /// The reply for a command that is denied.
     fn check(&self, user: &str, args: &[&[u8]], is_blocking: bool) -> Result<(), ErrorReply>;
 
-    /// Returns true if a user may run a command, or `None` if it is unknown. The empty name may run all.
+    /// Returns whether a user may run a command, or `None` if the command is unknown. The empty user name may run all.
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool>;
 
     /// Returns true if scripts cannot call the command with this name, whatever their user.
@@ -85,12 +86,13 @@ pub(crate) struct TaskScope<'a> {
 }
 
 impl Executor {
-    /// Returns the time since any fixed moment, if the host measures it.
+    /// Returns the host's monotonic clock, or `None` without a [`Guard`].
     pub(super) fn clock(&self) -> Option<Duration> {
         self.guard.as_ref().map(|guard| (guard.gauges().clock)())
     }
 
-    /// Executes a task, and returns the recorded reply.
+    /// Runs a task, and returns the recorded reply: one reply for each command of a pipeline, or an array for a
+    /// transaction. The array is null if a watched key has changed.
     pub(super) fn run(
         &self,
         task: &Task,
@@ -134,6 +136,7 @@ impl Executor {
             scope,
         };
 
+        // The errors of a deduplicated batch, which are stored for its client. See `begins_batch`.
         let mut batch = None;
         for (index, args) in task.commands.iter().enumerate() {
             if let Some(reads) = &client.reads
@@ -229,11 +232,12 @@ pub(super) fn error(text: &str) -> Vec<u8> {
     record(|reply| reply.error(text))
 }
 
+/// Returns a recorded status reply.
 pub(super) fn status(text: &str) -> Vec<u8> {
     record(|reply| reply.status(text))
 }
 
-/// Returns true if a command that waits has found nothing.
+/// Returns true for a recorded null, which is the reply of a blocking command that has found nothing.
 pub(super) fn is_null(reply: &[u8]) -> bool {
     // A null takes one byte, and other replies can be large.
     reply.len() == 1 && decode(reply) == [Reply::Null]
@@ -279,7 +283,7 @@ fn undo_command(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>>
     Some([vec![undo.as_bytes().to_vec(), key], taken].concat())
 }
 
-/// The caller of a task's commands, in place of the client.
+/// The stand-in for a task's client: it has the session state with which the task's commands and scripts run.
 struct TaskCaller<'a> {
     task: &'a Task,
     /// The selected database. A transaction can change it.
@@ -292,8 +296,8 @@ struct TaskCaller<'a> {
     is_in_script: bool,
     /// True once a command that writes has run.
     has_written: bool,
-    /// The allocated memory beyond which commands that need more fail, without a draft's copies. It is set by
-    /// the first of them.
+    /// The allocated bytes beyond which growing commands fail, not counting a draft's copies. The first such command
+    /// sets it.
     ceiling: Option<i128>,
     /// The reads of scripts, if the task asks for them.
     reads: Option<ReadList>,
@@ -331,7 +335,8 @@ impl TaskCaller<'_> {
         }
     }
 
-    /// Returns false if the commands before this one have taken far more memory than their arguments.
+    /// Raises the memory ceiling for this command's arguments. Returns false if the task's earlier commands have
+    /// exceeded it.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
         let Some(count) = self.gauges().and_then(|gauges| gauges.allocated) else {
             return true;

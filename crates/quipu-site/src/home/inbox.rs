@@ -13,10 +13,10 @@ use super::scripts::LinkScripts;
 use crate::protocol::{MonotonicTime, Task, WalOffset};
 use crate::replication::MAX_SILENCE;
 
-/// The time without a heartbeat after which a site may have given up its requests, in milliseconds.
+/// A gap between two heartbeats of this length, in milliseconds, means that the site may have timed out its requests.
 const STALL: u64 = MAX_SILENCE * 3 / 4;
 
-/// The time for which requests then wait for the cancellations behind them, in milliseconds.
+/// The pause after such a gap, in milliseconds. It lets cancellations arrive before their requests run.
 const PAUSE_AFTER_STALL: u64 = 500;
 
 /// The requests and results of one site.
@@ -33,8 +33,9 @@ pub(super) struct Inbox {
     bytes: usize,
     /// The keys of the requests that belonged to another home, by serial number, until they have a result.
     skipped: BTreeMap<u64, ByteBuf>,
-    /// The time of the latest heartbeat on the present link, and the time before which no request runs.
+    /// The time of the latest heartbeat on the current link.
     last_heartbeat: Option<MonotonicTime>,
+    /// The time before which no request runs.
     paused_until: MonotonicTime,
     /// The scripts that have arrived over the present link.
     pub(super) scripts: LinkScripts,
@@ -50,7 +51,7 @@ pub(super) struct Inbox {
 pub(super) struct ReceivedRequest {
     /// The version of the asking site. The home must have it before it runs the request.
     pub(super) version: Arc<VersionVector>,
-    /// The position up to which the asking site had this site's WAL.
+    /// The position up to which the asking site had confirmed this site's WAL when the request arrived.
     pub(super) known: WalOffset,
     pub(super) to: ReplyTo,
     pub(super) task: Task,
@@ -63,6 +64,8 @@ impl Inbox {
         self.incarnation.replace(incarnation) != Some(incarnation)
     }
 
+    /// Queues a request. A retransmission or a cancellation replaces the queued task, unless that was cancelled
+    /// already.
     pub(super) fn add(&mut self, request: ReceivedRequest) {
         let serial = request.to.number;
         if let Some(earlier) = self.requests.get_mut(&serial) {
@@ -87,6 +90,7 @@ impl Inbox {
         }
     }
 
+    /// Records a heartbeat, and pauses the requests if it ends a stall.
     pub(super) fn record_heartbeat(&mut self, now: MonotonicTime) {
         let earlier = self.last_heartbeat.replace(now);
         if earlier.is_some_and(|earlier| now.since(earlier) >= STALL) {
@@ -100,7 +104,7 @@ impl Inbox {
         self.last_heartbeat = None;
     }
 
-    /// Takes the oldest request, if the store has its version, and no cancellation is expected.
+    /// Takes the oldest request, if the store has its version and the inbox is not paused.
     pub(super) fn pop(&mut self, store: &Store, now: MonotonicTime) -> Option<ReceivedRequest> {
         if now < self.paused_until {
             return None;
@@ -124,7 +128,8 @@ impl Inbox {
         }
     }
 
-    /// Returns true if a request would overtake a skipped request whose home has since moved back to this site.
+    /// Returns true if a request would overtake a skipped request whose home has since moved back to this site. First
+    /// forgets the skipped requests that have a result.
     pub(super) fn would_overtake(&mut self, to: ReplyTo, store: &Store) -> bool {
         self.skipped.retain(|serial, _| {
             *serial != to.number
@@ -149,6 +154,7 @@ impl Inbox {
         self.bytes = 0;
     }
 
+    /// Adds a new result to the site's unconfirmed bytes.
     pub(super) const fn count_result(&mut self, reply: &[u8]) {
         let bytes = reply.len() + size_of::<(ReplicaId, u64, u64)>();
         self.uncommitted += bytes;
@@ -163,7 +169,7 @@ impl Inbox {
         }
     }
 
-    /// Returns the size of the results that a site with the WAL before `known` has not confirmed.
+    /// Forgets the results before the WAL position `known`, which the site has confirmed. Returns the size of the rest.
     pub(super) fn unconfirmed(&mut self, known: WalOffset) -> usize {
         while let Some((_, bytes)) = self.committed.pop_front_if(|(end, _)| *end <= known) {
             self.unconfirmed -= bytes;

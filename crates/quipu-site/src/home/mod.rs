@@ -15,7 +15,7 @@
 //! [`Homes`] connects these parts:
 //!
 //! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
-//! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
+//! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: those of other sites.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
 //! - `previews.rs`: keeps the replies of reads out of the results. `script_reads.rs`: reads for tracking clients.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of bounded counters. `channels.rs`: Pub/Sub.
@@ -65,7 +65,7 @@ const CANCELS_WITH_KEY: u8 = 6;
 /// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
 const MAX_REQUEST: usize = 1000 << 20;
 
-/// The time after which further requests wait for the next step, so that links and clients are served.
+/// The time for which one step runs requests. Further requests wait, so that links and clients are served.
 const MAX_TURN: Duration = Duration::from_millis(100);
 
 /// The request to which a reply belongs.
@@ -123,12 +123,13 @@ pub(crate) struct Homes {
     inboxes: BTreeMap<NodeName, Inbox>,
     /// The sites for which there are new results.
     sites_with_results: BTreeSet<NodeName>,
+    /// Recent WAL positions, from which the check of a watched key can begin its search.
     positions: Positions,
     limits: Limits,
     /// The store's incarnation and its revision of the home map when requests and blocked clients were last assigned
     /// to homes.
     assigned_revision: Option<(ReplicaId, u64)>,
-    /// True if this site is about to stop, and executes nothing more for others.
+    /// True if this site is about to stop, and runs no further requests of other sites.
     is_closed: bool,
 }
 
@@ -141,7 +142,7 @@ impl Homes {
         }
     }
 
-    /// Creates the state of a new leader's draft. A draft has all earlier decisions.
+    /// Creates the state for a new leader's draft. A draft has all earlier decisions, so it is ready at once.
     pub(crate) fn for_draft() -> Self {
         Self {
             readiness: Readiness::ready(),
@@ -149,7 +150,8 @@ impl Homes {
         }
     }
 
-    /// Returns the reply to a command that can block, or else the number of its request.
+    /// Runs a blocking command of this site's client, and returns its reply. If the command must block or belongs to
+    /// another home, opens a request and returns its number as `Err`.
     pub(crate) fn run_or_block_own(
         &mut self,
         task: Task,
@@ -200,6 +202,7 @@ impl Homes {
         Err(number)
     }
 
+    /// Sends the due requests to a home, after reassigning all requests if a home has moved.
     pub(crate) fn send_requests(&mut self, home: NodeName, peers: &Peers, cx: &mut Cx<'_>) {
         self.follow_moves(cx);
         let format = if home.as_str() == ELECTED {
@@ -210,7 +213,7 @@ impl Homes {
         self.requests.send(home, format, cx);
     }
 
-    /// Ends this site's requests if it can now decide them itself, or if their home has timed out.
+    /// Runs this site's open requests whose home is now this site, and times out those whose home does not answer.
     pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if self.requests.is_empty() {
             return;
@@ -249,7 +252,7 @@ impl Homes {
         }
     }
 
-    /// Executes the requests of this site's own clients, if it is the home by now.
+    /// Runs the open requests of this site's clients whose home is this site by now.
     fn run_own_requests(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         loop {
             // The previous request may have moved the home.
@@ -269,8 +272,8 @@ impl Homes {
         }
     }
 
-    /// Receives a peer's requests. They need `version`, and the peer has the results of all requests numbered below
-    /// `before`.
+    /// Queues a peer's requests. They need `version`, and the peer has the results of all requests numbered below
+    /// `before`. A new incarnation's first message discards the previous incarnation's requests.
     pub(crate) fn receive(
         &mut self,
         incarnation: ReplicaId,
@@ -332,7 +335,7 @@ impl Homes {
 
     /// Receives a script that a peer's requests call by its hash, or its removal.
     pub(crate) fn receive_script(&mut self, name: NodeName, hash: &[u8], text: Option<&[u8]>) {
-        // The peer has the same limit.
+        // The peer applies the same size limit before it sends a script, so there is room.
         self.inboxes
             .entry(name)
             .or_default()
@@ -350,8 +353,8 @@ impl Homes {
         self.sites_with_results.pop_first()
     }
 
-    /// Ends this site's requests that have a result, executes the received requests, and checks the buyers of bounded
-    /// counters.
+    /// Does all pending work: ends this site's requests that have a result, serves blocked clients, runs the received
+    /// requests, and advances the escrow rounds of bounded counters.
     pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.requests.take_results(&mut self.blocked, cx);
         self.orphans.put_back_results(peers, cx);
@@ -380,7 +383,8 @@ impl Homes {
         self.commit_results(cx);
     }
 
-    /// Refuses the buyers for whom there are too few units, and begins the next round for the others.
+    /// For each bounded counter whose round is over, refuses the buyers for whom there are too few units, and begins
+    /// the next round for the others. Commits the refusals as results.
     pub(crate) fn advance_escrow_rounds(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         for stock in self.escrow.stocks() {
             let buyers = self.blocked.buyers(&stock);
@@ -453,7 +457,7 @@ impl Homes {
         self.sites_with_results.insert(incarnation.node);
     }
 
-    /// Executes a task. Its keyspace events also go to the site that has asked.
+    /// Runs a task, and returns its recorded reply. Its keyspace events also go to the site of its client.
     fn run_for(&self, to: ReplyTo, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
         let site = to.incarnation.node;
         let client = (site != cx.name()).then_some(site);
@@ -485,7 +489,7 @@ impl Homes {
         )
     }
 
-    /// Appends new results to the WAL. Others get them once they are durable.
+    /// Commits new results to the WAL, if there are any. They are held back from peers until they are durable.
     fn commit_results(&mut self, cx: &mut Cx<'_>) {
         if self.inboxes.values().any(Inbox::has_uncommitted) {
             cx.commit();
@@ -577,7 +581,7 @@ impl Homes {
         }
     }
 
-    /// Serves the clients that wait for what a key has, in the order in which they came.
+    /// Serves the clients that are blocked on a key in order of arrival, for as long as the key has what they wait for.
     fn serve_key(&mut self, name: &[u8], peers: &Peers, cx: &mut Cx<'_>) {
         let mut oldest_tickets = self.blocked.oldest_tickets(name);
         while let Some((ticket, wanted)) = oldest_tickets.pop_first() {
@@ -607,7 +611,8 @@ impl Homes {
         }
     }
 
-    /// Executes the command of a client that has waited.
+    /// Runs the command of a client that was blocked, and replies. Drops the client if the home has moved, or another
+    /// site's request can no longer run here. Requeues the request if its site is congested.
     fn serve_client(&mut self, client: BlockedClient, peers: &Peers, cx: &mut Cx<'_>) {
         let BlockedClient { to, task, .. } = client;
         let is_remote = to.incarnation != cx.store.id();
@@ -638,7 +643,7 @@ impl Homes {
         self.reply(to, reply, cx);
     }
 
-    /// Returns true if a site has to confirm results before it gets more.
+    /// Returns true if a site's unconfirmed results have reached their limit, so that its requests must wait.
     fn is_congested(&mut self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
         // The results in a draft's earlier frames count towards its leader's limit on unapplied entries.
         let known = if cx.source.is_some() {

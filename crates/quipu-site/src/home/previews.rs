@@ -85,7 +85,7 @@ impl Previews {
     }
 }
 
-/// Puts markers in place of the replies in a result that the asking site has.
+/// Replaces each reply in a result with a marker, if the asking site has an equal preview.
 pub(super) fn abbreviate(task: &Task, digests: &PreviewDigests, result: Vec<u8>) -> Vec<u8> {
     if digests.is_empty() {
         return result;

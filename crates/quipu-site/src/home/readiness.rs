@@ -36,9 +36,10 @@ pub(crate) const CATCH_UP_INTERVAL: u64 = 30_000;
 pub(crate) struct Readiness {
     /// True while the site has every decision that it is aware of.
     is_ready: bool,
-    /// True once the site serves blocking commands that need no home, such as `XREAD`.
+    /// True once the wait after a start is over for a site that is not a home. It can then decide about keys without a
+    /// home.
     has_started: bool,
-    /// True while the data directory may lack any amount of what other sites have.
+    /// True while the data directory may lack arbitrarily many changes that other sites have, as after a restore.
     is_behind: bool,
     /// True if an operator has decided not to wait for sites without a link.
     is_forced: bool,
@@ -46,9 +47,9 @@ pub(crate) struct Readiness {
     first_tick: Option<MonotonicTime>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
-    /// Whether the site was loading, and its shared log open, at the latest check.
+    /// Whether the site was loading, and whether its shared log was open, at the latest [`Self::update`].
     checked: (bool, bool),
-    /// The sites that this site was waiting for at the latest check.
+    /// The sites that this site was waiting for at the latest [`Self::update`].
     ahead: Vec<NodeName>,
     /// True while the site's clock is frozen, because the previous home's clock was behind.
     is_clock_frozen: bool,
@@ -87,7 +88,7 @@ pub(crate) struct Handover {
     prefix: Vec<u8>,
     /// The previous home's clock at the move.
     time: u64,
-    /// An upper bound on how far the previous home's clock is behind this site's, in milliseconds.
+    /// An upper bound on the *lag*: how far the previous home's clock is behind this site's, in milliseconds.
     pub(crate) lag: u64,
 }
 
@@ -116,6 +117,7 @@ impl Handover {
         self.time == other.time && self.prefix == other.prefix
     }
 
+    /// Confirms the move, by writing the home again as the new site's own change.
     pub(crate) fn confirm(&self, store: &mut Store) {
         store.set_home(&self.prefix, store.id().node.as_str(), false);
     }
@@ -153,13 +155,14 @@ impl Readiness {
         store.homes.mark_restored();
     }
 
-    /// Lets a read-only site serve its blocked clients. It decides nothing else.
+    /// Lets a read replica serve its blocked clients. It is never a home.
     pub(crate) const fn set_read_only(&mut self) {
         self.is_ready = true;
         self.is_clock_frozen = false;
     }
 
-    /// Records the changes that this site must get from the sender of a heartbeat before it decides.
+    /// Records the changes that this site must get from the sender of a heartbeat before it decides. Makes the site
+    /// stop deciding if the heartbeat reports changes that this site made and has lost.
     pub(crate) fn record_heartbeat(
         &mut self,
         name: NodeName,
@@ -193,7 +196,8 @@ impl Readiness {
         }
     }
 
-    /// Marks the site as ready to decide, once no other site can have decisions that it lacks.
+    /// Marks the site as ready to decide once no other site can have decisions that it lacks. A forced move to this
+    /// site first makes it wait again.
     pub(crate) fn update(
         &mut self,
         others: &[NodeName],
@@ -295,7 +299,8 @@ impl Readiness {
         }
     }
 
-    /// Moves this site's homes to the linked member that has most of its WAL, and returns that member.
+    /// Moves this site's homes to the linked member that has confirmed most of its WAL and has a correct clock, and
+    /// returns that member.
     pub(crate) fn hand_over(
         &self,
         store: &mut Store,
@@ -333,6 +338,7 @@ impl Readiness {
             && !replica.clock().is_unverified()
     }
 
+    /// Returns true if some commands may need a request: another site is a home, or this site cannot decide yet.
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
         (store.homes.has_others()
@@ -439,7 +445,8 @@ impl Readiness {
         peers.with_joining(others).filter(is_ahead).collect()
     }
 
-    /// Returns false if changes can come from the shared log, or from sites that joined since a backup.
+    /// Returns true if this site knows every source of missing changes. It does not while the shared log is
+    /// unreachable, or while a backup without other members may still be dialled by sites that joined later.
     fn knows_sources(&self, others: &[NodeName], is_early: bool, sources: Sources<'_>) -> bool {
         if sources.replica.uses_shared_log() {
             return sources.is_shared_log_open;

@@ -1,4 +1,7 @@
-//! The open requests of this site's clients.
+//! The open requests of this site's clients: queueing, retransmission, timeouts and cancellation.
+//!
+//! A request has two ids. The host knows it by its *number*. It gets a *serial number* when it is first sent, and homes
+//! deduplicate by that one.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,13 +21,14 @@ use crate::protocol::{Effect, Message, MonotonicTime, Now, Outcome, Task};
 use crate::replica::{Cx, Replica};
 use crate::replication::{Peers, max_silence};
 
-/// Longest time for which a client waits after the result of the previous request, in milliseconds.
+/// The timeout of a non-blocking request, in milliseconds. It restarts at each result of an earlier request to its
+/// home.
 const TIMEOUT: u64 = 10_000;
 
 /// Size of a message at which further requests wait for the next one, in bytes.
 const MAX_BATCH: usize = 1 << 20;
 
-/// Maximum size of all [previews](Previews), in bytes. The results of further reads have their replies.
+/// Maximum size of all [previews](Previews), in bytes. Beyond it, results contain the full replies of reads.
 const MAX_PREVIEWS: usize = 64 << 20;
 
 /// Time after which a request is sent again, in milliseconds.
@@ -58,11 +62,11 @@ pub(crate) struct Requests {
     /// result, so the ranges of answered numbers that all sites store have no permanent gaps.
     sent: BTreeMap<u64, u64>,
     last_serial: u64,
-    /// The open requests that end if their home is silent.
+    /// The requests that can time out: those that neither block nor are withdrawn.
     timed: BTreeSet<u64>,
     /// The open requests by home. The entry for this site has the requests that it must decide itself.
     outboxes: BTreeMap<NodeName, RequestQueue>,
-    /// The incarnation that has asked.
+    /// The incarnation that has opened the requests.
     incarnation: Option<ReplicaId>,
     /// The number of the last request before the latest recall.
     last_recalled: u64,
@@ -73,6 +77,7 @@ struct Request {
     task: Arc<Task>,
     /// The size of the task, in bytes.
     size: usize,
+    /// The time from which [`TIMEOUT`] counts.
     since: MonotonicTime,
     /// The latest time at which the home was reachable.
     reachable_at: MonotonicTime,
@@ -82,7 +87,7 @@ struct Request {
     serial: Option<u64>,
     /// The time at which it is sent again.
     resend_at: MonotonicTime,
-    /// True if the client waits for an element. It does not give up.
+    /// True if the client is blocked until there is an element. Such a request does not time out here.
     is_blocking: bool,
     /// `None` while the home should execute the request.
     withdrawal: Option<Withdrawal>,
@@ -94,16 +99,17 @@ struct Request {
 /// The reason for which a home must not execute a request any more.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Withdrawal {
-    /// The wait is over. The client still takes an element that is on its way, or an empty reply.
+    /// The blocking timeout has expired. The client still gets an element that is in transit, or an empty reply.
     TimedOut,
-    /// The site stops. The client still takes an element that is on its way, and otherwise gets no reply.
+    /// The site is stopping. The client still gets an element that is in transit, and otherwise no reply.
     Recalled,
     /// The client has gone.
     Cancelled,
 }
 
 impl Request {
-    /// Returns the task for this site's present version, unless the request is withdrawn.
+    /// Returns the task to run or send, or `None` if the request is withdrawn. If a key that it watches by version has
+    /// changed here since it was opened, the task is marked to abort.
     fn current_task(&self, store: &Store) -> Option<Arc<Task>> {
         if self.withdrawal.is_some() {
             return None;
@@ -163,7 +169,7 @@ impl Requests {
         self.last
     }
 
-    /// Tells the home not to execute a request any more, or closes the request if no home has seen it.
+    /// Queues a cancellation for the home, or closes the request if it was never sent.
     pub(crate) fn withdraw(
         &mut self,
         number: u64,
@@ -204,7 +210,7 @@ impl Requests {
         }
     }
 
-    /// Sends all requests again over the next link to a home.
+    /// Queues all sent requests for a home again, for its next link.
     pub(crate) fn unlink(&mut self, home: NodeName) {
         let Some(RequestQueue {
             unsent,
@@ -317,7 +323,7 @@ impl Requests {
         }
     }
 
-    /// Ends a request that this site has decided.
+    /// Ends a request that this site has run itself.
     pub(super) fn end_own(
         &mut self,
         number: u64,
@@ -334,7 +340,8 @@ impl Requests {
         self.end(number, reply, blocked, cx);
     }
 
-    /// Ends the requests whose home is silent. One that was sent stays open until the home has cancelled it.
+    /// Answers the requests that have timed out with a failure. One that was sent stays open until the home has
+    /// confirmed its cancellation.
     pub(super) fn time_out(&mut self, blocked: &mut Blocked, peers: &Peers, cx: &mut Cx<'_>) {
         let now = cx.now.monotonic;
         for number in self.timed.iter().copied().collect::<Vec<_>>() {
@@ -406,7 +413,7 @@ impl Requests {
             .unwrap_or(self.last_serial + 1)
     }
 
-    /// Puts a request into the outbox of its present home, which gets it at once.
+    /// Moves a request to the unsent requests of its current home.
     fn schedule(&mut self, number: u64, store: &Store, replica: &Replica) {
         let Some(request) = self.open.get_mut(&number) else {
             return;
@@ -466,6 +473,7 @@ impl Requests {
         Some((serial, task))
     }
 
+    /// Closes a request, and emits its reply. If its client has gone, puts back the popped elements instead.
     fn end(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         let Some(request) = self.close(number, blocked, cx.store) else {
             return;
@@ -517,7 +525,7 @@ struct RequestQueue {
     /// The sent requests by retransmission time, in two sets as in [`MAX_RESENDS`].
     resends: [BTreeSet<(MonotonicTime, u64)>; 2],
     next_scan: MonotonicTime,
-    /// The number and the time of the latest result that the home had no reason to delay.
+    /// The number and the time of the latest non-blocking request that has got its result.
     last_result: (u64, MonotonicTime),
     /// The scripts that the home has received over the present link.
     scripts: LinkScripts,

@@ -38,10 +38,10 @@ impl fmt::Display for WrongHome {
 
 impl std::error::Error for WrongHome {}
 
-/// The sites at which a command runs.
+/// The site at which a command must run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// Every site.
+    /// Any site. The command needs no home, and runs at the site of its client.
     Everywhere,
     /// The home of a key.
     Home {
@@ -55,7 +55,7 @@ pub enum Placement {
 }
 
 impl Placement {
-    /// Returns the placement of two commands that run together.
+    /// Combines the placements of two commands that must run together, as in a transaction.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
@@ -71,7 +71,7 @@ impl Placement {
 /// The error for commands that cannot run together.
 pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME lists them";
 
-/// Returns the name of a home in a message to a client.
+/// Returns the name of a home for an error reply.
 pub(super) fn display_name(home: &str) -> &str {
     if home == ELECTED {
         "the elected home"
@@ -88,13 +88,14 @@ pub(crate) struct CommandCall<'a> {
     pub(crate) arguments: &'a [&'a [u8]],
 }
 
-/// Returns where a command runs. With `reads_here`, reading commands run everywhere.
+/// Returns where a command must run. With `reads_here`, ordinary reads stay at this site even if their keys are strong.
 pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Placement {
     let CommandCall {
         database,
         command,
         arguments,
     } = call;
+    // The weakest mode in which the command runs at the home.
     let from = match command.needs_home(store, database, arguments) {
         // A move needs the consent of the home, whatever runs there.
         true if command.has(flag::CONFIGURES) => Mode::Local,
@@ -115,7 +116,8 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
 }
 
 /// Returns the placement of a command that changes all keys: the home of the first strong prefix. The preset prefixes
-/// count only if they are in use, so a flush needs no home unless there are strong keys.
+/// count only if they are in use, so a flush needs no home unless there are strong keys. Returns [`Placement::Several`]
+/// if another home of strong keys is absent.
 #[cold]
 fn placement_of_all_keys(store: &Store) -> Placement {
     let is_default = |prefix: &[u8]| {
@@ -157,6 +159,7 @@ fn placement_of_all_keys(store: &Store) -> Placement {
     placement_of_key(store, key, Mode::Strong)
 }
 
+/// Returns the combined placement of a call's keys, or that of the empty prefix if it has none.
 fn placement_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Placement {
     let keys = call
         .command
@@ -182,9 +185,9 @@ pub(crate) fn placement_of_key(store: &Store, key: &[u8], from: Mode) -> Placeme
     }
 }
 
-/// Returns the site that runs a task, or `None` if the client's own site runs it.
+/// Returns the home that runs a task, or `None` if the task needs no home.
 ///
-/// A task that was meant for the home stays there if the mode changes. Otherwise it could run at both sites.
+/// A non-blocking task stays with the home even if the mode changes. Otherwise it could run at both sites.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
     let needs_home = task
         .min_home_mode()

@@ -14,7 +14,7 @@ use crate::protocol::{Message, Task};
 /// The first format whose releases know [`Message::Script`].
 const SCRIPTS: u8 = 6;
 
-/// Maximum size of the scripts that a home keeps for one link, in bytes. Requests contain further ones.
+/// Maximum size of the scripts that a home keeps for one link, in bytes. Further scripts travel inside each request.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Approximate size of an entry, beside its text.
@@ -43,7 +43,9 @@ impl LinkScripts {
         fits
     }
 
-    /// Makes sure that a home which reads a format finds the scripts of a task. `send` precedes the request.
+    /// Makes sure that the home can find the scripts which a task calls by hash. Passes each new script to `send`, to
+    /// go before the request. If the home's `format` is too old or its list is full, rewrites the `EVALSHA` to `EVAL`
+    /// instead.
     pub(super) fn prepare(
         &mut self,
         task: &mut Arc<Task>,

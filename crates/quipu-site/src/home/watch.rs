@@ -54,8 +54,9 @@ impl Positions {
         }
     }
 
-    /// Searches the changes of the watched keys that a site lacked. It had `version`, and had confirmed the WAL
-    /// before `known`.
+    /// Searches the WAL for changes of the watched keys beyond `version`, the asking site's version, and records the
+    /// outcome in the task. That site had confirmed the WAL before `known`. If the search is inconclusive, the keys
+    /// count as changed.
     pub(super) fn resolve_version_checks(
         &self,
         task: &mut Task,
@@ -92,7 +93,7 @@ pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
     ![BY_VERSION, ALSO_BY_VERSION, CHANGED].contains(bytes)
 }
 
-/// Returns what a task needs to know about a watched key with this stored name.
+/// Returns the digest of a watched key, or [`BY_VERSION`] if the key is too large to hash.
 pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
     let is_small = store.format() < FORMAT_BY_VERSION
         || store.lacks_value(name)
@@ -134,7 +135,8 @@ fn keys_with(task: &Task, mark: [u8; 20]) -> impl Iterator<Item = &[u8]> {
         .map(|(name, _)| &name[..])
 }
 
-/// Ends the comparison of large keys that have no new changes. Expiry is the only thing left to look for.
+/// Resolves the by-version markers of a task whose watched keys have no new changes. It still aborts if a large key has
+/// expired, which a digest would have shown.
 pub(super) fn finish_version_check(task: &mut Task, store: &Store) {
     let is_unchanged = keys_with(task, BY_VERSION).all(|name| store.has(name));
     apply_version_check(task, is_unchanged);

@@ -15,8 +15,8 @@ const MAX_REWRITTEN: usize = 100;
 /// Time between two requests of a read replica for the same strings, in milliseconds.
 const ASK_EVERY: u64 = 1000;
 
-/// Folds the causally stable edits, before which no site can insert an edit any more, and rewrites the strings on
-/// which sites may differ. `others` includes the sites that are joining over links.
+/// Folds the causally stable edits into their strings, and rewrites the strings on which sites may differ. `others`
+/// includes the sites that are joining over links.
 pub(super) fn fold(
     others: &[NodeName],
     peers: &Peers,
@@ -38,7 +38,7 @@ pub(super) fn fold(
 }
 
 /// Folds edits at a read replica. It gets no heartbeats, so it assumes that all sites know old edits. It cannot
-/// write, so it asks a member to end its conflicts. `asked` is the time of its last requests.
+/// write, so it asks a member to resolve its conflicts. `asked` is the time of its last requests.
 pub(super) fn fold_read_only(members: &[NodeName], asked: &mut MonotonicTime, cx: &mut Cx<'_>) {
     if !cx.store.keys.has_edits() || cx.replica.is_loading() {
         return;

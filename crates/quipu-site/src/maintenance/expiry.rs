@@ -13,10 +13,10 @@ use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use crate::shared_log::{KEEPALIVES, SharedLog};
 
-/// Maximum number of expired keys removed at a time. They are hidden already, so nobody notices.
+/// Maximum number of expired keys removed at a time. They are already hidden, so clients do not notice the delay.
 const MAX_EXPIRED: usize = 1000;
 
-/// Removes some expired values. Returns true if there may be more.
+/// Removes a batch of expired keys whose TTL no member can extend. Returns true if there may be more.
 pub(crate) fn expire(
     store: &mut Store,
     replica: &Replica,

@@ -26,6 +26,8 @@ pub(crate) struct Membership {
 impl Membership {
     /// Records the other members, and switches to the newest format that every site can read. Until that switch, each
     /// site can be rolled back to the previous release. An unlinked member may have been rolled back already.
+    ///
+    /// Also applies the configured modes, once after each start.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;
@@ -49,7 +51,8 @@ impl Membership {
         }
     }
 
-    /// Asks for links to the members and witnesses without one, and to the sites to join.
+    /// Dials the unlinked members and witnesses, and the configured peers that are not members yet, if an attempt is
+    /// due.
     pub(crate) fn dial(&mut self, peers: &Peers, votes: &VoteLinks, cx: &mut Cx<'_>) {
         if cx.now.monotonic < self.next_dial {
             return;

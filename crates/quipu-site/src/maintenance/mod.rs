@@ -17,7 +17,7 @@ use crate::shared_log::SharedLog;
 pub(crate) use membership::Membership;
 pub(crate) use values::ValueRequests;
 
-/// Releases the WAL before the position `limit`, as far as no other member needs it.
+/// Tells the runtime to drop the WAL before `limit`, except for the part that a peer may still need.
 pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
     let mut on_links = others.to_vec();
     if cx.replica.uses_shared_log() {
@@ -30,7 +30,8 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
     ));
 }
 
-/// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values.
+/// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values. Also
+/// determines whether a `FLUSHALL` can be one change, and collects the recently read keys for the peers.
 pub(crate) fn collect_garbage(
     others: &[NodeName],
     peers: &mut Peers,

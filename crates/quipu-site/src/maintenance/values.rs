@@ -29,10 +29,12 @@ pub(crate) struct ValueRequests {
     pub(super) conflicts_asked: MonotonicTime,
 }
 
-/// The requests for the values of one key.
+/// The timers of the requests for one key's value.
 #[derive(Clone, Copy, Debug)]
 struct KeyRetry {
+    /// The time since which the value is missing.
     since: MonotonicTime,
+    /// The time of the next request.
     next: MonotonicTime,
     /// The time since which all members could have answered.
     all_linked_since: MonotonicTime,
@@ -47,7 +49,8 @@ impl ValueRequests {
 
         let now = cx.now.monotonic;
         let missing = cx.store.missing_values();
-        // Two sites that keep patching the same key could otherwise exchange its value all the time.
+        // Keep the timer of a value that has arrived until it expires. Two sites that keep patching the same key could
+        // otherwise exchange its value continuously.
         let is_missing = |key: &Vec<u8>| {
             missing
                 .binary_search_by(|(missing, _)| missing.cmp(key))
@@ -109,7 +112,7 @@ impl ValueRequests {
             let linked = peers
                 .linked_names()
                 .filter(|name| *name == author || is_late || !peers.is_linked(author));
-            // Usually the author of the other change lacks the value as well, and asks first.
+            // A read replica has no links, and asks late. Usually a member lacks the value as well, and asks first.
             let unlinked = (cx.replica.is_read_replica() && is_late).then_some(author);
             for name in linked.chain(unlinked) {
                 cx.send(name, &Message::MissingValue(Bytes::new(&key)));

@@ -8,7 +8,7 @@ use quipu_store::{FrameError, Rope};
 use super::offset::WalOffset;
 use super::topic::TopicKind;
 
-/// An event.
+/// An event that the runtime passes to [`Site::step`](crate::Site::step).
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a> {
     /// A tenth of a second has passed.
@@ -18,13 +18,14 @@ pub enum Input<'a> {
     /// Flow control: the link to a site can take about this many bytes. The runtime sends this every 100 ms, and soon
     /// after a commit.
     Writable(NodeName, usize),
-    /// The WAL was synced, or the site [needs a poll](crate::Site::needs_poll). Every other input polls, too.
+    /// The WAL was synced, or the site [needs a poll](crate::Site::needs_poll). It resumes the work of an elected home,
+    /// as ticks and received messages also do.
     Poll,
     /// The link to a site has ended.
     Unlinked(NodeName),
     /// The disk can take about this many bytes of the snapshot that is [being saved](crate::Site::is_snapshotting).
     SnapshotWritable(usize),
-    /// The snapshot up to this position is durable and has this size, or could not be written.
+    /// The snapshot up to this position is durable and has this size in bytes. `None` if it could not be written.
     SnapshotSaved(WalOffset, Option<u64>),
     /// Memory use has exceeded the limit (true), or has fallen below it again (false).
     Full(bool),
@@ -35,8 +36,8 @@ pub enum Input<'a> {
 /// A request of a site to its runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a message to a linked site. Messages arrive in order until the link ends. Read replicas have no
-    /// links. They only ask for missing values.
+    /// Send a message to a linked site. Messages of one [class](crate::Class) arrive in order until the link ends. A
+    /// read replica has no links, and sends only requests for missing or conflicting values.
     Send(NodeName, Rope),
     /// End the link to a site.
     Unlink(NodeName, Reason),
@@ -46,9 +47,9 @@ pub enum Effect {
     Answer(u64, Outcome),
     /// Save a part of a snapshot.
     Snapshot(SnapshotStep),
-    /// Every member has the WAL before this position, and a snapshot covers it.
+    /// The WAL before this position may be deleted: no member needs it, and a snapshot covers it.
     DropWalBefore(WalOffset),
-    /// Some site has confirmed more of the WAL.
+    /// A peer or the shared log has confirmed more of the WAL. Wake the clients that wait for that, as in `WAIT`.
     Confirmed,
     /// Publish the message of a forwarded command at all sites.
     Publish {
@@ -59,16 +60,16 @@ pub enum Effect {
         /// The message.
         payload: Vec<u8>,
     },
-    /// A peer's subscribers now count, up to this [barrier](crate::Audience::add_barrier). Confirm it to the
-    /// peer after all messages that were published so far.
+    /// A peer's subscriber counts have arrived, up to this [barrier](crate::Audience::add_barrier). Confirm the barrier
+    /// to the peer after all messages that were published so far.
     Subscribers(NodeName, u64),
-    /// Show the operator the state of the link to a site, unless that is the latest known state.
+    /// Log the state of the link to a site for the operator, unless it is unchanged.
     LinkState(NodeName, Cow<'static, str>),
-    /// Ask the engine of the shared log.
+    /// Send a request to the engine of the shared log.
     SharedLog(EngineRequest),
 }
 
-/// The state of a link whose sites have the same changes.
+/// The [state](Effect::LinkState) of a link once this site has all changes that the peer has reported.
 pub const IN_SYNC: &str = "in sync";
 
 /// The state of a link that is in sync, but whose other site has a wrong host clock.
@@ -78,14 +79,14 @@ pub const CLOCKS_DIFFER: &str =
 /// The state of a link while this site merges the peer's snapshot with its own data.
 pub const MERGING: &str = "both sites have writes that no log has any more: merging";
 
-/// The end of a request.
+/// The outcome of a request to a home.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The [recorded](quipu_store::Recording) replies.
     Reply(Vec<u8>),
-    /// The commands did not run, because the home cannot be reached.
+    /// The commands did not run, because the home with this name cannot be reached.
     Refused(String),
-    /// The commands may have run.
+    /// The request has timed out after it was sent, or a snapshot has replaced the store. The commands may have run.
     Unknown,
 }
 
@@ -94,7 +95,7 @@ pub enum Outcome {
 pub struct Reason {
     /// The text for the operator.
     pub text: String,
-    /// True if the operator of the other site must know it as well.
+    /// True if the other site must be sent the text too, for its operator.
     pub is_for_both: bool,
     /// True if the sites have diverged and cannot merge, so an operator must restart one with an empty directory.
     pub needs_reset: bool,
@@ -110,7 +111,7 @@ impl Reason {
         }
     }
 
-    /// Creates a reason that both operators must know.
+    /// Creates a reason that is shown at both sites.
     pub(crate) fn for_both(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
@@ -146,7 +147,7 @@ impl From<FrameError> for Reason {
 /// A step of saving a snapshot, in the data directory or beside the shared log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotStep {
-    /// Begin a snapshot. An unfinished one is given up.
+    /// Begin a snapshot. An unfinished one is discarded.
     Begin,
     /// Append a record.
     Part(Rope),
@@ -207,8 +208,8 @@ pub enum EngineReply<'a> {
 pub struct StoredMessage {
     /// The position, which grows by 1 from message to message.
     pub position: u64,
-    /// The site.
+    /// The site that has appended the message.
     pub site: NodeName,
-    /// The content.
+    /// The bytes of the message.
     pub message: Vec<u8>,
 }

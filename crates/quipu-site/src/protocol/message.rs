@@ -31,9 +31,9 @@ pub enum Message<'a> {
         /// The encoded version.
         #[serde(borrow)]
         version: &'a Bytes,
-        /// The wall clock, up to which the site has hidden expired keys.
+        /// The sender's wall clock, in milliseconds. The sender hides all keys that have expired by then.
         time: u64,
-        /// The monotonic clock.
+        /// The sender's monotonic clock.
         sent: MonotonicTime,
         /// `sent` of the latest heartbeat that the site has received from the other end.
         arrived: MonotonicTime,
@@ -58,8 +58,8 @@ pub enum Message<'a> {
     /// The sender lacks the value of this key, because it could not apply a patch. A site that has the value writes
     /// it again for all sites. The request is repeated until the value has arrived. Since format 5.
     MissingValue(&'a Bytes),
-    /// The members without a link to the site, each with the time since which it has been sent nothing. This
-    /// kind is only sent to sites that can read format 5.
+    /// The members without a link to the sender, each with the time since which the sender has sent it nothing. See
+    /// `maintenance/expiry.rs`. Since format 5.
     Absent {
         /// The wall clock.
         time: u64,
@@ -67,7 +67,7 @@ pub enum Message<'a> {
         #[serde(borrow)]
         members: Vec<(&'a str, u64)>,
     },
-    /// The sender cannot apply a frame that the receiver has, and needs a snapshot. Since format 5.
+    /// The sender cannot apply a `FLUSHALL` that the receiver has, and needs a snapshot. Since format 5.
     Stuck,
     /// Commands that the receiver, a home, should run for the sender's clients. Since format 5.
     Requests {
@@ -81,21 +81,21 @@ pub enum Message<'a> {
         /// The requests by number. One without commands cancels an earlier one with its number.
         requests: Vec<(u64, Cow<'a, Task>)>,
     },
-    /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins
-    /// with all of them. Each has true for a pattern, the name and the number. Since format 5.
+    /// The channels and patterns whose subscriber count at the sender has changed, as `(is_pattern, name, count)`. A
+    /// new link begins with all of them. Since format 5.
     Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
-    /// The other site lacks units of a bounded counter for its clients. Since format 5.
+    /// The sender lacks units of a bounded counter for its clients. Since format 5.
     EscrowRequest {
         /// The stored name.
         stock: &'a Bytes,
         /// The number of the request.
         number: u64,
-        /// The number of units that the buyers lack.
+        /// The number of units that the sender's waiting clients lack.
         needed: i64,
         /// The number of extra units that the sender wants to prefetch, because it has a high rate of sales.
         more: i64,
     },
-    /// The other site has transferred the units that it can spare. Since format 5.
+    /// The sender has transferred the units that it can spare. Since format 5.
     EscrowGrant {
         /// The stored name.
         stock: &'a Bytes,
@@ -104,11 +104,12 @@ pub enum Message<'a> {
         /// The encoded version of the other site, with the transfers that it has made and received.
         version: &'a Bytes,
     },
-    /// Keys read lately at the other site, with counts, so that they are not evicted first. Since format 5.
+    /// Keys recently read at the sender, with counts, so that the receiver does not evict them first. Since format 5.
     ReadKeys(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
-    /// The other site's clocks, twice a second. Since format 6.
+    /// The sender's clocks, twice a second. Since format 6.
     Clock(Reading),
-    /// The peer has refused a snapshot, and still lacks part of it. Sent with every heartbeat. Since format 6.
+    /// The sender has refused a snapshot, and still lacks part of it, or is merging one. Sent with every heartbeat.
+    /// Since format 6.
     Diverged(Divergence),
     /// A script that the following requests on this link call by its hash. Since format 6.
     Script {
@@ -120,7 +121,7 @@ pub enum Message<'a> {
     /// A client of the sender waits until the receiver has synced the changes that it has confirmed. The offset is
     /// the end of those changes in the sender's WAL. Since format 6.
     SyncRequest(WalOffset),
-    /// The other site has done the fsync for the [request](Self::SyncRequest) with this number. Since format 6.
+    /// The sender has done the fsync for the [request](Self::SyncRequest) with this offset. Since format 6.
     Synced(WalOffset),
     /// Replaces [`Message::Subscribers`] since format 6. It precedes the requests that were made after it.
     Subscriptions {
@@ -155,7 +156,7 @@ pub enum Message<'a> {
     },
     /// A message for the elected home. A site that is not the leader relays it. Since format 6.
     ForLeader(#[serde(borrow)] Envelope<'a>),
-    /// The leader lacks a message of a session, so its site must begin a new one. Since format 6.
+    /// The leader has missed an envelope of a session, so the session's site must begin a new one. Since format 6.
     SessionLost {
         /// The site that has sent the [envelopes](Envelope).
         site: &'a str,
@@ -212,11 +213,14 @@ impl Class {
     /// The number of classes.
     pub const COUNT: usize = 4;
 
-    /// Returns the class of an encoded message. Its first byte is the position of its kind in [`Message`].
+    /// Returns the class of an encoded message. Its first byte is the index of its variant in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
+            // `Heartbeat`, `Clock`, `Diverged` and `Raft`.
             [0 | 15 | 16 | 22, ..] => Self::Heartbeat,
+            // `Frame`, the three parts of a snapshot, and `Entries`.
             [1..=4 | 23, ..] => Self::Data,
+            // `Published` and `ShardPublished`.
             [5 | 21, ..] => Self::PubSub,
             _ => Self::Request,
         }
@@ -224,7 +228,7 @@ impl Class {
 }
 
 impl<'a> Message<'a> {
-    /// Returns true if bytes are the beginning of an encoded [`Message::Frame`].
+    /// Returns true if `bytes` begin like an encoded [`Message::Frame`].
     pub const fn is_frame(bytes: &[u8]) -> bool {
         matches!(bytes, [1, ..])
     }
@@ -272,7 +276,7 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Encodes a message that consists of bytes. `kind` is its position in [`Message`].
+/// Encodes a variant whose only field is a byte string. `kind` is its index in [`Message`].
 fn encode_bytes(kind: u8, bytes: &Rope) -> Rope {
     let room = Vec::with_capacity(bytes.owned_len() + 16);
     let head = postcard::to_extend(&(kind, bytes.len()), room).expect("numbers can be encoded");
@@ -293,7 +297,7 @@ pub enum Role {
     Witness = 2,
 }
 
-/// The first message of each end of a link. It shows who the site is, and which formats it can read.
+/// The handshake: the first message that each end of a link sends. It identifies the site and its formats.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The site's name.
@@ -312,24 +316,25 @@ pub struct Hello {
     /// release with links (format 4) ignores them, and sends none.
     #[serde(skip, default = "first_release")]
     pub formats: (u8, u8),
-    /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.
+    /// The site's [directory id](crate::data_dir::identify). It is encoded after the formats.
     #[serde(skip)]
     pub directory: u64,
-    /// The checksum of the site's list of peers while it could help to bootstrap a cluster, or else 0. It follows
-    /// the directory, unless it is 0 and nothing follows. Since format 6.
+    /// The checksum of the site's peer list while it can take part in a bootstrap, or else 0. It is encoded after the
+    /// directory id, and omitted if it is 0 and no role follows. Since format 6.
     #[serde(skip)]
     pub bootstrap: u32,
-    /// The site's part in elections. It comes last, unless it is the default. Since format 6.
+    /// The site's role in elections. It is encoded last, and omitted if it is the default. Since format 6.
     #[serde(skip)]
     pub role: Role,
 }
 
+/// Returns the formats of a peer that sends none: only format 4.
 const fn first_release() -> (u8, u8) {
     (Hello::BEGIN, Hello::BEGIN)
 }
 
 impl Hello {
-    /// The first byte. Links begin in the same way in all releases, so it no longer grows with the format.
+    /// The first byte of the handshake. It is the same in all releases, whatever their format.
     pub const BEGIN: u8 = 4;
 
     /// Encodes the message.
@@ -350,7 +355,7 @@ impl Hello {
     /// Decodes the message.
     ///
     /// # Errors
-    /// [`FrameError`] if the other site begins links in another way, or if this is not such a message.
+    /// [`FrameError`] if the first byte is not [`Self::BEGIN`], or the rest is malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let (&first, rest) = bytes.split_first().ok_or(FrameError::Malformed { at: 0 })?;
         if first != Self::BEGIN {

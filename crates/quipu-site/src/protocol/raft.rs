@@ -63,7 +63,9 @@ pub struct RaftHeartbeat {
     pub(crate) leader: Option<Voter>,
     /// True if the sender has received a heartbeat of the receiver within the election timeout.
     pub(crate) is_receiver_alive: bool,
+    /// False if the leader must not choose the sender as a voter.
     pub(crate) may_vote: bool,
+    /// True while the sender accepts no entries: it is loading, its clock is unverified, or it cannot write its WAL.
     pub(crate) is_loading: bool,
     /// The voters, from a leader to a witness. Otherwise empty.
     pub(crate) voters: Vec<Voter>,

@@ -12,16 +12,16 @@ const LIST_READS: &[u8] = b"QUIPU.READS";
 /// The result of a pipeline is the replies of its commands, one after the other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
-    /// A key whose home decides.
+    /// The key that routes the task: its home runs the commands.
     pub key: ByteBuf,
     /// The database of the client.
     pub database: usize,
-    /// The commands. There are none if the client does not wait any more.
+    /// The commands, each with its name and arguments. A task without commands cancels its request.
     pub commands: Vec<Vec<ByteBuf>>,
-    /// The watched keys of a transaction, as they are stored, each with the
-    /// [digest](crate::Site::watch_digest) that the client relies on.
+    /// `None` for a pipeline. For a transaction, the stored names of the watched keys, each with the
+    /// [digest](crate::Site::watch_digest) that it must still have.
     pub watched: Option<Vec<(ByteBuf, [u8; 20])>>,
-    /// The user of the client, if the home must check what the commands do. Otherwise empty.
+    /// The client's ACL user, if the home must check its permissions. Otherwise empty.
     pub user: String,
 }
 
@@ -29,7 +29,7 @@ impl Task {
     /// The error for a task for which a site has no [room](crate::Site::has_room_for).
     pub const NO_ROOM: &str = "OOM too many bytes of commands wait for their home or for an element: the command has not run";
 
-    /// Returns the keys for whose elements the task waits.
+    /// Returns the keys on which the task blocks, or nothing if it is not a blocking call.
     pub fn sources(&self) -> Vec<&[u8]> {
         let args = self.arguments();
         self.blocking_command()
@@ -37,7 +37,8 @@ impl Task {
             .unwrap_or_default()
     }
 
-    /// Asks the home for the [undeclared reads](crate::Site::undeclared_reads) of the scripts. No command may follow.
+    /// Appends a final command that makes the home list the [undeclared reads](crate::Site::undeclared_reads) of the
+    /// task's scripts. No command may follow.
     pub fn ask_for_reads(&mut self) {
         self.commands.push(vec![ByteBuf::from(LIST_READS)]);
     }
@@ -47,19 +48,19 @@ impl Task {
         self.commands.last().is_some_and(|args| is_list_reads(args))
     }
 
-    /// Returns the command if it waits for an element.
+    /// Returns the command if the task is a single call that blocks while its keys are empty, such as `BLPOP`.
     pub(crate) fn blocking_command(&self) -> Option<&'static CommandSpec> {
         let command = self.blockable_command()?;
         command.waits(&self.arguments()).then_some(command)
     }
 
-    /// Returns true if the task is a command that waits at the site of its client.
+    /// Returns true if the task is a blocking command that is never coordinated, such as `XREAD`.
     pub(crate) fn blocks_locally(&self) -> bool {
         self.blockable_command()
             .is_some_and(|command| !command.has_home())
     }
 
-    /// Returns the weakest mode in which the task runs at the home, if it is a command that waits.
+    /// Returns the weakest mode in which a blocking task runs at the home, or `None` if the task does not block.
     pub(crate) fn min_home_mode(&self) -> Option<Mode> {
         let command = self.blocking_command()?;
         Some(if command.has_home() {
@@ -69,12 +70,13 @@ impl Task {
         })
     }
 
-    /// Returns the number of units that the only command takes from a bounded counter.
+    /// Returns the number of units that the task takes from a bounded counter, if that is its only command.
     pub(crate) fn units(&self) -> Option<i64> {
         self.blockable_command()?.units(&self.arguments())
     }
 
-    /// Returns true if the task may take something. A transaction of several commands may also have used it.
+    /// Returns true if the task may pop elements or take units that can be put back. That excludes a transaction of
+    /// several commands, because its other commands may depend on the pop.
     pub(crate) fn can_put_back(&self) -> bool {
         let takes = |args: &Vec<ByteBuf>| {
             CommandSpec::find(args)
@@ -103,7 +105,8 @@ impl Task {
         size_of::<Self>() + self.key.len() + arg_bytes
     }
 
-    /// Returns the only command, if it is one that can block. A transaction never blocks.
+    /// Returns the only command, if some calls of it block. This call may not, as `XREAD` without `BLOCK`. A
+    /// transaction never blocks.
     fn blockable_command(&self) -> Option<&'static CommandSpec> {
         #[cfg(test)]
         crate::testing::count_work();

@@ -1,10 +1,10 @@
-//! The time of a site, and what it sends other sites about its clocks.
+//! Wall-clock and monotonic time as distinct types, and the clock readings that sites exchange.
 
 use std::ops::{Add, AddAssign};
 
 use serde::{Deserialize, Serialize};
 
-/// Largest difference between the clocks of two sites that both use, in milliseconds.
+/// The largest tolerated difference between the clocks of two sites, in milliseconds. Beyond it, one counts as wrong.
 pub(crate) const MAX_CLOCK_SKEW: u64 = 10_000;
 
 /// Defines a point in time on one clock. Durations are plain milliseconds.
@@ -79,16 +79,18 @@ pub struct Now {
     pub monotonic: MonotonicTime,
 }
 
-/// The clocks of a site, for another one.
+/// A sample of a site's clocks, which it sends to a peer for comparison. `clock/` evaluates it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Reading {
     /// The sender's monotonic clock.
     pub(crate) sent: MonotonicTime,
     /// A lower bound on the receiver's monotonic clock at the time of sending, or 0 if none is known.
     pub(crate) echo: MonotonicTime,
-    /// The time that the sender uses, and its host's wall clock.
+    /// The time that the sender uses. It differs from `host` while the sender ignores its host clock.
     pub(crate) time: WallTime,
+    /// The wall clock of the sender's host.
     pub(crate) host: WallTime,
+    /// True if the sender's host clock has jumped, and the jump was neither undone nor accepted.
     pub(crate) has_jumped: bool,
     pub(crate) trust: Trust,
 }

@@ -1,4 +1,4 @@
-//! The names of Pub/Sub: what clients subscribe to, and what they publish.
+//! Published messages, and the kinds of *topics*: the channels and patterns to which clients subscribe.
 
 use quipu_store::host_commands::{PUBLISH, SPUBLISH};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,8 @@ use serde_bytes::Bytes;
 
 use super::message::Message;
 
-/// The kind of name that a client subscribes to. Messages contain the position of a variant.
+/// The kind of name that a client subscribes to. Add new variants at the end, because a variant is encoded by its
+/// index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TopicKind {
     /// A channel of `SUBSCRIBE` and `PUBLISH`.
@@ -18,7 +19,7 @@ pub enum TopicKind {
 }
 
 impl TopicKind {
-    /// All kinds, in the order of their positions.
+    /// All kinds, in the order of their indexes.
     pub const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::ShardChannel];
 }
 

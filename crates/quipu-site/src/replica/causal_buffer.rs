@@ -8,10 +8,10 @@ use quipu_store::{Frame, FrameError, Receipt, Rope, Store};
 /// Frames that arrived before their causal dependencies.
 #[derive(Clone, Debug, Default)]
 pub struct CausalBuffer {
-    /// Waiting frames by author and first number. Only the first of each author can be the next to apply, so
-    /// thousands can wait without being tried again and again.
+    /// The waiting frames, by author and by the sequence number of their first change. Only each author's first frame
+    /// can be applied next, so an arrival never retries the others.
     early: BTreeMap<ReplicaId, BTreeMap<u64, Frame>>,
-    /// The author whose first waiting frame is stuck.
+    /// The author whose first waiting frame is [stuck](Self::stuck).
     stuck: Option<ReplicaId>,
 }
 
@@ -29,7 +29,7 @@ impl CausalBuffer {
         Ok(learned)
     }
 
-    /// Applies the waiting frames that `learned` has unblocked, and adds them.
+    /// Applies the waiting frames that the frames in `learned` have unblocked, and appends them to `learned`.
     fn unblock(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
         let mut tried = 0;
         while tried < learned.len() {
@@ -54,8 +54,8 @@ impl CausalBuffer {
         self.early.get(&self.stuck?)?.values().next()
     }
 
-    /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the
-    /// frames for the WAL, or none if some are missing.
+    /// Applies the stuck flush, and the frames that it unblocks. `unseen` are the frames that its author had not seen,
+    /// which survive it. Returns the frames for the WAL, or nothing if `unseen` is incomplete.
     pub(super) fn apply_stuck(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
         let frames = self
@@ -104,7 +104,8 @@ impl CausalBuffer {
         }
     }
 
-    /// Applies a frame and adds it to `learned`, after earlier own changes. Returns true if it has to wait.
+    /// Applies a frame, ignores it as a duplicate, or buffers it. Returns true if it was buffered. An applied frame is
+    /// appended to `learned`, after this site's own changes that precede it.
     fn apply_or_buffer(
         &mut self,
         store: &mut Store,

@@ -1,4 +1,4 @@
-//! The version that a site confirms to others. They may delete their WALs up to it, and `WAIT` counts on it.
+//! The version that a site acknowledges in its heartbeats. Peers trim their WALs up to it, and `WAIT` relies on it.
 
 use quipu_crdt::{Lattice, VersionVector};
 use quipu_store::Store;
@@ -10,7 +10,7 @@ use crate::wal::Wal;
 /// The latest version whose changes survive the end of the process.
 pub(crate) struct Confirmed {
     version: VersionVector,
-    /// The end of the WAL at a later version, and that version.
+    /// The next version to confirm, with the offset up to which the WAL must first be written.
     next: Option<(WalOffset, VersionVector)>,
 }
 
@@ -23,8 +23,8 @@ impl Confirmed {
         }
     }
 
-    /// Returns a heartbeat's version. Own changes always count: others need them before removing expired
-    /// keys.
+    /// Advances the version to what the WAL has written, and returns it for a heartbeat. This incarnation's own changes
+    /// are included even if unwritten, because peers must wait for them before they remove expired keys.
     pub(crate) fn advance(&mut self, store: &Store, wal: &dyn Wal) -> VersionVector {
         let written = wal.written();
         if let Some((_, reached)) = self.next.take_if(|(end, _)| *end <= written) {
@@ -41,6 +41,7 @@ impl Confirmed {
         self.version.clone().joined(&own)
     }
 
+    /// Returns true if the latest heartbeat omitted changes because they were not written yet.
     pub(crate) const fn has_pending(&self) -> bool {
         self.next.is_some()
     }

@@ -36,7 +36,7 @@ impl Holdback {
         self.is_marked_behind = is_marked_behind;
     }
 
-    /// Returns the WAL position up to which this site's own frames may be sent.
+    /// Returns the WAL position up to which this site's own frames may be sent, and records if that withholds any.
     pub(super) fn sendable_offset(&mut self, wal: &dyn Wal) -> WalOffset {
         let results = if self.has_unwritten_results(wal) {
             wal.durable()
@@ -64,7 +64,7 @@ impl Holdback {
         self.escrow > WalOffset::ZERO && self.escrow > wal.synced()
     }
 
-    /// Returns true if all frames may be sent although the WAL cannot be written.
+    /// Returns true if all frames may be sent even if the WAL cannot be written.
     pub(crate) fn allows_unwritten(&self, wal: &dyn Wal) -> bool {
         self.is_marked_behind && !self.has_unsynced_escrow(wal)
     }

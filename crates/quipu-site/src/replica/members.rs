@@ -1,5 +1,7 @@
-//! The sites of the cluster: their names and addresses. They are a hash under a reserved key, shared by all
-//! sites. The empty name holds the cluster's number, and names starting with a zero byte belong to the store.
+//! The member list: the names and addresses of the cluster's sites.
+//!
+//! It is a replicated hash under a reserved key, with one field for each member. The empty field holds the cluster's
+//! number. Fields that start with a zero byte hold other metadata, such as the witnesses.
 
 use std::collections::BTreeMap;
 
@@ -76,7 +78,7 @@ pub(crate) fn witnesses(store: &Store) -> Vec<NodeName> {
         .collect()
 }
 
-/// Returns the address at which a witness has linked last.
+/// Returns the address that a witness announced on its latest link.
 pub(crate) fn witness_address(store: &Store, name: NodeName) -> Option<String> {
     let address = store.reserved_field(&[WITNESS, name.as_str().as_bytes()].concat())?;
     Some(String::from_utf8_lossy(&address).into_owned())
@@ -122,7 +124,8 @@ pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
     true
 }
 
-/// Removes all other members, ends an elected home, and gives the cluster a new number.
+/// Turns this site into a cluster of its own with a new number. Removes all other members and witnesses, and moves
+/// their homes and the elected home here.
 pub(crate) fn leave(store: &mut Store, number: u64) {
     take_homes_of(store, ELECTED);
     for name in witnesses(store) {
@@ -141,13 +144,14 @@ pub(crate) fn remove(store: &mut Store, name: &str) {
     store.remove_reserved(name.as_bytes());
 }
 
+/// Moves all prefixes whose home is `name` to this site, by force.
 fn take_homes_of(store: &mut Store, name: &str) {
     for prefix in prefixes_of(store, name) {
         store.set_home(&prefix, store.id().node.as_str(), true);
     }
 }
 
-/// Returns the prefixes of the keys whose home a site is.
+/// Returns the prefixes whose home is `site`.
 pub(crate) fn prefixes_of(store: &Store, site: &str) -> Vec<Vec<u8>> {
     store
         .homes

@@ -38,7 +38,8 @@ pub enum Rejection {
     Full,
 }
 
-/// The state beside the store that all higher layers need.
+/// The state that every layer needs besides the store: the settings, the clock, the causal buffer, and whether clients
+/// are served.
 pub(crate) struct Replica {
     settings: Settings,
     rng: fastrand::Rng,
@@ -56,7 +57,8 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    /// Creates the state for a store read from disk. One without a cluster creates one, or waits for data.
+    /// Creates the state for a store that was read from disk. If the store has no cluster, this creates the one that
+    /// the settings name, or else starts in the loading state. It may write the site's address to the store.
     pub(crate) fn new(
         store: &mut Store,
         buffer: CausalBuffer,
@@ -93,7 +95,8 @@ impl Replica {
         replica
     }
 
-    /// Appends the store's changes since the last commit to the WAL.
+    /// Appends the store's changes since the last commit to the WAL. If they include a sale, a transfer of units or a
+    /// move to the elected home, they are held back from peers until they are synced.
     pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
         for frame in store.take_frames() {
             wal.append(frame, now.monotonic);
@@ -104,20 +107,22 @@ impl Replica {
         }
     }
 
-    /// Ends the loading state, so that clients may use the data.
+    /// Ends the loading state, so that clients may use the data, and registers the site as a member.
     pub(crate) fn finish_loading(&mut self, store: &mut Store) {
         self.target = None;
         self.rejection = None;
         self.register(store);
     }
 
+    /// Records whether the memory limit is exceeded. Does nothing while the site is loading.
     pub(crate) fn set_full(&mut self, is_full: bool) {
         if !self.is_loading() {
             self.rejection = is_full.then_some(Rejection::Full);
         }
     }
 
-    /// Returns true if the site should ask a peer with this version for a snapshot now, for a stuck frame.
+    /// Returns true if the site should now request a snapshot from a peer with the version `theirs`, because that peer
+    /// has applied the flush that is stuck here. It then returns false for the next [`STUCK_INTERVAL`].
     pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &VersionVector, now: Now) -> bool {
         let is_helpful = self
             .buffer
@@ -224,12 +229,13 @@ impl Cx<'_> {
         self.out.push(Effect::Send(to, message.encode().into()));
     }
 
-    /// Shows the operator the state of a link.
+    /// Emits an [`Effect::LinkState`] for the operator.
     pub(crate) fn show_link_state(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
         self.out.push(Effect::LinkState(link, state.into()));
     }
 
-    /// Ends the open frame, and appends it to the WAL. A draft keeps its frames, which its leader proposes.
+    /// Seals the open frame, and appends all new frames to the WAL. For a draft, it only seals the frame: the leader
+    /// proposes the frames, and they reach the WAL after their commit.
     pub(crate) fn commit(&mut self) {
         match self.source {
             None => self.replica.commit(self.store, self.wal, self.now),
@@ -249,7 +255,7 @@ impl Cx<'_> {
         self.replica.holdback.sendable_offset(self.wal)
     }
 
-    /// Returns the version for a heartbeat.
+    /// Advances the version that heartbeats confirm, and returns it.
     pub(crate) fn advance_confirmed_version(&mut self) -> VersionVector {
         self.replica.confirmed.advance(self.store, self.wal)
     }
@@ -259,7 +265,8 @@ impl Cx<'_> {
         self.replica.rng.u64(range)
     }
 
-    /// Receives a peer's frame. It goes to the WAL once it is applied, after this site's own changes.
+    /// Applies another site's frame, or buffers it until its causal dependencies arrive. Each applied frame is appended
+    /// to the WAL, after this site's own earlier changes.
     pub(crate) fn receive_frame(&mut self, frame: Rope) -> Result<(), FrameError> {
         let was_stuck = self.replica.buffer.stuck().is_some();
         let learned = self.replica.buffer.receive(self.store, frame)?;
@@ -276,7 +283,7 @@ impl Cx<'_> {
         self.append(learned);
     }
 
-    /// Applies a flush that has been stuck since the start, if this is the first tick.
+    /// Applies the flushes that recovery has left stuck. Does nothing after the first tick.
     pub(crate) fn apply_stuck_flushes_at_start(&mut self) {
         if self.replica.next_snapshot_request == MonotonicTime::ZERO {
             self.apply_stuck_flushes();
@@ -291,7 +298,8 @@ impl Cx<'_> {
         (incarnation, seed)
     }
 
-    /// Applies the whole WAL to another store. Returns the frames that are too early for it.
+    /// Commits, and then applies the whole WAL to another store. Returns the frames whose dependencies that store
+    /// lacks.
     pub(crate) fn replay_wal(&mut self, store: &mut Store) -> CausalBuffer {
         self.commit();
         let mut buffer = CausalBuffer::default();
@@ -323,7 +331,7 @@ impl Cx<'_> {
         if self.replica.buffer.stuck().is_some() {
             self.commit();
         }
-        // One of the buffered frames after a flush can be another one.
+        // Applying a flush can unblock a later flush, which may be stuck too.
         while let Some(flush) = self.replica.buffer.stuck() {
             let is_unseen = self.store.unseen_by_flush(&flush.bytes);
             let mut unseen = Vec::new();
@@ -344,7 +352,7 @@ impl Cx<'_> {
 
     fn append(&mut self, frames: Vec<Frame>) {
         for frame in frames {
-            // A start replays the WAL, and peers are sent it in order, so it must have only applied frames.
+            // Recovery and replication read the WAL in order, so it must contain only applied frames.
             let last = (frame.incarnation, frame.last);
             assert!(
                 self.store.knows_change(last),

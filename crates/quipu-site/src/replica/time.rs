@@ -1,4 +1,4 @@
-//! The site's time: the evidence for its clock, and the effects of a decision on the store.
+//! Connects the [`Clock`] to the store: passes it readings, and sets the store's time when it chooses another clock.
 
 use quipu_crdt::NodeName;
 use quipu_store::Store;
@@ -12,7 +12,7 @@ use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, WallTime};
 pub(crate) struct TimeChange {
     /// True if the time went back. A restart would otherwise resume from the wrong time in the latest snapshot.
     pub(crate) needs_snapshot: bool,
-    /// True if earlier times are from another clock.
+    /// True if the time has jumped or was just verified, so that earlier timestamps are not comparable with later ones.
     pub(crate) has_jumped: bool,
 }
 
@@ -31,7 +31,8 @@ impl Replica {
         self.clock.read(now)
     }
 
-    /// Records the number of other members. Returns true if clients now wait for their clocks.
+    /// Records the number of other members. Returns whether the site has just begun to wait for a peer's clock and
+    /// should dial at once, and the pending decision about the time.
     pub(crate) fn tick_clock(&mut self, members: usize) -> (bool, Option<Due>) {
         let awaits_clocks = self.clock.set_members(self.comparable_clocks(members));
         let due = self.clock.tick(self.is_new());
@@ -59,7 +60,8 @@ impl Replica {
         self.clock.take_events()
     }
 
-    /// Chooses the site's time, and sets the store's clock if that has jumped or is verified now.
+    /// Chooses the site's time, and sets the store's clock if the time has jumped or has just been verified. In the
+    /// latter case, it also registers the site as a member.
     pub(crate) fn decide_time(
         &mut self,
         store: &mut Store,
@@ -106,7 +108,7 @@ impl Replica {
         if self.is_read_replica { 0 } else { members }
     }
 
-    /// Returns true for a future member that still waits for its cluster's content.
+    /// Returns true for a site that is loading and is not a read replica, such as one that is joining.
     fn is_new(&self) -> bool {
         self.is_loading() && !self.is_read_replica
     }

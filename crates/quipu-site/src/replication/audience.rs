@@ -29,17 +29,17 @@ struct SubscriberCounts([BTreeMap<Vec<u8>, u64>; TopicKind::ALL.len()]);
 /// The subscribers that this site and another one know of each other.
 #[derive(Default)]
 struct RemoteAudience {
-    /// The numbers that the other site has last reported. They outlast the link, to account for losses.
+    /// The counts that the peer has last reported. They outlast the link, to show which subscribers miss messages.
     counts: SubscriberCounts,
     /// The newest format that the site reads, while it is linked.
     format: Option<u8>,
-    /// The topics whose number here has changed, each with true if the other site knows of no subscriber.
+    /// The topics whose local count must be sent to the peer. The value is true if the peer last saw a count of 0.
     unsent: BTreeMap<(TopicKind, Vec<u8>), bool>,
     unsent_barrier: Option<u64>,
 }
 
 impl Audience {
-    /// Records that a topic has gained or lost one subscriber at this site.
+    /// Records that a topic has gained a local subscriber, or has lost one if `has_grown` is false.
     pub fn record(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
         let number = self
             .here
@@ -65,8 +65,8 @@ impl Audience {
         }
     }
 
-    /// Asks a site to confirm that it counts this site's present subscribers. Returns the number of this
-    /// barrier, or `None` without a link. A confirmation also stands for all lower numbers.
+    /// Queues a *barrier*: a request that a peer confirms once it has this site's current subscriber counts. Returns
+    /// its number, or `None` if the peer is unlinked or too old. A confirmation also covers all lower numbers.
     pub fn add_barrier(&mut self, site: NodeName) -> Option<u64> {
         let site = self
             .sites
@@ -77,7 +77,7 @@ impl Audience {
         site.unsent_barrier
     }
 
-    /// Forgets the subscribers of a site that has stopped. They miss nothing.
+    /// Forgets the subscribers of a site that has shut down, so that they no longer count as missing messages.
     pub fn forget(&mut self, site: NodeName) {
         self.sites.remove(&site);
     }
@@ -115,7 +115,7 @@ impl Audience {
         }
     }
 
-    /// Sends the next changed numbers to a site, if there are any. Returns true if it then has all.
+    /// Sends a peer one message of changed counts, if there are any. Returns true if nothing remains to be sent.
     pub(crate) fn send(&mut self, to: NodeName, out: &mut Vec<Effect>) -> bool {
         let has_unsent =
             |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();

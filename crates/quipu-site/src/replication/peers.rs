@@ -1,4 +1,7 @@
-//! All other sites that were linked since the start.
+//! The replication state of each *peer*: another site that has been linked since this site's start.
+//!
+//! [`Peers`] accepts links, and answers questions about all peers, such as how much of the WAL they still need. A
+//! [`Peer`] records heartbeats, and sends either frames or a snapshot. In a peer's comments, "the site" is that peer.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +51,7 @@ pub(crate) struct Peers {
     at_start: VersionVector,
     /// True once all members have that version, and the earlier incarnations are folded.
     has_folded: bool,
-    /// The wall clock soon after the start.
+    /// The wall clock at the first call of [`Peers::begin_absences`], soon after the start.
     started: Option<u64>,
     /// The number of the latest [`Message::ReadKeys`], and that message.
     read_keys: (u64, Vec<u8>),
@@ -166,7 +169,8 @@ impl Peers {
         }
     }
 
-    /// Returns the first position of the WAL that a linked site or one of these members can need.
+    /// Returns the first WAL position that a linked site or one of `members` may still need. Advances each peer's
+    /// position.
     pub(crate) fn update_needed_offset(
         &mut self,
         members: &[NodeName],
@@ -206,7 +210,7 @@ impl Peers {
         *self.started.get_or_insert(time)
     }
 
-    /// Lets the absence of members begin at this time, because earlier times are from another clock.
+    /// Restarts all absences at `time` after a clock jump, because the earlier timestamps are no longer comparable.
     pub(crate) fn restart_absences(&mut self, time: u64) {
         self.started = self.started.map(|_| time);
         self.vacant_since = self.vacant_since.map(|_| time);
@@ -228,11 +232,13 @@ impl Peers {
         self.all.get_mut(&name)
     }
 
+    /// Applies `change` to a peer. Does nothing if the peer is unknown.
     pub(crate) fn update(&mut self, name: NodeName, change: impl FnOnce(&mut Peer)) {
         self.all.entry(name).and_modify(change);
     }
 
-    /// Sends every site a snapshot without the usual wait, because no other site can supply what it lacks.
+    /// Makes every peer that lacks trimmed changes get a snapshot without the usual wait, because no other site has
+    /// them.
     pub(crate) fn hasten_snapshots(&mut self) {
         for peer in self.all.values_mut() {
             peer.forget_snapshot();
@@ -268,14 +274,14 @@ impl Peers {
         self.linked().map(|(name, _)| name)
     }
 
-    /// Returns the names of the linked sites that read a format.
+    /// Returns the names of the linked sites that can read `format`.
     pub(crate) fn linked_with_format(&self, format: u8) -> impl Iterator<Item = NodeName> {
         self.linked()
             .filter(move |(_, peer)| peer.newest_format() >= format)
             .map(|(name, _)| name)
     }
 
-    /// Returns these members, and then the sites that are joining.
+    /// Returns `members`, followed by the linked sites that are not members yet.
     pub(crate) fn with_joining(&self, members: &[NodeName]) -> impl Iterator<Item = NodeName> {
         members
             .iter()
@@ -283,7 +289,7 @@ impl Peers {
             .chain(self.linked_names().filter(|name| !members.contains(name)))
     }
 
-    /// Returns these members, and then the sites that are joining or have lost their link while they were.
+    /// Returns `members`, followed by the non-members that are linked, or were within [`JOIN_TIMEOUT`].
     pub(crate) fn with_recently_linked(
         &self,
         members: &[NodeName],
@@ -311,7 +317,8 @@ impl Peers {
         self.started
     }
 
-    /// Returns the time since a site's latest heartbeat in ms, or `None` if it is neither this one nor linked.
+    /// Returns the milliseconds since a site's latest heartbeat: 0 for this site, and `None` for an unlinked one. For
+    /// the elected home, it is the time without a leader.
     pub(crate) fn silence_of(&self, site: &str, store: &Store) -> Option<u64> {
         if site == store.id().node.as_str() {
             return Some(0);
@@ -370,15 +377,19 @@ pub struct Peer {
     /// The site's directory id, if the site can vote.
     voter_directory: Option<u64>,
     progress: FrameProgress,
+    /// The site has every frame before this position. A change emits [`Effect::Confirmed`].
     confirmed: WalOffset,
     /// The first WAL position that may have to be reapplied after a `FLUSHALL` of the peer, because the peer may have
     /// lacked that frame.
     needed: WalOffset,
-    /// A version of the peer, and the WAL position that the peer had at that version. The WAL after `needed` must be
-    /// kept until this site has that version.
+    /// A version that the peer has reported, and its confirmed position at that time. `needed` advances to that
+    /// position once this site has that version, and with it any flush that the peer made before.
     reached: Option<(VersionVector, WalOffset)>,
+    /// This site's wall clock at the peer's latest heartbeat.
     last_seen: u64,
+    /// The peer's monotonic clock in its latest heartbeat on this link, or 0.
     arrived: MonotonicTime,
+    /// The peer's wall clock in the heartbeat that reported `version`.
     time: u64,
     /// The version of the latest heartbeat of which all changes are known here.
     version: VersionVector,
@@ -386,13 +397,14 @@ pub struct Peer {
     is_idle: bool,
     backlog: Backlog,
     unlinked_at: Option<u64>,
+    /// The peer's latest [`Message::Absent`]: its time, and the time since which each member is absent.
     absent: (u64, BTreeMap<NodeName, u64>),
     transfer: Transfer,
-    /// The version of the latest snapshot for the site. The site may lack much until it has all of this.
+    /// The version at which the latest snapshot for the site began. No gap is detected until the site reports it.
     snapshot_version: VersionVector,
     /// The end of the WAL when that snapshot began.
     snapshot_until: Option<WalOffset>,
-    /// The time since which the site lacks changes that the WAL no longer has, or 0 if it needs a snapshot.
+    /// The time since which the site lacks changes that the WAL no longer has. 0 skips the wait for a snapshot.
     gap: Option<MonotonicTime>,
     /// The number of the latest [`Message::ReadKeys`] that the site was sent.
     read_keys: u64,
@@ -423,7 +435,7 @@ enum Transfer {
     #[default]
     None,
     Wanted,
-    /// The next chunk, the incarnation of the snapshot's store, and how often it had been flushed.
+    /// The cursor of the next chunk, and the store's incarnation and flush count when the snapshot began.
     Chunk(Cursor, ReplicaId, u64),
 }
 
@@ -433,7 +445,7 @@ impl Peer {
         self.is_linked
     }
 
-    /// Returns the first position of the WAL that the site may lack.
+    /// Returns the WAL position before which the site has confirmed every frame.
     pub const fn confirmed_offset(&self) -> WalOffset {
         self.confirmed
     }
@@ -448,8 +460,8 @@ impl Peer {
         self.newest_format
     }
 
-    /// Returns true if the site had nothing but a heartbeat to send at the latest
-    /// [`Writable`](crate::Input::Writable).
+    /// Returns true if no data could be sent to the site at the latest [`Writable`](crate::Input::Writable), because
+    /// there was none or the link had a backlog.
     pub const fn is_idle(&self) -> bool {
         self.is_idle
     }
@@ -468,11 +480,12 @@ impl Peer {
         self.voter_directory
     }
 
+    /// Returns true if `incarnation` is the site's current one.
     pub(crate) fn writes_as(&self, incarnation: ReplicaId) -> bool {
         self.incarnation == Some(incarnation)
     }
 
-    /// Returns true if an incarnation is this site's, and not that of another process with its name.
+    /// Returns true if `incarnation` belongs to this peer, and not to another process with the same name.
     fn has_incarnation(&self, incarnation: ReplicaId) -> bool {
         self.writes_as(incarnation) || self.linked_as == Some(incarnation)
     }
@@ -549,7 +562,7 @@ impl Peer {
         self.last_seen = time;
     }
 
-    /// Handles the time in a clock reading. Later reports of absences would seem outdated if it went back.
+    /// Discards the peer's report of absent members if its clock has jumped back. Newer reports would seem outdated.
     pub(crate) fn on_clock_reading(&mut self, time: u64) {
         if self.absent.0 > time.saturating_add(MAX_CLOCK_SKEW) {
             self.absent = Default::default();
@@ -602,7 +615,7 @@ impl Peer {
             }
         }
 
-        // Clients may wait for this. If the WAL lacks something, the next frames to send show it.
+        // Clients in `WAIT` depend on the confirmed position. A read error is left to the next `send_frames`.
         self.skip_confirmed(cx);
     }
 
@@ -631,8 +644,10 @@ impl Peer {
         );
     }
 
-    /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if a read fails.
-    /// `sends_group_frames` is as in [`Sender`].
+    /// Sends about `room` bytes of the frames that the site lacks, unless the shared log delivers them. Returns false
+    /// if the WAL cannot be read. Begins a snapshot if the WAL cannot supply what the site lacks.
+    ///
+    /// See [`Sender`] for `sends_group_frames`.
     pub(crate) fn send_frames(
         &mut self,
         name: NodeName,
@@ -641,7 +656,8 @@ impl Peer {
         cx: &mut Cx<'_>,
     ) -> bool {
         let me = cx.name();
-        // A voter accepts a proposal only with its causal past.
+        // A voter accepts a proposal only with its causal past, so the frames of authors to which it has no link are
+        // relayed at once.
         let urgent: Vec<NodeName> = if cx.store.homes.raft_group().is_some() {
             self.absent.1.keys().copied().collect()
         } else {
@@ -759,7 +775,7 @@ impl Peer {
         self.snapshot_until = None;
     }
 
-    /// Returns the first position of the WAL that the site can need.
+    /// Advances and returns the first WAL position that must be kept for the site.
     fn update_needed_offset(&mut self, store: &Store) -> WalOffset {
         let (version, known) = self.reached.get_or_insert_with(|| {
             (
@@ -779,8 +795,8 @@ impl Peer {
         self.reported().includes(&self.snapshot_version)
     }
 
-    /// Returns true if the site lacks changes that the WAL no longer has, and nobody else has sent them for a
-    /// while. This happens if the site was forgotten and returns, or if its directory is an old backup.
+    /// Tracks for how long the site has lacked changes that the WAL no longer has. Returns true once no third site has
+    /// supplied them for [`GAP_TIMEOUT`]. This happens if a forgotten site returns, or starts from an old backup.
     fn update_gap(&mut self, cx: &Cx<'_>) -> bool {
         if cx.replica.is_loading() {
             self.gap.take_if(|since| *since != MonotonicTime::ZERO);

@@ -40,13 +40,15 @@ pub(crate) struct Sender<'a> {
     pub(crate) name: NodeName,
     /// The WAL position up to which the site's own frames may be sent.
     pub(crate) until: WalOffset,
-    /// True if the frames of the elected home count as the site's own, because the peer gets no proposals.
+    /// True if the elected home's committed frames are sent at once, like own frames, because the peer does not get
+    /// them as Raft entries.
     pub(crate) sends_group_frames: bool,
     /// The authors whose frames are passed on at once, because the peer has no link to them.
     pub(crate) urgent: &'a [NodeName],
 }
 
 impl Sender<'_> {
+    /// Returns true if the frames of `author` are sent like this site's own.
     fn owns(&self, author: NodeName) -> bool {
         author == self.name || self.sends_group_frames && author.as_str() == ELECTED
     }
@@ -64,6 +66,7 @@ pub(crate) struct FrameProgress {
     next_own: WalOffset,
     /// Frames of others before this position were sent, or the peer had them.
     next_relayed: WalOffset,
+    /// The bytes that were sent since the peer's version last advanced.
     in_flight: usize,
     /// The time of the peer's last progress.
     last_progress: MonotonicTime,
@@ -84,6 +87,7 @@ pub(crate) struct FrameProgress {
 struct FirstMissingFrame {
     position: WalOffset,
     next: WalOffset,
+    /// The frame's author, and the sequence number of its last change.
     last: (ReplicaId, u64),
     /// The changes that the frame builds on.
     needs: Vec<(ReplicaId, u64)>,
@@ -117,7 +121,7 @@ impl FrameProgress {
         }
     }
 
-    /// Sends everything again that the peer has not confirmed, for example over a new link.
+    /// Makes the next [`Self::send_due`] resend everything that the peer has not confirmed, as on a new link.
     pub(crate) const fn rewind(&mut self) {
         self.next_own = self.confirmed;
         self.next_relayed = self.confirmed;
@@ -147,7 +151,8 @@ impl FrameProgress {
         self.confirmed
     }
 
-    /// Returns true if the next call of [`FrameProgress::send_due`] should not wait for a commit.
+    /// Returns true if the latest [`FrameProgress::send_due`] stopped at its read limit, so the next should follow at
+    /// once.
     pub(crate) const fn is_reading(&self) -> bool {
         self.is_reading
     }
@@ -209,10 +214,10 @@ impl FrameProgress {
         Ok(size)
     }
 
-    /// Skips the frames that the peer has. Returns the number of frames that can still be read.
+    /// Advances the confirmed position over the frames that the peer has. Returns what is left of [`MAX_READS`].
     ///
     /// # Errors
-    /// [`UnreadableFrame`] if the peer lacks a frame that the WAL no longer has.
+    /// [`UnreadableFrame`] if the peer may lack a frame that cannot be read.
     pub(crate) fn skip_confirmed(&mut self, wal: &mut dyn Wal) -> Result<usize, UnreadableFrame> {
         self.confirmed = self.confirmed.max(wal.begin());
         let mut reads_left = MAX_READS;
@@ -273,7 +278,7 @@ impl FrameProgress {
         Ok(None)
     }
 
-    /// Returns the position after the frame at `confirmed`, if the peer has that frame.
+    /// Returns the position after the frame at `confirmed`, if the peer has that frame. Otherwise caches its header.
     fn after_confirmed(&mut self, wal: &mut dyn Wal) -> Result<Option<WalOffset>, UnreadableFrame> {
         let position = self.confirmed;
         if position >= wal.end() {
@@ -303,8 +308,8 @@ impl FrameProgress {
         Ok(None)
     }
 
-    /// True if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes
-    /// until it gets that one from another site. `version` is the version of everything up to the WAL's end.
+    /// Returns true if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes
+    /// until another site supplies that one. `version` is this site's version.
     pub(crate) fn lacks_trimmed_changes(&self, wal: &dyn Wal, version: &VersionVector) -> bool {
         if self.incarnation.is_none() {
             return false;

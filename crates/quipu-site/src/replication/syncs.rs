@@ -29,8 +29,9 @@ pub struct Syncs {
 /// The requests on one link.
 #[derive(Default)]
 struct LinkSyncs {
-    /// The positions of the latest request to the peer, and of its latest answer.
+    /// The position in the latest request to the peer. That request is open while this differs from `synced`.
     asked: WalOffset,
+    /// The position in the peer's latest answer.
     synced: WalOffset,
     /// The peer's open request: the position in its own WAL, and the end of this site's WAL at its arrival.
     owed: Option<(WalOffset, WalOffset)>,
@@ -52,7 +53,8 @@ impl Syncs {
         self.here > WalOffset::ZERO && self.here > wal.synced()
     }
 
-    /// Records that the disk has made progress. Returns true if clients or links have waited for it.
+    /// Clears the local request if the WAL is now synced far enough. Returns true if a request was open, so that the
+    /// caller should wake clients and links.
     pub fn record_progress(&mut self, wal: &impl Wal) -> bool {
         let has_waited = self.here > WalOffset::ZERO;
         if !self.is_due(wal) {
@@ -69,7 +71,7 @@ impl Syncs {
             .count()
     }
 
-    /// Sends a peer the request and the answer that are due.
+    /// Asks a peer for an fsync if clients wait for one, and answers the peer's request once the WAL is synced.
     pub(crate) fn send(&mut self, name: NodeName, peer: &Peer, cx: &mut Cx<'_>) {
         if !peer.is_linked()
             || peer.newest_format() < SYNCS
@@ -84,7 +86,7 @@ impl Syncs {
             cx.send(name, &Message::SyncRequest(link.asked));
         }
 
-        // A snapshot that the site has received is not in its WAL.
+        // A received snapshot is not in the WAL, so a site that is still loading one does not answer.
         let is_synced = |(_, end): &mut (WalOffset, WalOffset)| {
             *end <= cx.wal.synced() && !cx.replica.is_loading()
         };

@@ -1,4 +1,4 @@
-//! Keepalive messages in the shared log, which show what a member without a link can know.
+//! Keepalive messages in the shared log. They tell expiry whether an unlinked member may still be reading the log.
 //!
 //! A member without a link could still read the shared log, and extend a TTL. So a site that lacks a link to any
 //! member appends a message every two seconds. A member that has neither a link nor recent messages is assumed to
@@ -25,6 +25,7 @@ pub(super) struct Keepalives {
     last_read: BTreeMap<NodeName, u64>,
     /// The number and time of an own message that was not read yet.
     unread: Option<(u64, u64)>,
+    /// The time at which this site appended the latest own message that it has read back.
     read_until: u64,
     /// The latest time at which the site could append.
     open_until: u64,
@@ -66,7 +67,7 @@ impl Keepalives {
         self.is_needed && idle >= INTERVAL
     }
 
-    /// Returns the time since which the shared log has brought a member nothing from this site.
+    /// Returns the time since which a member is assumed to have read nothing of this site from the shared log.
     pub(super) fn silent_since(&self, name: NodeName, is_open: bool) -> u64 {
         let last_read = self
             .last_read

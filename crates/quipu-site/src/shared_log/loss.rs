@@ -46,7 +46,8 @@ impl Loss {
         self.until = self.until.max(position);
     }
 
-    /// Records that there is no gap. `read` is the last position read, unless the site lacks a snapshot.
+    /// Records that there is no gap. `read` is the last position read, or `None` if the site lacks changes of the
+    /// snapshot.
     pub(super) fn on_gap_closed(&mut self, read: Option<u64>, cx: &mut Cx<'_>) {
         if let Some(read) = read {
             self.read = read.max(self.until);

@@ -5,17 +5,17 @@
 //!
 //! - **An append names the site's previous message.** The engine refuses it if that is no longer the site's
 //!   last one. So the frames of a site are in order, and an earlier process of the site cannot add to them.
-//! - **Each session begins with an empty message**, and the site reads up to it before it appends frames.
-//!   Then it knows which of its earlier messages have arrived.
-//! - **The engine can lose its end**, for example in a power cut, and then uses positions again. So each
-//!   session compares the last message read. If it differs, the site rereads all and appends what is missing.
+//! - **Each session begins with an empty message**, the *fence*, and the site reads up to it before it appends
+//!   frames. Then it knows which of its earlier messages have arrived.
+//! - **The engine can lose its latest messages**, for example in a power cut, and then reuses positions. So each
+//!   session compares the last message read. If it differs, the site rereads the log and appends what is missing.
 //! - **Messages are removed only if the previous snapshot covers them.** Online sites can then read on.
 //! - **The shared log belongs to the cluster that its first message names,** even if two sites race.
 //!
 //! Read replicas append nothing, are not members and have no links. Nobody knows them, so there can be many.
 //!
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
-//! `parts.rs` splits contents, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
+//! `parts.rs` splits payloads into messages, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
 //! `error.rs` has the errors of loading a snapshot.
 
 mod error;
@@ -45,7 +45,7 @@ use crate::snapshot::Snapshots;
 use error::LoadError;
 use keepalive::Keepalives;
 use loss::Loss;
-use parts::{Incoming, MissingFirstPart, OutgoingContent};
+use parts::{Incoming, MissingFirstPart, OutgoingPayload};
 use save::{Saver, Title};
 
 pub(crate) use keepalive::KEEPALIVES;
@@ -75,16 +75,18 @@ pub(crate) struct SharedLog {
     owner: u64,
     /// The frames that the shared log has. It is tracked like a peer that has a new incarnation in each session.
     progress: FrameProgress,
+    /// The incarnation under which `progress` tracks the shared log. Incrementing it resets the progress.
     incarnation: u64,
-    /// The WAL position up to which the shared log is durable, the next such position, and its time.
+    /// The WAL position up to which the engine has certainly synced, the position that will take its place, and the
+    /// time at which the engine confirmed the latter.
     kept: (WalOffset, WalOffset, MonotonicTime),
     /// The position of this site's last message.
     last_own: u64,
     /// The number of messages that the site has made.
     message_count: u64,
-    /// The newest frames in the content that is being appended, and true if it announces a snapshot.
+    /// While a payload is being appended: the version of its frames, and whether it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
-    outgoing: OutgoingContent,
+    outgoing: OutgoingPayload,
     /// The last message that was read.
     read: Mark,
     /// The changes that were read back from the shared log. Changes that were only appended can be lost when a
@@ -101,7 +103,8 @@ pub(crate) struct SharedLog {
     checksum: Option<u32>,
     /// The snapshot that is being loaded.
     loading: Option<Box<Store>>,
-    /// True if the position of the snapshot means nothing: the engine has lost its end, but not the snapshot.
+    /// True if the snapshot's position is invalid, because the engine has lost its latest messages but not the
+    /// snapshot.
     is_snapshot_ahead: bool,
     /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
@@ -112,15 +115,20 @@ pub(crate) struct SharedLog {
 /// The stage of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd)]
 enum Stage {
+    /// There is no session.
     #[default]
     Closed,
+    /// The engine was asked to begin a session.
     Beginning,
+    /// The fence is being appended.
     Fencing,
-    /// The first part of the snapshot is being read.
+    /// The snapshot's [`Title`] is being read, to choose whether to load the snapshot.
     Choosing,
+    /// The rest of the snapshot is being loaded.
     Loading,
-    /// The site reads up to the message that began the session.
+    /// The site reads up to the fence.
     Reading,
+    /// The site appends frames.
     Open,
 }
 
@@ -131,7 +139,7 @@ struct Mark {
     checksum: Option<u32>,
 }
 
-/// The beginning of a message's content. Frames follow.
+/// The header of a payload. Frames follow.
 #[derive(Serialize, Deserialize)]
 struct Head<'a> {
     /// The cluster's number, or 0 without one. The very first message names the one that its site creates.
@@ -216,7 +224,7 @@ impl SharedLog {
             .tick(begin, self.covered(), self.progress.confirmed_offset(), cx);
     }
 
-    /// Returns the position of the site's WAL from which the shared log may need frames again.
+    /// Advances and returns the WAL position from which frames must be kept, because the engine could still lose them.
     pub(crate) fn update_needed_offset(&mut self, cx: &mut Cx<'_>) -> WalOffset {
         if cx.replica.is_read_replica() {
             // The directory can be a member's that will write again, whose last frames the shared log lacks.
@@ -229,8 +237,8 @@ impl SharedLog {
         kept
     }
 
-    /// Opens the session for appends once the site has read up to the session's first message. Ends the loading state
-    /// once the site has the data.
+    /// Opens the session for appends once the site has read up to the fence. Ends the loading state once the site has
+    /// the data. If the site is new and wrote the log's very first message, this creates the cluster.
     pub(crate) fn open_if_caught_up(&mut self, cx: &mut Cx<'_>) {
         // A read-only site has no message of its own to wait for.
         let read =
@@ -275,13 +283,13 @@ impl SharedLog {
         self.stage == Stage::Open
     }
 
-    /// Returns the position of the site's WAL up to which the shared log has everything, if it is open.
+    /// Returns the position before which the shared log has every frame of the WAL, or `None` without an open session.
     pub(crate) fn confirmed_offset(&self) -> Option<WalOffset> {
         self.is_open().then_some(self.progress.confirmed_offset())
     }
 
-    /// Returns the changes that any joining site is certain to have before it writes. A new site reads the log up to
-    /// its own first message, so these are the changes read here before any such message.
+    /// Returns changes that any joining site is certain to have before it writes. A new site reads the log up to its
+    /// own fence, so these are all changes read here, unless a site is joining right now. The result is then empty.
     pub(crate) fn preceding_joins(&self) -> VersionVector {
         if self.joining.is_empty() {
             self.seen.clone()
@@ -300,7 +308,7 @@ impl SharedLog {
         self.loss.has_missed() || self.stage == Stage::Reading
     }
 
-    /// Returns the time since which the shared log has brought a member nothing from this site.
+    /// Returns the time since which a member is assumed to have read nothing of this site from the shared log.
     pub(crate) fn silent_since(&self, name: NodeName) -> u64 {
         self.keepalives.silent_since(name, self.is_open())
     }
@@ -334,12 +342,14 @@ impl SharedLog {
         self.append(new_cluster, &[], VersionVector::default(), cx);
     }
 
+    /// Records the position of the session's fence, and requests the first part of the snapshot.
     fn set_fence(&mut self, position: u64, cx: &mut Cx<'_>) {
         self.stage = Stage::Choosing;
         self.fence = position;
         request(EngineRequest::Load, cx);
     }
 
+    /// Ends the session, and schedules the next one for the time `next`.
     fn end_session(&mut self, next: MonotonicTime) {
         self.stage = Stage::Closed;
         self.next_session = next;
@@ -379,6 +389,7 @@ impl SharedLog {
         self.record_stored(version, now);
     }
 
+    /// Tracks whether removed messages have left a gap. If this site has missed them, it starts over in a new session.
     fn update_gap(&mut self, cx: &mut Cx<'_>) {
         if !self.has_gap() {
             let read = if self.lacks_snapshot(cx.store) {
@@ -393,7 +404,8 @@ impl SharedLog {
         }
     }
 
-    /// Appends the frames that the shared log lacks.
+    /// Appends the frames that the shared log lacks, or a keepalive or an announcement if one is due. Requires a new
+    /// snapshot if the WAL no longer has those frames.
     fn append_frames(&mut self, cx: &mut Cx<'_>) {
         if !self.is_open() || self.appending.is_some() || cx.replica.is_read_replica() {
             return;
@@ -440,7 +452,8 @@ impl SharedLog {
         }
     }
 
-    /// Appends frames up to the version `last`. A site without a cluster names the one it would create.
+    /// Begins to append a payload with the encoded `frames`, whose version is `last`. A site without a cluster puts
+    /// `new_cluster` in the header.
     fn append(&mut self, new_cluster: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
         self.message_count += 1;
         self.keepalives
@@ -467,7 +480,7 @@ impl SharedLog {
         self.append_part(cx);
     }
 
-    /// Appends the next part of the content that is under way. Returns false if there is none.
+    /// Appends the next part of the current payload. Returns false if there is none.
     fn append_part(&mut self, cx: &mut Cx<'_>) -> bool {
         let Some(part) = self.outgoing.next(cx.now.monotonic) else {
             return false;
@@ -497,6 +510,7 @@ impl SharedLog {
         self.append_frames(cx);
     }
 
+    /// Applies the messages that the engine has delivered, and requests the next ones.
     fn receive_messages(
         &mut self,
         messages: &[StoredMessage],
@@ -505,7 +519,7 @@ impl SharedLog {
     ) {
         for stored in messages {
             let checksum = crc32fast::hash(&stored.message);
-            // Another message at a known position shows that the engine has lost its end.
+            // A different message at a known position shows that the engine has lost its latest messages.
             if stored.position == self.read.position
                 && self.read.checksum.is_some_and(|before| before != checksum)
             {
@@ -518,8 +532,8 @@ impl SharedLog {
                 return self.end_session(cx.now.monotonic);
             }
             if stored.position > self.read.position
-                && let Some(content) = self.assemble(stored, checksum, cx)
-                && let Err(reason) = self.apply(&content, cx)
+                && let Some(payload) = self.assemble(stored, checksum, cx)
+                && let Err(reason) = self.apply(&payload, cx)
             {
                 show(reason.text, cx);
                 // An operator must act.
@@ -536,7 +550,7 @@ impl SharedLog {
         }
     }
 
-    /// Records the next message, and returns the content that it completes.
+    /// Advances the read position to a message, and returns the payload that the message completes.
     fn assemble(&mut self, stored: &StoredMessage, checksum: u32, cx: &Cx<'_>) -> Option<Vec<u8>> {
         if stored.position == 1 {
             self.founder = Some(stored.site);
@@ -555,16 +569,16 @@ impl SharedLog {
 
         let added = self.incoming.add(stored, cx.now.monotonic);
         if let Err(MissingFirstPart) = added {
-            // The first part of this content was removed.
+            // The first part of this payload was removed.
             self.loss.record_removed(stored.position);
         }
         added.unwrap_or(None)
     }
 
-    /// Applies the frames and the announcement in a complete content.
-    fn apply(&mut self, content: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
+    /// Applies the frames and the snapshot announcement in a complete payload. Ignores payloads of other clusters.
+    fn apply(&mut self, payload: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
         let (head, mut rest) =
-            postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::corrupt)?;
+            postcard::take_from_bytes::<Head<'_>>(payload).map_err(Reason::corrupt)?;
         self.record_owner(head.cluster, cx.store)?;
         if ![0, self.owner].contains(&head.cluster) {
             return Ok(());
@@ -608,7 +622,8 @@ impl SharedLog {
         Ok(())
     }
 
-    /// Learns to which cluster the shared log belongs. Fails if this site belongs to another one.
+    /// Records the cluster that owns the shared log, unless that is known. Fails if this site belongs to another
+    /// cluster.
     fn record_owner(&mut self, number: u64, store: &Store) -> Result<(), Reason> {
         if self.owner == 0 {
             self.owner = number;
@@ -651,7 +666,7 @@ impl SharedLog {
         }
     }
 
-    /// Begins to load the newest snapshot, if that has changes that are missing here. Returns true then.
+    /// Ends the session and returns true if the site has lacked changes of the newest snapshot for [`RELOAD_DELAY`].
     fn reload_if_behind(&mut self, cx: &Cx<'_>) -> bool {
         if !self.lacks_snapshot(cx.store) {
             self.behind_since = None;
@@ -683,7 +698,9 @@ impl SharedLog {
         self.newest.as_ref().map_or(0, |newest| newest.position)
     }
 
-    /// Loads the whole snapshot if this site lacks changes that may be nowhere else, or else reads messages.
+    /// Handles the first part of the snapshot, or `None` if there is no snapshot. Loads the rest if the site is new or
+    /// must reload. Otherwise begins to read messages, skipping those that the snapshot covers if the site has their
+    /// changes.
     fn receive_title(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), LoadError> {
         let title: Option<Title<'_>> = title
             .map(postcard::from_bytes)
@@ -769,7 +786,7 @@ impl SharedLog {
         Ok(())
     }
 
-    /// Continues to read after the last message. That message comes again, to be compared.
+    /// Resumes reading. The last message that was read is requested again, so that its checksum can be compared.
     fn begin_to_read(&mut self, cx: &mut Cx<'_>) {
         self.stage = Stage::Reading;
         self.must_load = false;

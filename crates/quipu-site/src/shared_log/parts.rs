@@ -1,4 +1,4 @@
-//! Splitting a payload (the *content*) into several messages, because it is large or the connection is slow.
+//! Splits a *payload*, a header with a batch of frames, into messages that the engine accepts, and reassembles it.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ const BATCH: usize = 256 << 10;
 /// Maximum size of a message, in bytes. A larger frame travels in parts.
 const MAX_MESSAGE: usize = 768 << 10;
 
-/// The flags of a message: it is the first part of its content, the last one, or both.
+/// The flags of a message: it is the first part of its payload, the last one, or both.
 const FIRST: u8 = 1;
 const LAST: u8 = 2;
 
@@ -22,14 +22,15 @@ const MIN_PART: usize = 16 << 10;
 /// The time of an append below which parts grow, in milliseconds. They shrink above twice this time.
 const FAST_APPEND: u64 = 750;
 
-/// Time without a new part after which a content is dropped, in ms. Its author's session has ended.
+/// Time without a new part after which an incomplete payload is dropped, in milliseconds. Its author's session has
+/// ended.
 const PART_TIMEOUT: u64 = 60_000;
 
-/// The content that this site appends.
+/// The payload that this site is appending.
 ///
 /// An append times out if its message takes too long, so the part size follows the connection's speed.
-pub(super) struct OutgoingContent {
-    content: Vec<u8>,
+pub(super) struct OutgoingPayload {
+    payload: Vec<u8>,
     sent: usize,
     /// The limit for a part, in bytes.
     limit: usize,
@@ -39,10 +40,10 @@ pub(super) struct OutgoingContent {
     latest: MonotonicTime,
 }
 
-impl Default for OutgoingContent {
+impl Default for OutgoingPayload {
     fn default() -> Self {
         Self {
-            content: Vec::new(),
+            payload: Vec::new(),
             sent: 0,
             limit: 2 * BATCH,
             in_flight: 0,
@@ -51,7 +52,7 @@ impl Default for OutgoingContent {
     }
 }
 
-impl OutgoingContent {
+impl OutgoingPayload {
     pub(super) const fn latest(&self) -> MonotonicTime {
         self.latest
     }
@@ -61,15 +62,15 @@ impl OutgoingContent {
         BATCH.min(self.limit / 2)
     }
 
-    pub(super) fn begin(&mut self, content: Vec<u8>) {
-        self.content = content;
+    pub(super) fn begin(&mut self, payload: Vec<u8>) {
+        self.payload = payload;
         self.sent = 0;
     }
 
-    /// Returns the next message, unless the content is complete.
+    /// Takes the next message to append, or returns `None` if the whole payload was sent.
     pub(super) fn next(&mut self, now: MonotonicTime) -> Option<Vec<u8>> {
-        let part = self.content[self.sent..].chunks(self.limit).next()?;
-        let is_last = self.sent + part.len() == self.content.len();
+        let part = self.payload[self.sent..].chunks(self.limit).next()?;
+        let is_last = self.sent + part.len() == self.payload.len();
         let flags = if self.sent == 0 { FIRST } else { 0 } | if is_last { LAST } else { 0 };
         let message = [&[flags], part].concat();
 
@@ -93,7 +94,8 @@ impl OutgoingContent {
         }
     }
 
-    /// Drops the content at the end of a session.
+    /// Drops the payload at the end of a session. Shrinks the part size if a large part was in flight, which may have
+    /// timed out.
     pub(super) fn cancel(&mut self) {
         let size = std::mem::take(&mut self.in_flight);
         if size > MIN_PART {
@@ -103,11 +105,11 @@ impl OutgoingContent {
     }
 }
 
-/// The incomplete contents: at most one of each site, with the time of its latest part.
+/// The incomplete payloads: at most one of each site, with the time of its latest part.
 #[derive(Default)]
 pub(super) struct Incoming(BTreeMap<NodeName, (MonotonicTime, Vec<u8>)>);
 
-/// The error for a part of a content whose beginning is missing.
+/// The error for a part of a payload whose beginning is missing.
 pub(super) struct MissingFirstPart;
 
 impl Incoming {
@@ -115,7 +117,7 @@ impl Incoming {
         self.0.is_empty()
     }
 
-    /// Returns the content that a message completes, or `None` if that has further parts.
+    /// Adds a message. Returns the payload that it completes, or `None` if further parts follow.
     pub(super) fn add(
         &mut self,
         stored: &StoredMessage,
@@ -124,17 +126,17 @@ impl Incoming {
         let Some((flags, part)) = stored.message.split_first() else {
             return Ok(None);
         };
-        let mut content = match self.0.remove(&stored.site) {
+        let mut payload = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
-            Some((_, content)) => content,
+            Some((_, payload)) => payload,
             None => return Err(MissingFirstPart),
         };
 
-        content.extend_from_slice(part);
+        payload.extend_from_slice(part);
         if flags & LAST != 0 {
-            return Ok(Some(content));
+            return Ok(Some(payload));
         }
-        self.0.insert(stored.site, (now, content));
+        self.0.insert(stored.site, (now, payload));
         Ok(None)
     }
 
@@ -145,7 +147,7 @@ impl Incoming {
         }
     }
 
-    /// Drops the contents whose authors have stopped. They would prevent every further snapshot.
+    /// Drops the payloads whose authors have stopped. They would prevent every further snapshot.
     pub(super) fn drop_abandoned(&mut self, now: MonotonicTime) {
         self.0.retain(|_, (time, _)| now < *time + PART_TIMEOUT);
     }

@@ -31,7 +31,8 @@ pub(super) struct Saver {
     bytes_since_snapshot: u64,
     /// The size of the latest snapshot that this site has made.
     size: u64,
-    /// An earlier snapshot: its position and the time at which it was found.
+    /// The position of an earlier snapshot, and the time at which it was found. The log is trimmed up to that position
+    /// once the snapshot is old enough to be on the engine's disk.
     covered: Option<(u64, MonotonicTime)>,
 }
 
@@ -45,13 +46,14 @@ struct Saving {
     size: u64,
 }
 
+/// The next step of saving a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SaveStep {
     Title,
     Head,
     Chunk(Cursor),
     End,
-    /// The shared log must have the WAL up to this position.
+    /// All parts are written. The snapshot is completed once the shared log has the WAL up to this position.
     AwaitFrames(WalOffset),
     /// The engine was asked to complete the snapshot.
     AwaitCompletion,
@@ -110,7 +112,9 @@ impl Saver {
         }
     }
 
-    /// Saves the next part. `read` is the last message read. Returns a finished one's position and version.
+    /// Writes the next part, after the engine has stored the previous one. Returns the snapshot's position and version
+    /// once it is complete. `read` is the last message read, from which the snapshot restarts if the store was replaced
+    /// or flushed.
     pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
         cx.commit();
         let saving = self.saving.as_mut()?;
@@ -176,6 +180,7 @@ impl Saver {
         request(EngineRequest::Save(SnapshotStep::Begin), cx);
     }
 
+    /// Records that the snapshot is complete, and trims the log up to an earlier snapshot if that is due.
     fn end(&mut self, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
         let saving = self.saving.take()?;
         self.is_required = false;

@@ -1,4 +1,16 @@
-//! The API through which the host sends its clients' commands to their homes. `home/` implements it.
+//! The methods of [`Site`] for commands that run at a *home*, the one site that serializes a key's coordinated
+//! commands, such as locks and pops. They delegate to `home/` and `election/`. The caller is the *host*: the server,
+//! or a simulation of it.
+//!
+//! A client's command takes these steps:
+//!
+//! 1. The host asks for its [`Placement`]. If it [can run here](Site::can_run_here), the host runs it, as in
+//!    `commands.rs`.
+//! 2. Otherwise the host wraps it in a [`Task`], and [submits](Site::submit_request) that as a *request*. The site
+//!    returns a request number, and sends the request when the link is writable.
+//! 3. A later [`Site::step`] emits an [`Effect::Answer`] with that number and the reply.
+//!
+//! A blocking command starts with [`Site::run_or_block`] instead. A *stored name* is a key together with its database.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,48 +33,24 @@ use crate::replica::{Cx, Rejection, members};
 use crate::replication::Audience;
 use crate::wal::Wal;
 
+/// Routing: where a command runs.
 impl Site {
-    /// Returns why a command is refused, if it is. `grows` is true if it can need more memory.
+    /// Returns the reason to refuse a command now: the site is loading, or `grows` is true and the site is out of
+    /// memory. `grows` is true for a command that can allocate, as with Redis's flag `denyoom`.
     #[inline]
     pub fn rejection(&self, grows: bool) -> Option<Rejection> {
         self.replica.rejection(grows)
     }
 
-    /// Returns true if some commands may have to run at another site, or later.
+    /// Returns true if some commands may need a request: another site is a home, or this site cannot run
+    /// coordinated commands yet. If it returns false, the host can run every command here without routing it.
     #[inline]
     pub const fn may_forward(&self) -> bool {
         self.homes.readiness.may_forward(&self.store, &self.replica)
     }
 
-    /// Returns the homes and the consistency modes of all prefixes.
-    #[inline]
-    pub const fn home_map(&self) -> &HomeMap {
-        &self.store.homes
-    }
-
-    /// Returns the site that is the home of a stored name, or [`ELECTED`]. The result is empty if an operator has
-    /// chosen that the key has no home.
-    pub fn home_of(&self, name: &[u8]) -> Option<&str> {
-        let (_, home) = self.store.homes.home_of(name)?;
-        Some(&home.site)
-    }
-
-    /// Moves or removes a home as `QUIPU.HOME prefix site` does.
-    ///
-    /// # Errors
-    /// This site cannot make the move, or `site` cannot be a home.
-    pub fn move_home(&mut self, prefix: &[u8], site: &[u8]) -> Result<(), ErrorReply> {
-        quipu_store::move_home(&mut self.store, prefix, site)
-    }
-
-    /// Returns true if a call is a coordinated command, which runs at the home of its keys.
-    #[inline]
-    pub fn needs_home(&self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> bool {
-        command.needs_home(&self.store, database, args)
-    }
-
-    /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
-    /// [`Site::placement`] decides about the others.
+    /// The fast path of routing. Returns true for a single-key command that is not coordinated, and whose key is not
+    /// in the mode `strong`. If it returns false, the command may still be local: ask [`Site::placement`].
     #[inline]
     pub fn is_certainly_local(
         &self,
@@ -70,19 +58,33 @@ impl Site {
         command: &CommandSpec,
         arguments: &[&[u8]],
     ) -> bool {
-        let needs_home = || {
-            self.store
-                .database(database)
-                .is_ok_and(|database| command.needs_home(&self.store, database, arguments))
+        if !command.is_store() {
+            return false;
+        }
+        let Some(key) = command.only_key(arguments) else {
+            return false;
         };
-        command.is_store()
-            && command
-                .only_key(arguments)
-                .is_some_and(|key| self.store.homes.mode_of(key) != Mode::Strong)
-            && !(command.may_need_home(arguments.len()) && needs_home())
+        if self.store.homes.mode_of(key) == Mode::Strong {
+            return false;
+        }
+
+        let is_coordinated = command.may_need_home(arguments.len())
+            && self
+                .store
+                .database(database)
+                .is_ok_and(|database| command.needs_home(&self.store, database, arguments));
+        !is_coordinated
     }
 
-    /// Returns where a command runs. With `reads_here`, reading commands run everywhere.
+    /// Returns true if a call is a coordinated command, such as a pop. The key's mode is not considered: see
+    /// [`Site::placement`]. `args` do not include the command's name.
+    #[inline]
+    pub fn needs_home(&self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        command.needs_home(&self.store, database, args)
+    }
+
+    /// Returns where a command must run. `arguments` do not include its name. With `reads_here`, as after `READONLY`,
+    /// ordinary reads stay at this site even if their keys are in the mode `strong`.
     pub fn placement(
         &self,
         database: Database,
@@ -101,88 +103,25 @@ impl Site {
         )
     }
 
-    /// Returns a key's placement for a command that runs at the home if the key's mode is `from` or stronger.
+    /// Returns the key's home if the key's mode is `from` or stronger, and otherwise [`Placement::Everywhere`].
+    ///
+    /// Pass [`Mode::Decisions`] for a coordinated command, and [`Mode::Strong`] for any other command.
     pub fn placement_of_key(&self, key: &[u8], from: Mode) -> Placement {
         routing::placement_of_key(&self.store, key, from)
     }
 
-    /// Returns the placement of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
-    pub fn placement_of_pubsub(&self, call: &[&[u8]]) -> Placement {
-        if self.is_read_replica() {
-            Placement::Everywhere
-        } else {
-            channels::placement(&self.store, call)
-        }
-    }
-
-    /// Returns the placement of a call of `PUBSUB NUMSUB` on an ordinary channel, while its home is linked.
-    pub fn placement_of_numsub(&self, call: &[&[u8]]) -> Placement {
-        if self.is_read_replica() {
-            Placement::Everywhere
-        } else {
-            channels::placement_of_numsub(&self.store, &self.peers.audience, call)
-        }
-    }
-
-    /// Returns true if a topic has the mode `strong`, and this shard or read replica treats it as an ordinary one.
-    #[inline]
-    pub fn ignores_strong_mode(&self, kind: TopicKind, name: &[u8]) -> bool {
-        (self.store.is_range() || self.is_read_replica())
-            && channels::has_strong_mode(&self.store, kind, name)
-    }
-
-    /// Returns the reads on undeclared keys in the result of a task that has [asked](Task::ask_for_reads) for them.
-    /// Returns `None` if there were too many.
-    pub fn undeclared_reads(&mut self, task: &Task, result: &[u8]) -> Option<Vec<UndeclaredRead>> {
-        script_reads::undeclared_reads(task, result, &mut self.store)
-    }
-
-    /// Checks that a script may publish a message at this site. Other calls pass.
-    ///
-    /// # Errors
-    /// [`WrongHome`] if the channel is strong, and has another home.
-    pub fn check_publication(&self, call: &[&[u8]]) -> Result<(), WrongHome> {
-        if self.is_read_replica() {
-            return Ok(());
-        }
-        channels::check_publication(&self.store, call)
-    }
-
-    /// Returns the other sites that must know a subscription before it is confirmed.
-    pub fn homes_of_topic(&self, kind: TopicKind, name: &[u8]) -> TopicHomes {
-        if self.is_read_replica() {
-            TopicHomes::default()
-        } else {
-            channels::homes_of(&self.store, kind, name)
-        }
-    }
-
-    /// Writes the reply to a call of `PUBSUB`, from what this site knows.
-    pub fn run_pubsub_command(&self, call: &[&[u8]], out: &mut dyn Output) {
-        channels::write_pubsub_reply(&self.store, &self.peers.audience, call, out);
-    }
-
-    /// Returns the numbers of subscribers at all sites.
-    pub const fn audience(&self) -> &Audience {
-        &self.peers.audience
-    }
-
-    /// Returns the numbers of subscribers, of which the host keeps those of this site up to date.
-    pub const fn audience_mut(&mut self) -> &mut Audience {
-        &mut self.peers.audience
-    }
-
-    /// Returns true if commands with this placement can run here and now.
+    /// Returns true if commands with this placement can run now without a request: they need no home, or this site is
+    /// their fixed home and has caught up.
     pub fn can_run_here(&self, placement: &Placement) -> bool {
         self.homes
             .readiness
             .can_run_here(placement, &self.store, &self.replica)
     }
 
-    /// Checks that a command of a script may run at this site.
+    /// Checks that a script or a transaction that runs here may call a command. Ordinary reads always pass.
     ///
     /// # Errors
-    /// [`WrongHome`] if its keys have another home.
+    /// [`WrongHome`] if the command needs another home or several homes, or this home cannot run it yet.
     pub fn check_home(
         &self,
         database: Database,
@@ -200,21 +139,34 @@ impl Site {
         )
     }
 
-    /// Returns what a [task](Task::watched) needs to know about a watched key with this stored name.
-    pub fn watch_digest(&mut self, name: &[u8]) -> [u8; 20] {
-        watch::digest(name, &mut self.store)
+    /// Returns the name of the site that is the home of a key, or [`ELECTED`] for the elected home. Returns `None` if
+    /// no prefix matches the key, and an empty string if an operator has configured the key to have no home.
+    pub fn home_of(&self, name: &[u8]) -> Option<&str> {
+        let (_, home) = self.store.homes.home_of(name)?;
+        Some(&home.site)
     }
 
-    /// Returns true if a task fits beside the open requests. Otherwise the host must refuse it.
+    /// Returns the homes and the consistency modes of all prefixes.
+    #[inline]
+    pub const fn home_map(&self) -> &HomeMap {
+        &self.store.homes
+    }
+}
+
+/// Requests: tasks that this site submits to a home.
+impl Site {
+    /// Returns false if the task is too large, or the open requests have reached their memory limit. The host must
+    /// then refuse the task with [`Task::NO_ROOM`].
     pub fn has_room_for(&self, task: &Task) -> bool {
         self.homes.has_room_for(task)
     }
 
-    /// Sends a task to its home, and returns the number of the request. [`Effect::Answer`] has the reply. The
-    /// tasks for one home run in the order of these calls.
+    /// Queues a task for its home, and returns the number of the request. A later [`Effect::Answer`] has the outcome.
+    /// The tasks for one home run in the order of these calls.
     ///
     /// # Errors
-    /// [`HomeUnreachable`] if there is no link to the home. The commands do not run then.
+    /// [`HomeUnreachable`] if the home has no link or has timed out, or the task's key has no home. The commands do
+    /// not run then.
     pub fn submit_request(
         &mut self,
         task: impl Into<Arc<Task>>,
@@ -234,8 +186,33 @@ impl Site {
             .open(task, &mut self.store, &self.replica, now))
     }
 
-    /// Returns the site to which an open request goes. The runtime should step
-    /// [`Input::Writable`](crate::Input::Writable) for its link at once.
+    /// Cancels a request whose client has disconnected. No [`Effect::Answer`] follows. If the home has already popped
+    /// elements for it, the site puts them back when the result arrives.
+    pub fn cancel_request(&mut self, number: u64) {
+        let Homes {
+            requests, blocked, ..
+        } = &mut self.homes;
+        requests.withdraw(
+            number,
+            Withdrawal::Cancelled,
+            blocked,
+            &mut self.store,
+            &self.replica,
+        );
+    }
+
+    /// Undoes the pops of a task whose `reply` did not reach its client. List elements return to their positions, and
+    /// units return to their bounded counter. Returns false if there is nothing to put back.
+    ///
+    /// An element that was moved to another list stays there, because programs look there for unfinished work.
+    pub fn put_back(&mut self, task: &Task, reply: &[u8]) -> bool {
+        executor::put_back(task, reply, &mut self.store)
+    }
+
+    /// Returns the site to which an open request is sent: its fixed home, the leader, or a relay. To send it without
+    /// delay, the host steps [`Input::Writable`](crate::Input::Writable) for that site.
+    ///
+    /// Returns `None` if the request has ended, or the elected home has no reachable leader.
     pub fn next_hop_of_request(&self, number: u64) -> Option<NodeName> {
         self.homes
             .requests
@@ -251,16 +228,46 @@ impl Site {
             .is_some_and(|home| home.as_str() == ELECTED)
     }
 
-    /// Takes a site for whose clients there are new results. The runtime should step
-    /// [`Input::Writable`](crate::Input::Writable) for its link at once.
+    /// Takes the next site for which urgent data is waiting: results of its requests, or traffic of the elected home.
+    /// The host steps [`Input::Writable`](crate::Input::Writable) for that site, and repeats until this returns `None`.
     pub fn take_link_to_wake(&mut self) -> Option<NodeName> {
         self.homes
             .take_site_with_results()
             .or_else(|| self.election.take_link_to_wake())
     }
 
-    /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise
-    /// returns the number of the request. [`Effect::Answer`] has its reply, and [`Site::cancel_request`] ends it.
+    /// Returns the entry of [`Task::watched`] for the key with this stored name: a digest of a small value, or a
+    /// marker that makes the home compare versions instead.
+    pub fn watch_digest(&mut self, name: &[u8]) -> [u8; 20] {
+        watch::digest(name, &mut self.store)
+    }
+
+    /// Returns the reads that a task's scripts made on keys outside their `KEYS`, for `CLIENT TRACKING`. Repeats each
+    /// read here, to find out whether it is already stale.
+    ///
+    /// The task must have [asked](Task::ask_for_reads) the home to list them in `result`. Returns `None` if the list
+    /// is missing, because there were too many reads, or is invalid.
+    pub fn undeclared_reads(&mut self, task: &Task, result: &[u8]) -> Option<Vec<UndeclaredRead>> {
+        script_reads::undeclared_reads(task, result, &mut self.store)
+    }
+
+    /// Returns the first site on the route to a home: the home itself, or the leader or a relay for the elected home.
+    fn next_hop(&self, home: NodeName) -> Option<NodeName> {
+        if home.as_str() == ELECTED {
+            self.election.next_hop()
+        } else {
+            Some(home)
+        }
+    }
+}
+
+/// Blocking commands, such as `BLPOP`. Each blocked client is an open request.
+impl Site {
+    /// Runs a blocking command, such as `BLPOP`, if it can finish here and now, and returns its recorded reply.
+    ///
+    /// # Errors
+    /// `Err` is not a failure: the client is blocked, and the value is the number of its request. A later
+    /// [`Effect::Answer`] has the reply. [`Site::time_out_blocked`] and [`Site::cancel_request`] end the wait.
     pub fn run_or_block(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
         let Self {
             store,
@@ -282,13 +289,14 @@ impl Site {
         )
     }
 
-    /// Returns true if a key has changed on which clients are blocked. The host then calls [`Site::serve_blocked`].
+    /// Returns true if a key on which clients are blocked has changed. The host then calls [`Site::serve_blocked`].
     #[inline]
     pub const fn can_serve_blocked(&self) -> bool {
         self.store.watches.has_ready()
     }
 
-    /// Serves the blocked clients for whom there are elements now.
+    /// Runs the commands of the blocked clients whose keys have elements now. This site's clients get an
+    /// [`Effect::Answer`] in `out`. The results for other sites' clients are committed to the WAL.
     pub fn serve_blocked(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let cx = &mut Cx {
             store: &mut self.store,
@@ -301,8 +309,11 @@ impl Site {
         self.homes.serve_blocked(&self.peers, cx);
     }
 
-    /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an
-    /// element that is on its way, or an empty reply. Otherwise no answer follows.
+    /// Withdraws the request of a blocked client whose timeout has expired.
+    ///
+    /// Returns true if the host should still wait for an [`Effect::Answer`], because the home may already have popped
+    /// an element. The answer is that element, or an empty reply. Returns false if the request was never sent, has
+    /// ended, or has an unreachable home.
     pub fn time_out_blocked(&mut self, number: u64) -> bool {
         let Homes {
             requests, blocked, ..
@@ -320,28 +331,7 @@ impl Site {
             .is_some_and(|home| self.is_reachable(home.as_str()))
     }
 
-    /// Records that the client of a request has gone.
-    pub fn cancel_request(&mut self, number: u64) {
-        let Homes {
-            requests, blocked, ..
-        } = &mut self.homes;
-        requests.withdraw(
-            number,
-            Withdrawal::Cancelled,
-            blocked,
-            &mut self.store,
-            &self.replica,
-        );
-    }
-
-    /// Puts back the elements that a task popped for a client that has disconnected. A list element returns to its
-    /// position. An element that was moved to another list stays there, because programs look there for unfinished
-    /// work. Returns false if there is nothing to put back.
-    pub fn put_back(&mut self, task: &Task, reply: &[u8]) -> bool {
-        executor::put_back(task, reply, &mut self.store)
-    }
-
-    /// Returns the number of clients of all sites that wait here for elements.
+    /// Returns the number of clients, of any site, that are blocked at this site as their home or leader.
     pub fn blocked_clients(&self) -> usize {
         self.homes.blocked.len()
             + self
@@ -350,17 +340,89 @@ impl Site {
                 .map_or(0, |homes| homes.blocked.len())
     }
 
-    /// Returns true if clients wait for units of a bounded counter from other sites.
+    /// Returns true if clients wait here for units of a bounded counter, or have done so recently. The links may then
+    /// have requests for units to send.
     pub fn has_buyers(&self) -> bool {
         self.homes.escrow.has_buyers()
     }
+}
 
-    /// Sets what users may do. `None` allows everything.
+/// Pub/Sub. A channel in the mode `strong` has a home, like the key with the same name.
+impl Site {
+    /// Returns where a call of `PUBLISH`, `SPUBLISH` or `PUBSUB` must run. Any other call is local, and so is every
+    /// call at a read replica.
+    pub fn placement_of_pubsub(&self, call: &[&[u8]]) -> Placement {
+        if self.is_read_replica() {
+            Placement::Everywhere
+        } else {
+            channels::placement(&self.store, call)
+        }
+    }
+
+    /// Returns where `PUBSUB NUMSUB` or `SHARDNUMSUB` must run for one channel that is not strong.
+    ///
+    /// That is the channel's home if this site has a subscriber and the mode is `decisions`, because some clients use
+    /// subscribe-then-count as a lock. Any other call is local.
+    pub fn placement_of_numsub(&self, call: &[&[u8]]) -> Placement {
+        if self.is_read_replica() {
+            Placement::Everywhere
+        } else {
+            channels::placement_of_numsub(&self.store, &self.peers.audience, call)
+        }
+    }
+
+    /// Returns true if a channel or pattern is configured as `strong`, but this site treats it as an ordinary one.
+    /// Sharded stores and read replicas do that, because they have no single home for channels.
+    #[inline]
+    pub fn ignores_strong_mode(&self, kind: TopicKind, name: &[u8]) -> bool {
+        (self.store.is_range() || self.is_read_replica())
+            && channels::has_strong_mode(&self.store, kind, name)
+    }
+
+    /// Checks that a script or a transaction may run a `PUBLISH` or `SPUBLISH` here. Any other call passes.
+    ///
+    /// # Errors
+    /// [`WrongHome`] if the channel is strong, and has another home.
+    pub fn check_publication(&self, call: &[&[u8]]) -> Result<(), WrongHome> {
+        if self.is_read_replica() {
+            return Ok(());
+        }
+        channels::check_publication(&self.store, call)
+    }
+
+    /// Returns the remote homes that must count a new subscriber before the host confirms the subscription.
+    pub fn homes_of_topic(&self, kind: TopicKind, name: &[u8]) -> TopicHomes {
+        if self.is_read_replica() {
+            TopicHomes::default()
+        } else {
+            channels::homes_of(&self.store, kind, name)
+        }
+    }
+
+    /// Runs a call of `PUBSUB` against the subscriber counts that this site has, and writes its reply.
+    pub fn run_pubsub_command(&self, call: &[&[u8]], out: &mut dyn Output) {
+        channels::write_pubsub_reply(&self.store, &self.peers.audience, call, out);
+    }
+
+    /// Returns the subscriber counts of this site and of its peers.
+    pub const fn audience(&self) -> &Audience {
+        &self.peers.audience
+    }
+
+    /// Returns the subscriber counts, so that the host can record the subscriptions of its own clients.
+    pub const fn audience_mut(&mut self) -> &mut Audience {
+        &mut self.peers.audience
+    }
+}
+
+/// This site as a home: the limits of tasks, and whether it may run them.
+impl Site {
+    /// Sets the ACL checks and script gauges for the tasks that run here. `None` allows every command.
     pub fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
         self.homes.executor.guard = guard;
     }
 
-    /// Lowers the limit of the reply to a request that runs here, in bytes.
+    /// Sets the maximum size of the reply to a task that runs here, in bytes. The built-in maximum still applies.
     pub fn limit_replies(&mut self, bytes: usize) {
         self.homes.executor.max_reply = Some(bytes);
     }
@@ -370,8 +432,16 @@ impl Site {
         self.homes.readiness.states(&self.store, &self.peers)
     }
 
-    /// Records that the data directory may lack changes that other sites have. Call it before the first tick.
-    /// As a home, the site then decides nothing until it has caught up with every member.
+    /// Moves or removes the home of a prefix, as `QUIPU.HOME prefix site` does.
+    ///
+    /// # Errors
+    /// This site cannot make the move, or `site` cannot be a home.
+    pub fn move_home(&mut self, prefix: &[u8], site: &[u8]) -> Result<(), ErrorReply> {
+        quipu_store::move_home(&mut self.store, prefix, site)
+    }
+
+    /// Records that the data directory may lack changes that other sites have, as after a restore. Call it before the
+    /// first tick. As a home, the site then runs no coordinated command until it has caught up with every member.
     pub fn mark_behind(&mut self) {
         if !self.is_read_replica() {
             self.homes.readiness.mark_behind(&mut self.store);
@@ -383,19 +453,64 @@ impl Site {
         self.homes.readiness.is_behind()
     }
 
-    /// Records whether the directory is marked as behind, so that a restart would call [`Site::mark_behind`]. While
-    /// it is, peers may be sent results that the WAL lacks.
+    /// Records whether the data directory has the [marker file](crate::data_dir::mark_behind) that makes the next start
+    /// call [`Site::mark_behind`]. While it has, results may be sent before they are durable, because a restart would
+    /// recover them from the peers.
     pub const fn set_marked_behind(&mut self, is_marked_behind: bool) {
         self.replica.set_marked_behind(is_marked_behind);
     }
 
-    /// Returns true if the site can pass its homes on despite an unwritable WAL: it may send all its frames.
+    /// Returns true if the site can safely move its homes to another site although its WAL cannot be written: it has
+    /// caught up, its directory is marked as behind, and no sale or transfer awaits an fsync.
     pub fn can_hand_over_without_wal(&self, wal: &impl Wal) -> bool {
         self.replica.holdback().allows_unwritten(wal)
             && self.homes.readiness.can_decide(&self.store, &self.replica)
     }
+}
 
-    /// Moves the homes of this stopping site to the linked member that has most of the WAL. Returns its name.
+/// Graceful shutdown, and the recovery of the requests that it leaves open.
+impl Site {
+    /// Withdraws the requests of all blocked clients. A client for which the home has already popped an element still
+    /// gets it. The other clients get no answer.
+    pub fn recall_requests(&mut self) {
+        self.homes
+            .requests
+            .recall(&mut self.homes.blocked, &mut self.store, &self.replica);
+    }
+
+    /// Iterates over the requests that were open at [`Site::recall_requests`] and still have no result. Each item is
+    /// true if that request's home is linked, so that its result can still arrive.
+    pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
+        let is_linked = |site| site == self.name() || self.peers.is_linked(site);
+        self.homes
+            .requests
+            .undrained()
+            .map(move |home| match home.as_str() {
+                ELECTED => self.is_reachable(ELECTED),
+                _ => is_linked(home),
+            })
+    }
+
+    /// Stops running the requests of other sites, and all requests as the leader. Their results could not be replicated
+    /// before the shutdown.
+    pub const fn close_to_requests(&mut self) {
+        self.homes.close();
+        self.election.close();
+    }
+
+    /// Returns the number of cells in the key table: the upper bound of the ranges for [`Site::give_stocks_away`].
+    pub fn cell_count(&self) -> u32 {
+        self.store.keys.end()
+    }
+
+    /// Transfers this site's units of the bounded counters in a part of the key table to a linked site, so that they
+    /// stay available after the shutdown. Returns false if some units could not be transferred.
+    pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
+        escrow::give_stocks_away(cells, &mut self.store, &self.peers)
+    }
+
+    /// Moves all fixed homes of this site to the linked member that has confirmed the most of its WAL, and returns that
+    /// member. Returns `None` if this site is not a home or has not caught up, or if no member is eligible.
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
         self.accept_handovers(now);
@@ -410,91 +525,35 @@ impl Site {
             .hand_over(&mut self.store, sources, now)
     }
 
-    /// Returns the number of cells in the table of keys, for [`Site::give_stocks_away`].
-    pub fn cell_count(&self) -> u32 {
-        self.store.keys.end()
-    }
-
-    /// Transfers all units of the bounded counters in these cells of the key table to another site. Returns false if
-    /// no site can take them.
-    pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
-        escrow::give_stocks_away(cells, &mut self.store, &self.peers)
-    }
-
-    /// Withdraws the requests of all blocked clients, before a stop. A client for which the home has already popped
-    /// an element still gets it. The other clients get no answer.
-    pub fn recall_requests(&mut self) {
-        self.homes
-            .requests
-            .recall(&mut self.homes.blocked, &mut self.store, &self.replica);
-    }
-
-    /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result
-    /// yet: true if its home is linked. A home may have taken elements for these requests.
-    pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
-        let is_linked = |site| site == self.name() || self.peers.is_linked(site);
-        self.homes
-            .requests
-            .undrained()
-            .map(move |home| match home.as_str() {
-                ELECTED => self.is_reachable(ELECTED),
-                _ => is_linked(home),
-            })
-    }
-
-    /// Executes no further requests of other sites. Their results could not leave this site before it stops.
-    pub const fn close_to_requests(&mut self) {
-        self.homes.close();
-        self.election.close();
-    }
-
-    /// Returns the encoded requests that were sent and have no result, for the next start, if there are any.
+    /// Encodes the *orphans*: sent requests that may have popped elements, and still have no result. The host saves
+    /// them for the next start, which puts those elements back. Returns `None` if there are none.
     pub fn save_orphans(&self) -> Option<Vec<u8>> {
         self.homes
             .orphans
             .save(&self.homes.requests, self.store.id())
     }
 
-    /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if it is corrupt.
+    /// Loads the bytes from [`Site::save_orphans`]. Call it before the first link. Returns false if they are corrupt.
     pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
         self.homes.orphans.adopt(bytes, wal.end())
     }
+}
 
-    /// Returns the site over whose link requests for a home travel.
-    fn next_hop(&self, home: NodeName) -> Option<NodeName> {
-        if home.as_str() == ELECTED {
-            self.election.next_hop()
-        } else {
-            Some(home)
-        }
-    }
-
+/// The elected home.
+impl Site {
     /// Returns the state of the elected home, if some keys have one.
     pub fn election(&self) -> Option<ElectionStatus> {
         self.election.status(&self.store)
     }
 
-    /// Returns the elected home's latest term, and true if this site is its leader.
+    /// Returns the elected home's latest term, and whether this site is its leader. Returns `None` if this site takes
+    /// no part in an elected home.
     pub fn leadership(&self) -> Option<(Term, bool)> {
         self.election.leadership()
     }
 
-    /// Frees the copies of keys in the leader's draft. Later decisions copy what they need again.
-    pub fn release_copies(&mut self) {
-        self.election.release_copies(&mut self.store);
-    }
-
-    /// Returns the bytes that the draft has copied since [`Site::release_copies`], if this site has a draft.
-    pub fn copied_bytes(&self) -> Option<u64> {
-        self.election.copied_bytes()
-    }
-
-    /// Returns the memory of the elected home's uncommitted entries, and of the replies that await them, in bytes.
-    pub fn uncommitted_bytes(&self) -> usize {
-        self.election.uncommitted_bytes() + self.homes.requests.preview_bytes()
-    }
-
-    /// Transfers the leadership, if this site is the leader. Returns the successor.
+    /// Begins to transfer the leadership to the most up-to-date voter, and returns that voter. Returns `None` if this
+    /// site is not the leader, or no voter can take over.
     pub fn transfer_leadership(
         &mut self,
         wal: &mut impl Wal,
@@ -513,9 +572,28 @@ impl Site {
         self.election.hand_over(cx)
     }
 
-    /// Records whether the WAL cannot be written, or its fsync hangs. The site neither leads nor campaigns meanwhile.
+    /// Records whether writes to the WAL fail or its fsync hangs. While they do, the site does not lead, campaign, vote
+    /// or accept Raft entries.
     pub const fn set_unwritable(&mut self, is_unwritable: bool) {
         self.election.set_unwritable(is_unwritable);
+    }
+
+    /// Frees the keys that the leader has copied into its draft, the speculative store for uncommitted commands. Later
+    /// commands copy what they need again. Does nothing at other sites.
+    pub fn release_copies(&mut self) {
+        self.election.release_copies(&mut self.store);
+    }
+
+    /// Returns the bytes that the leader has copied into its draft since [`Site::release_copies`], or `None` at other
+    /// sites.
+    pub fn copied_bytes(&self) -> Option<u64> {
+        self.election.copied_bytes()
+    }
+
+    /// Returns the memory of the unapplied Raft entries, plus that of the local replies which open reads keep until
+    /// the leader confirms them, in bytes.
+    pub fn uncommitted_bytes(&self) -> usize {
+        self.election.uncommitted_bytes() + self.homes.requests.preview_bytes()
     }
 
     /// Returns true if this site only votes. It counts as [loading](Site::is_loading) forever.
@@ -523,7 +601,7 @@ impl Site {
         self.replica.is_witness()
     }
 
-    /// Returns the witnesses of the cluster, each with true if it is linked to this site.
+    /// Returns the name of each witness of the cluster, and whether it is linked to this site.
     pub fn witnesses(&self) -> Vec<(NodeName, bool)> {
         let witnesses = members::witnesses(&self.store).into_iter();
         witnesses

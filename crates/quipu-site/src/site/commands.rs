@@ -127,8 +127,8 @@ impl Site {
 
 /// The replay of a Redis's commands, during a migration.
 impl Site {
-    /// Holds the expiries of replayed commands, because the Redis decides when its keys expire. Call it
-    /// regularly during a replay: a snapshot from another site resets this state.
+    /// Enters the replay mode, in which the source Redis decides when its keys expire. Call it regularly during a
+    /// replay: a snapshot from another site resets this state.
     pub const fn begin_replay(&mut self) {
         self.store.replay.begin();
     }
@@ -154,7 +154,7 @@ impl Site {
         Ok(call.run(&mut self.store, database)?)
     }
 
-    /// Ends a replay, and releases the held expiries among at most `max` keys. Returns true if more may remain.
+    /// Ends a replay, and activates the suspended expiries among at most `max` keys. Returns true if more may remain.
     pub fn release_expiries(&mut self, max: usize) -> bool {
         self.store.release_expiries(max)
     }

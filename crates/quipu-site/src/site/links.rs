@@ -18,7 +18,7 @@ use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
 
 impl Site {
-    /// Returns the first message to another site. `challenge` is random, and `proof` answers its challenge.
+    /// Returns this site's handshake message. `challenge` is a random number, and `proof` answers the peer's challenge.
     pub fn hello(&self, challenge: u128, proof: Vec<u8>) -> Hello {
         Hello {
             site: self.name().to_string(),
@@ -38,12 +38,12 @@ impl Site {
         }
     }
 
-    /// Records the first message of another site as soon as it arrives, before that site is authenticated.
+    /// Passes a peer's handshake to the bootstrap. Call it on arrival, before the peer is authenticated.
     pub fn on_hello(&mut self, theirs: &Hello, now: Now) {
         self.bootstrap.on_hello(theirs, now.monotonic);
     }
 
-    /// Records the first message of the authenticated site at `address`, which was dialled at the time `asked`.
+    /// Passes the handshake of an authenticated peer to the bootstrap. This site dialled `address` at the time `asked`.
     pub fn on_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
         self.bootstrap
             .on_answer(address, theirs, asked.monotonic, now.monotonic);
@@ -84,19 +84,20 @@ impl Site {
         self.peers.update(name, |peer| peer.set_backlog(backlog));
     }
 
-    /// Records that a site counts as alive now, although a script at either end holds up its heartbeats.
+    /// Treats a peer as alive now, although its heartbeats are delayed by a long script at either end.
     pub fn mark_alive(&mut self, name: NodeName) {
         self.peers
             .update(name, |peer| peer.mark_alive(self.store.now()));
         self.election.mark_alive(name);
     }
 
-    /// Records that data arrives from a site. Its heartbeats for elections can be queued behind that data.
+    /// Records that bytes are arriving from a peer, which counts as a Raft keepalive. Its Raft heartbeats may be queued
+    /// behind those bytes.
     pub fn record_traffic(&mut self, name: NodeName) {
         self.election.mark_alive(name);
     }
 
-    /// Returns whether a voter can take part in elections, as far as this site can tell.
+    /// Returns the state of a voter as seen from this site.
     pub fn presence_of(&self, voter: &Voter) -> Presence {
         let directory = if voter.name == self.name() {
             let can_vote = self.replica.settings().role != Role::NonVoter;
@@ -118,12 +119,13 @@ impl Site {
         }
     }
 
-    /// Returns true if the home is fixed, and this site has links to enough voters for an elected one.
+    /// Returns true if there is no elected home yet, and this site has links to enough voters to create one.
     pub fn can_elect(&self) -> bool {
         self.store.homes.raft_group().is_none() && has_first_voters(&self.store)
     }
 
-    /// Returns the reason for which a fixed home becomes an elected one as soon as there are enough voters.
+    /// Returns why a fixed home is waiting to become an elected one, if one is. It switches once there are enough
+    /// voters.
     pub fn awaited_election(&self) -> Option<AwaitedElection> {
         self.store
             .awaited_elections()
@@ -132,12 +134,12 @@ impl Site {
             .max()
     }
 
-    /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.
+    /// Returns true if own frames were held back since the last call, because they were not durable yet.
     pub const fn take_withheld(&mut self) -> bool {
         self.replica.take_withheld()
     }
 
-    /// Returns true if results of requests wait until the WAL has them.
+    /// Returns true if results of requests are held back until the WAL is durable.
     pub fn has_unwritten_results(&self, wal: &impl Wal) -> bool {
         self.replica.holdback().has_unwritten_results(wal)
     }
@@ -152,7 +154,7 @@ impl Site {
         self.replica.has_unconfirmed()
     }
 
-    /// Returns what is known of another site.
+    /// Returns the state of a peer that has been linked since this site's start.
     pub fn peer(&self, name: NodeName) -> Option<&Peer> {
         self.peers.get(name)
     }
@@ -164,7 +166,8 @@ impl Site {
             .filter(|(name, peer)| peer.is_linked() || self.membership.others().contains(name))
     }
 
-    /// Returns true if `site` is this site, or is linked and has not timed out.
+    /// Returns true if `site` is this site, or is linked and has not timed out. The elected home counts as reachable
+    /// until it has lacked a leader for five seconds.
     pub fn is_reachable(&self, site: &str) -> bool {
         self.peers.is_reachable(site, &self.store)
     }
@@ -201,7 +204,8 @@ impl Site {
             .update(name, |peer| peer.unlink(self.store.now()));
     }
 
-    /// Sends a heartbeat, the frames that the peer lacks and requests, or else the next part of a snapshot.
+    /// Sends a peer everything that is due, with about `room` bytes of data: a clock reading and subscriber counts, and
+    /// then either the next part of a snapshot, or a heartbeat, frames, Raft entries and requests.
     pub(super) fn fill_link(
         &mut self,
         name: NodeName,
@@ -280,6 +284,7 @@ impl Site {
         Ok(())
     }
 
+    /// Dispatches a message from a linked site. An error ends the link.
     pub(super) fn receive(
         &mut self,
         name: NodeName,
@@ -367,7 +372,7 @@ impl Site {
                 requests,
             } => {
                 let version = decode(version)?;
-                // An earlier incarnation has no clients any more.
+                // Ignore late requests of an earlier incarnation, whose clients are gone.
                 if peers
                     .get(name)
                     .is_some_and(|peer| peer.writes_as(incarnation))
@@ -462,14 +467,14 @@ impl Site {
         );
     }
 
-    /// Returns whether both this site and a known peer have a release with clock readings.
+    /// Returns whether the releases of this site and of a peer both send clock readings, or `None` for an unknown peer.
     fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
         self.peer(name)
             .map(|peer| peer.newest_format().min(self.replica.settings().format) >= READINGS)
     }
 }
 
-/// Sends a snapshot to a site that cannot apply a `FLUSHALL`, unless one is on its way.
+/// Begins to send a snapshot to a peer that cannot apply a `FLUSHALL`, unless one is already being sent.
 fn begin_snapshot_for_flush(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
     if peer.is_linked() && !peer.is_sending_snapshot() && !cx.replica.is_loading() {
         peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);

@@ -69,12 +69,13 @@ impl Site {
             .set_lfu_settings([settings.log_factor, settings.decay_minutes]);
     }
 
-    /// Returns the rank of the next key to evict. Of the ranges of a server, the lowest should evict.
+    /// Returns the rank of the next key to evict. A server with several ranges evicts from the one with the lowest
+    /// rank.
     pub fn eviction_rank(&mut self) -> Option<u64> {
         self.store.eviction_rank()
     }
 
-    /// Tries to remove one key at all sites, and raises its keyspace event.
+    /// Tries to evict one key, and raises its keyspace event. The removal replicates to all sites.
     pub fn evict(&mut self) -> EvictionResult {
         match self.store.evict() {
             Some(name) => {
@@ -87,7 +88,7 @@ impl Site {
     }
 }
 
-/// Memory that an eviction would not free.
+/// Memory outside the keys' values: spare capacity, removed values, and uncommitted changes.
 impl Site {
     /// Returns the bytes that are allocated for future keys.
     pub fn spare_memory(&self) -> usize {

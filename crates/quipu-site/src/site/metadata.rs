@@ -27,7 +27,7 @@ impl Site {
         self.store.reserved_fields(prefix)
     }
 
-    /// Writes a metadata field at all sites of this range.
+    /// Writes a metadata field. It replicates to the other sites of this range, but not to other ranges.
     pub fn set_metadata(&mut self, field: &[u8], value: &[u8]) {
         self.store.write_reserved(field, value);
     }

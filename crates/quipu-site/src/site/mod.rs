@@ -4,7 +4,7 @@
 //! links send and receive. The other files have the operations that the host calls for its clients:
 //!
 //! - `commands.rs`, `transactions.rs`, `scripts.rs`: running commands at this site.
-//! - `clients.rs`: finding the home of a command, and sending it there.
+//! - `clients.rs`: routing commands to their homes, blocked clients, shutdown, and the elected home.
 //! - `notifications.rs`: keyspace events and invalidations. `memory.rs`: eviction.
 //! - `metadata.rs`: users and libraries. `export.rs`: RDB files. `stats.rs`: statistics. `error.rs`: errors.
 
@@ -85,12 +85,12 @@ impl Opened {
         self.store.directories.own()
     }
 
-    /// Sets the numbers that [`identify`](crate::data_dir::identify) has found for the data directory.
+    /// Sets the directory ids that [`identify`](crate::data_dir::identify) has returned.
     pub fn set_directory_numbers(&mut self, numbers: Vec<u64>) {
         self.store.directories.set_own(numbers);
     }
 
-    /// Applies the next record of the WAL.
+    /// Replays the next record of the WAL: a frame, or a record of the Raft log.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a valid record.
@@ -176,12 +176,12 @@ impl Site {
         }
     }
 
-    /// Appends the changes since the last commit to the WAL, as one frame.
+    /// Appends the changes since the last commit to the WAL, usually as one frame.
     pub fn commit(&mut self, wal: &mut impl Wal, now: Now) {
         self.replica.commit(&mut self.store, wal, now);
     }
 
-    /// Takes an event, and adds its effects to `out`.
+    /// Handles an event, and appends its effects to `out`.
     pub fn step(&mut self, input: Input<'_>, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let io = &mut Io {
             wal,
@@ -236,8 +236,8 @@ impl Site {
         self.election.needs_poll(&self.homes, &self.store)
     }
 
-    /// Removes some expired values that no member can extend any more. Returns true if there may be more.
-    /// Each tick does this once; a server can do it again between its clients.
+    /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more.
+    /// Each tick calls this once. A server can call it again between commands.
     pub fn expire(&mut self, now: Now) -> bool {
         expiry::expire(
             &mut self.store,
@@ -253,14 +253,16 @@ impl Site {
         self.snapshots.request();
     }
 
-    /// Leaves the cluster and creates a new one of its own. The old one's sites refuse links to it.
+    /// Leaves the cluster, and becomes the only member of a new cluster with this number. The data stays. The old
+    /// cluster's sites then refuse links to this one.
     pub fn leave(&mut self, number: u64) {
         members::leave(&mut self.store, number);
         // If the old WAL were corrupted later, the site would rejoin the old cluster, and no peer would fill the gap.
         self.snapshots.request();
     }
 
-    /// Removes a member, so that the WAL is no longer kept for it. Returns false if it is not a member.
+    /// Removes a member or a witness, so that the WAL is no longer kept for it. A member's homes move to this site.
+    /// Returns false if there is no such site.
     ///
     /// # Errors
     /// [`ForgetError`] if this site cannot remove that member now.
@@ -315,8 +317,8 @@ impl Site {
         self.store.format()
     }
 
-    /// Returns the causal frontier: the site's latest changes. A site that [knows](Site::knows) them has all of this
-    /// site's changes.
+    /// Returns the causal frontier: the latest changes that this site has. A site that [knows](Site::knows) them has
+    /// everything that this site has.
     pub fn frontier(&self) -> VersionVector {
         self.store.frontier()
     }
@@ -346,7 +348,7 @@ impl Site {
         self.store.set_stream_node(entries);
     }
 
-    /// Sets the time for which an increment with an id counts only once, in milliseconds.
+    /// Sets how long the idempotency id of an increment is remembered, in milliseconds.
     pub const fn set_id_retention(&mut self, millis: u64) {
         self.store.set_id_retention(millis);
     }
@@ -362,13 +364,13 @@ impl Site {
         self.hello(0, Vec::new()).bootstrap != 0
     }
 
-    /// Returns true if the site only reads the shared log. Its runtime must refuse all writes of clients.
+    /// Returns true if the site only reads the shared log. Its runtime must refuse all client writes.
     #[inline]
     pub const fn is_read_replica(&self) -> bool {
         self.replica.is_read_replica()
     }
 
-    /// Returns true while a snapshot for the data directory has further parts.
+    /// Returns true while a snapshot is being saved. Each [`Input::SnapshotWritable`] yields its next part.
     pub const fn is_snapshotting(&self) -> bool {
         self.snapshots.is_saving()
     }
@@ -388,17 +390,17 @@ impl Site {
         self.store.min_snapshot_chunk()
     }
 
-    /// Returns true while a snapshot from another site takes memory beside the content.
+    /// Returns true while a peer's snapshot is arriving. It takes memory in addition to the current data.
     pub fn is_receiving_snapshot(&self) -> bool {
         self.snapshots.is_receiving()
     }
 
-    /// Returns the WAL position up to which the shared log has everything, if the site uses a reachable one.
+    /// Returns the position before which the shared log has every frame of the WAL, or `None` without an open session.
     pub fn shared_log_confirmed_offset(&self) -> Option<WalOffset> {
         self.shared_log.as_ref()?.confirmed_offset()
     }
 
-    /// Returns true if the site writes to a shared log, and has no session with it.
+    /// Returns true if the site uses a shared log, but has no open session with it. Always false for a witness.
     pub fn lacks_shared_log_session(&self) -> bool {
         self.shared_log
             .as_ref()
@@ -411,6 +413,7 @@ impl Site {
         self.shared_log.as_ref().is_some_and(SharedLog::has_gap)
     }
 
+    /// Does the periodic work, every 100 ms.
     fn tick(&mut self, io: &mut Io<'_>) {
         self.assert_wal(io.wal);
         self.store.set_time(io.now.wall.0);
@@ -485,7 +488,8 @@ impl Site {
         }
     }
 
-    /// Does the periodic work that depends on the other members.
+    /// Does the periodic work that depends on the other members: trimming the WAL, garbage collection, expiry, the
+    /// readiness of homes, and dialling.
     fn maintain(&mut self, others: &[NodeName], io: &mut Io<'_>) {
         let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let Self {
@@ -537,6 +541,7 @@ impl Site {
         membership.dial(peers, &election.links, cx);
     }
 
+    /// Advances the elected home, accepts homes that were handed over, and runs the requests that are ready.
     fn serve_requests(&mut self, io: &mut Io<'_>) {
         self.election.poll(
             &mut self.homes,
@@ -548,6 +553,7 @@ impl Site {
             .serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
     }
 
+    /// Serves requests if the site takes part in an elected home, which may have waited for an fsync.
     fn poll(&mut self, io: &mut Io<'_>) {
         if self.election.leadership().is_some() {
             self.serve_requests(io);
@@ -562,7 +568,7 @@ impl Site {
         }
     }
 
-    /// Confirms the moves of homes to this site, as far as it is ready for them.
+    /// Confirms the homes that other sites have handed over to this one, unless it is not ready for them.
     fn accept_handovers(&mut self, now: Now) {
         let is_shared_log_open = self.shared_log_confirmed_offset().is_some();
         let sources = Sources {
@@ -575,6 +581,7 @@ impl Site {
             .accept_handovers(&mut self.store, sources, now);
     }
 
+    /// Ends the loading state if a received snapshot is complete and saved, and the shared log lacks nothing.
     fn open_if_complete(&mut self) {
         if !self
             .shared_log
@@ -610,12 +617,13 @@ impl Site {
         self.store.now()
     }
 
-    /// Tells the site whether its runtime has a connection. On a slow link, a handshake takes seconds.
+    /// Records whether the runtime has a connection to another site, even one in its handshake. While it has, an
+    /// unverified clock waits longer for a peer's reading, because a handshake can take seconds.
     pub const fn set_link_expected(&mut self, is_connected: bool) {
         self.replica.set_link_expected(is_connected);
     }
 
-    /// Takes the states at which the site has begun or ceased to ignore its host's clock.
+    /// Takes the changes of the clock's state since the last call: the site began or ceased to ignore its host clock.
     pub fn take_clock_events(&mut self) -> Vec<ClockState> {
         self.replica.take_clock_events()
     }
@@ -636,7 +644,8 @@ impl Site {
         self.replica.clock().is_wrong(name)
     }
 
-    /// Takes a reading of the host's clocks, and returns it with the site's time in place of the wall clock.
+    /// Checks the host's clocks for a jump, which can change the store's time. Returns `now` with the site's time in
+    /// place of the wall clock.
     #[inline]
     fn read_clock(&mut self, now: Now) -> Now {
         if let Some(due) = self.replica.read_clock(now) {
@@ -663,6 +672,7 @@ impl Site {
         }
     }
 
+    /// Chooses the site's time, reacts to a jump, and tells the store which sites have wrong or uncompared clocks.
     #[cold]
     fn decide_time(&mut self, due: Due) {
         let Self {

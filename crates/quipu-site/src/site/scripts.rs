@@ -19,7 +19,7 @@ pub trait ScriptHost: Sized {
     /// Executes one of the host's own commands. Returns false if there is no such command.
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool;
 
-    /// Checks a command that the script answers itself, such as `TIME`.
+    /// Checks the permissions for a command that the interpreter runs itself, such as `TIME`.
     ///
     /// # Errors
     /// The script's client may not run the command.
@@ -37,7 +37,7 @@ pub trait ScriptHost: Sized {
     /// Returns the functions that measure the script's time and memory.
     fn gauges(&self) -> Gauges;
 
-    /// Runs a script for some milliseconds. Returns true if it has ended, and has written its reply.
+    /// Runs a script for one time slice of a few milliseconds. Returns true if it has ended, and has written its reply.
     fn resume(&mut self, script: &mut Script, out: &mut dyn Output) -> bool {
         script.run(&mut HostCaller(self), out)
     }

@@ -15,7 +15,7 @@ pub struct KeyspaceStats {
     pub tracked_keys: usize,
     /// The hits, misses and removals since the start, or since [`Site::reset_lookups`].
     pub lookups: Lookups,
-    /// The starts of all sites in the cluster's history.
+    /// The number of times that any site has started, in the cluster's whole history.
     pub starts: usize,
 }
 

@@ -52,8 +52,8 @@ impl Site {
         }
     }
 
-    /// Returns the collector of errors for a transaction that begins with this call of `QUIPU.FROM`. Returns
-    /// `None` unless its source is an outbox.
+    /// Returns a collector for the errors of a deduplicated batch: a transaction that begins with this call of
+    /// `QUIPU.FROM`. Returns `None` unless the call names a client's outbox as its source.
     pub fn begin_batch(&self, call: &[&[u8]]) -> Option<BatchErrors> {
         BatchErrors::begin(&self.store, call)
     }

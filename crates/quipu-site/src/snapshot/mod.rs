@@ -14,7 +14,7 @@ use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use rejoin::Rejoin;
 
-/// The snapshots that arrive, and the saved ones, which are named after the WAL position that they cover.
+/// The snapshots that are being received or saved. A saved snapshot is identified by the WAL position that it covers.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
@@ -22,14 +22,16 @@ pub(crate) struct Snapshots {
     incoming: BTreeMap<NodeName, Box<Store>>,
     /// The unfinished snapshot, and the cursor at which its next chunk begins.
     unfinished: Option<(WalOffset, Cursor)>,
-    /// The latest snapshot that was begun, and the latest that was completed or given up.
+    /// The latest snapshot that was begun.
     begun: Option<WalOffset>,
+    /// The latest snapshot that was completed, or has failed.
     ended: Option<WalOffset>,
-    /// The newest complete snapshot, and its size if it was made since the start.
+    /// The newest complete snapshot.
     newest: WalOffset,
+    /// The size of that snapshot in bytes, or 0 if it is from before the start.
     size: u64,
-    /// The first local snapshot after a peer's snapshot replaced the store. The directory is incomplete until it is
-    /// saved.
+    /// The snapshot that must be saved before clients are served, after a peer's snapshot has replaced the store. It is
+    /// [`WalOffset::MAX`] until that snapshot begins.
     awaited: Option<WalOffset>,
     /// True if a snapshot must begin although the WAL is short.
     is_requested: bool,
@@ -47,7 +49,7 @@ impl Snapshots {
         }
     }
 
-    /// Asks for a snapshot, so that a start does not depend on the WAL so far.
+    /// Makes the next snapshot begin as soon as possible, however short the WAL is.
     pub(crate) const fn request(&mut self) {
         self.is_requested = true;
     }
@@ -70,6 +72,7 @@ impl Snapshots {
         }
     }
 
+    /// Emits the next chunk of the unfinished snapshot, of about `size` bytes, and its end after the last chunk.
     pub(crate) fn save_chunk(&mut self, size: usize, peers: &mut Peers, cx: &mut Cx<'_>) {
         let Some((position, from)) = self.unfinished else {
             return;
@@ -100,7 +103,7 @@ impl Snapshots {
         }
     }
 
-    /// Begins to receive a snapshot into the store that its head has made.
+    /// Begins to receive a peer's snapshot. `store` was restored from its head, and the chunks will fill it.
     pub(crate) fn receive_head(&mut self, name: NodeName, store: Store, peers: &Peers) {
         if peers.get(name).is_some() {
             self.incoming.insert(name, Box::new(store));
@@ -143,8 +146,8 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Replaces the store with a snapshot that is consistent from the version `target` on. Returns false if that
-    /// would lose changes.
+    /// Applies the WAL on top of a snapshot, and replaces the store with the result. The data is consistent once it
+    /// reaches the version `target`. Returns false, and keeps the store, if the replacement would lose changes.
     pub(crate) fn install(
         &mut self,
         mut snapshot: Store,
@@ -210,6 +213,8 @@ impl Snapshots {
         self.save_if_due(peers, cx);
     }
 
+    /// Begins to save a snapshot, after merging any data that a rejoin has set aside. If that merge fails, saving
+    /// stops.
     fn begin(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         if !self.rejoin.merge(peers, cx) {
             self.next_begin = MonotonicTime::MAX;

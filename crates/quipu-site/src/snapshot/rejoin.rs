@@ -1,4 +1,5 @@
-//! Sites that each lack frames which the other's WAL no longer has, such as after forgetting each other.
+//! Merging the snapshots of diverged sites. Two sites have diverged if each lacks frames that the other's WAL no longer
+//! has, for example after they have removed each other from the cluster.
 //!
 //! Each site sends the other a snapshot, and each refuses the snapshot that it receives, because it lacks some local
 //! changes. That alone is not a reason to merge: a joining site gets snapshots of different ages, and a third site
@@ -27,7 +28,7 @@ const MERGE_DELAY: u64 = 1000;
 /// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
 const DIVERGENCE_TTL: u64 = 1000;
 
-/// The rejections of snapshots, and the state of a merge.
+/// The snapshots that this site has refused, and the state of a merge.
 #[derive(Default)]
 pub(crate) struct Rejoin {
     links: BTreeMap<NodeName, Negotiation>,
@@ -39,7 +40,7 @@ pub(crate) struct Rejoin {
     is_merging: bool,
 }
 
-/// The rejections of snapshots on the latest link to a site.
+/// The exchange of snapshots on the latest link to one peer.
 #[derive(Default)]
 struct Negotiation {
     /// True if the next snapshot comes because this site was empty, whatever the WAL of the sender has.
@@ -56,7 +57,7 @@ struct Refused {
     target: VersionVector,
     /// The number of its changes that this site lacked at the latest tick.
     missing: u64,
-    /// This site's version at the rejection, or `None` once another snapshot is worth a try.
+    /// This site's version when it refused the snapshot. `None` if a newer snapshot of the peer could be accepted.
     ours: Option<VersionVector>,
 }
 
@@ -93,7 +94,8 @@ impl Rejoin {
         is_partner
     }
 
-    /// Merges any content that was set aside. Returns false if that fails, and nothing may be saved.
+    /// Merges the data that was set aside, if any, into the store. Returns false if that fails. Nothing may be saved
+    /// then.
     pub(super) fn merge(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) -> bool {
         let Some(own) = self.unmerged.take() else {
             return true;
@@ -123,7 +125,7 @@ impl Rejoin {
                 ..Negotiation::default()
             };
         }
-        // The earlier rejections were about other content.
+        // The other peers' snapshots were compared with the old data, so their next ones may be acceptable.
         for refused in self
             .links
             .values_mut()
@@ -163,7 +165,8 @@ impl Rejoin {
         Ok(())
     }
 
-    /// Checks if only a merge can supply what the refused snapshots have. `others` are the other members.
+    /// Forgets the refused snapshots whose changes have arrived, and determines whether the rest needs a merge.
+    /// `others` are the other members. If one of them is absent, the operator is told instead.
     pub(crate) fn tick(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         let since = self.needs_merge.take();
         if self.rejections(peers).next().is_none() {
@@ -209,6 +212,7 @@ impl Rejoin {
         }
     }
 
+    /// Records a peer's state. If the peer asks for another snapshot, this allows one to be sent.
     pub(crate) fn receive(&mut self, name: NodeName, state: Divergence, peers: &mut Peers) {
         let link = self.links.get_mut(&name);
         let Some(link) = link.filter(|link| link.theirs.sent <= state.sent) else {
@@ -223,7 +227,8 @@ impl Rejoin {
         }
     }
 
-    /// Sends a peer this site's state, if a flag is set. `is_receiving` is true while a snapshot arrives.
+    /// Sends a peer this site's [`Divergence`], unless there is nothing to report. `is_receiving` is true while a
+    /// snapshot is arriving.
     pub(crate) fn send(&self, name: NodeName, is_receiving: bool, peers: &Peers, cx: &mut Cx<'_>) {
         let has_refused = self.rejections(peers).any(|(other, _)| other == name);
         let state = Divergence {

@@ -41,7 +41,8 @@ pub(super) struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts one site for each letter: `v` is a voter, `w` a voting witness, `s` and `x` are spare ones.
+    /// Starts one site for each character: `v` is a voter, `w` a voting witness, `s` a spare site and `x` a spare
+    /// witness.
     pub(super) fn new(kinds: &str, seed: u64) -> Self {
         let site = |(kind, name): (char, &str)| Voter {
             name: NodeName::new(name),

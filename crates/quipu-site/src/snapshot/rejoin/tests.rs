@@ -1,3 +1,5 @@
+//! Tests of sites that diverge during a partition, and merge their snapshots or avoid the merge.
+
 use quipu_store::Reply;
 
 use super::*;
@@ -5,6 +7,7 @@ use crate::testing::{Host, store};
 use crate::{Effect, Input, MemoryWal, Settings, Wal};
 
 const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
+/// A partition: only the sites whose indexes have the same parity are linked.
 const HALVES: fn(usize, usize) -> bool = |one, other| one % 2 == other % 2;
 
 /// Sites whose WALs keep only what their members need.
