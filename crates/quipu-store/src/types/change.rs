@@ -18,7 +18,10 @@ use crate::types::string::Digit;
 use crate::types::string::edit::Edit;
 use crate::types::string::expiry::{FieldChange, UntimedExpiry};
 
-/// One change of one key. Its author numbers it. It removes only what its author had seen.
+/// One replicated change, usually of one key. It removes only content that its author had seen.
+///
+/// The position of a variant is part of the encoding, so new variants go to the end. A `seen` field lists the
+/// increments of other incarnations that the change removes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Change<'a> {
     /// Increments a counter. `total` is the new sum of the author's increments, and `by` is the difference
@@ -29,14 +32,15 @@ pub(crate) enum Change<'a> {
         total: Number,
         by: Number,
     },
-    /// The author drops its part of an HLL, which others have removed.
+    /// Drops the author's share of an HLL, after other sites have removed it.
     DropOwn { key: &'a Bytes },
     /// Writes a value in place of everything that the author had seen under the key or field. Unless
     /// `keeps_expiry` is set, the key then has no expiry.
     Write {
         #[serde(borrow)]
         at: Target<'a>,
-        /// The author's wall clock in milliseconds. The high bits can have an epoch, and [`RANKED`](super::expiries::RANKED).
+        /// The author's wall clock in milliseconds. The high bits can hold the epoch of the home that decided the
+        /// write, and the flag [`RANKED`](super::expiries::RANKED).
         time: u64,
         value: &'a Bytes,
         keeps_expiry: bool,
@@ -60,14 +64,16 @@ pub(crate) enum Change<'a> {
         #[serde(borrow, deserialize_with = "super::small_vec")]
         members: Few<&'a Bytes>,
     },
-    /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never.
+    /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never. Format 5 adds
+    /// [`Change::Expiry`], which hides only the values that were written before the expiry.
     Expire { key: &'a Bytes, expiry: u64 },
-    /// Adds registers to the author's part of an HLL.
+    /// Adds registers to the author's share of an HLL.
     Hll {
         key: &'a Bytes,
         registers: &'a Bytes,
     },
-    /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
+    /// Replaces the increments of the earlier incarnations of the author's site by their sum, `total`. `last` is
+    /// the latest of these increments, and its author had seen all the others.
     Fold {
         #[serde(borrow)]
         at: Target<'a>,
@@ -75,14 +81,14 @@ pub(crate) enum Change<'a> {
         total: Number,
         seen: SeenSums<'a>,
     },
-    /// Changes the part of one type. Format 5 adds this kind, and types after HLLs need no other.
+    /// Changes the part of one type. All types that were added since format 5 use this variant.
     Part {
         key: &'a Bytes,
         #[serde(borrow)]
         change: AnyChange<'a>,
     },
     /// Writes a value that is `base` with `bytes` written at the offset `from`. It replaces
-    /// everything that the author had seen under the key, except the expiry. Format 5.
+    /// everything that the author had seen under the key, except the expiry. Since format 5.
     Patch {
         key: &'a Bytes,
         base: Base,
@@ -93,7 +99,7 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         seen: SeenSums<'a>,
     },
-    /// Writes out the value that an earlier patch has made, for sites that could not apply it. Format 5.
+    /// Carries the full result of the earlier patch `of`, for sites that could not apply it. Since format 5.
     Value {
         key: &'a Bytes,
         of: (ReplicaId, u64),
@@ -108,9 +114,11 @@ pub(crate) enum Change<'a> {
         until: u64,
         keeps: Vec<u64>,
     },
-    /// Removes the values that the author had seen and that were written from `from` on and before `until`,
-    /// and the expiries that it had seen, except those at the times in `keeps`. An incarnation's values after
-    /// its number in `marks` stay. `increments` are the removed increments of other incarnations.
+    /// Removes the values that the author had seen and that were written at a time in `from..until`. Also removes
+    /// the expiries that it had seen, except those at the times in `keeps`.
+    ///
+    /// `marks` lists a change number for some incarnations, and their later values stay. `increments` are the
+    /// removed increments of other incarnations.
     Free {
         key: &'a Bytes,
         from: u64,
@@ -124,9 +132,9 @@ pub(crate) enum Change<'a> {
     Flush,
     /// Sets the home of the keys with a prefix. Since format 5.
     Home { prefix: &'a Bytes, home: Home },
-    /// The result of a request that another incarnation has sent to the author, which is a home. An empty
-    /// reply means that the request never runs. The incarnation has the results of all its requests before
-    /// the number `before`. Since format 5.
+    /// The reply to the request `number` that `incarnation` forwarded to the author, a home. An empty reply means
+    /// that the request never runs. `incarnation` already has the results of all its requests with a number below
+    /// `before`. Since format 5.
     Result {
         incarnation: ReplicaId,
         number: u64,
@@ -196,8 +204,9 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         edit: Edit<&'a Bytes>,
     },
-    /// Follows the decrements of a sale with an id. They return to `share` if another site has made the same sale.
-    /// `sale` has their total, and the author's unchanged sum in that share. Since format 7.
+    /// Records the id of a sale from a stock, after the sale's decrements. If another site has made the same sale,
+    /// the units are refunded to the field `share`. `sale.by` is the negated number of units, and `sale.total` is
+    /// the author's sum in that field, which does not change. Since format 7.
     Sale {
         key: &'a Bytes,
         share: &'a Bytes,
@@ -213,13 +222,13 @@ pub(crate) enum Change<'a> {
 pub struct Home {
     /// The number of moves of homes, including this move. Of two concurrent moves, the higher epoch wins.
     pub epoch: u64,
-    /// The name of the site, or an empty one if every site decides by itself.
+    /// The name of the home site. Empty if there is no home, and each site runs these commands locally.
     pub site: String,
     /// The previous home, if it has agreed to the move. A new home then confirms it with a move to itself.
     pub(crate) from: String,
-    /// The previous home's clock.
+    /// The previous home's clock at the move, in milliseconds since 1970.
     pub(crate) time: u64,
-    /// The time by which its clock was behind that of its host.
+    /// The time by which the clock of the author's store was behind its wall clock, in milliseconds.
     pub(crate) lag: u64,
 }
 
@@ -245,8 +254,9 @@ pub(crate) enum Base {
 }
 
 impl Base {
-    /// Returns the change that wrote the value. An unknown incarnation means corrupt bytes. The
-    /// patch's own dot is then returned, which names a value that no site has.
+    /// Returns the change that wrote the base, or `None` for an empty string. `author` is the patch's own dot.
+    ///
+    /// Only a corrupt frame names an unknown incarnation. The result is then `author`, so the base is not found.
     pub(crate) fn dot(self, author: Dot, history: &History) -> Option<Dot> {
         let (incarnation, number) = match self {
             Self::Empty => return None,
@@ -273,16 +283,19 @@ pub(crate) struct SeenSum<L = Incarnation> {
     pub(crate) total: Number,
 }
 
-/// The increments of other incarnations that a change removes, with their fields if a whole hash goes.
+/// The sums of other incarnations' increments that a change removes. Each has its field if the change removes a
+/// whole hash.
 pub(crate) type SeenSums<'a> = Vec<(Option<&'a Bytes>, SeenSum<ReplicaId>)>;
 
 /// A removed sum and its field, with the index of its incarnation in this store.
 pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
 
-/// The string or a field, the last increment of another incarnation's sum, and the sum.
+/// A sum of another incarnation that a [`Change::Free`] removes: its field (`None` for the key's own counter), the
+/// id of its last increment, and its total.
 pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
 
-/// Returns the removed increments of known incarnations in the order of fields. The string's come first.
+/// Translates the incarnations in `seen` to this store's indexes, and drops the sums of unknown ones. The result
+/// is sorted by field, so the sums without a field come first.
 pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, history: &History) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
         let incarnation = history.find(sum.incarnation)?;
@@ -363,7 +376,7 @@ impl Change<'_> {
         }
     }
 
-    /// Returns the hash field whose value changes.
+    /// Returns the hash field that an `Increment`, `Write`, `Clear` or `Fold` targets, and otherwise `None`.
     pub(crate) fn field(&self) -> Option<&[u8]> {
         match self {
             Self::Increment { at, .. }
@@ -374,7 +387,7 @@ impl Change<'_> {
         }
     }
 
-    /// Returns the field, also of a change that concerns its expiries.
+    /// Like [`Self::field`], but also returns the field of an `UntimedExpiry` or a `Field` change.
     pub(crate) fn named_field(&self) -> Option<&[u8]> {
         match self {
             Self::UntimedExpiry { field, .. } | Self::Field { field, .. } => Some(field),
@@ -398,7 +411,8 @@ impl Change<'_> {
         .unwrap_or_default()
     }
 
-    /// Returns the type that the change is for, if it leaves all other content of the key as it is.
+    /// Returns the type of the only part that the change touches, if that is a hash, a set, a sorted set or a list.
+    /// Returns `None` for all other changes, and for those that concern the expiries of a field.
     pub(crate) fn part(&self) -> Option<Kind> {
         match self {
             Self::Add { .. } | Self::Remove { .. } => Some(Kind::Set),
@@ -464,12 +478,13 @@ impl Change<'_> {
         }
     }
 
-    /// Returns true if the change removes everything that the author had seen under its key.
+    /// Returns true if the change removes or overwrites all values that the author had seen under its key.
     pub(crate) const fn removes_key(&self) -> bool {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
     }
 
-    /// Returns the key that changes: empty for a flush, and the reserved key for metadata.
+    /// Returns the key that changes. That is empty for a flush, and the reserved key for metadata, events and
+    /// watched keys.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         match self {
@@ -506,7 +521,7 @@ impl Change<'_> {
     }
 }
 
-/// Returns the sums of the scalar itself. They come before those of its fields.
+/// Returns the sums without a field, which belong to the changed scalar itself. `sums` must be sorted by field.
 pub(crate) fn own_sums(sums: &[FieldSum<'_>]) -> SmallVec<[SeenSum; 1]> {
     sums.iter()
         .take_while(|(field, _)| field.is_none())

@@ -1,19 +1,21 @@
 //! The expiries of a key. A field of a hash follows the same rules.
 //!
 //! An expiry hides the values that were written before it. It does not hide later ones, so a key
-//! can have values of both kinds. Four rules decide whether an expiry counts:
+//! can have hidden and visible values at once. Four rules decide whether an expiry is *effective*:
 //!
-//! - Of concurrent expiries the latest counts: an expiry does not hide values whose TTL another one
-//!   had extended in time. `SET` and `PERSIST` give a key the expiry [`NEVER`].
-//! - The TTL of the `SET` that wins is an exception. A *ranked* expiry has the time of the write
-//!   for which it was set, and overrules the longer ones that were set for earlier values.
+//! - Of concurrent expiries the latest wins: an expiry has no effect if another one extended the TTL
+//!   before it passed. `SET` and `PERSIST` give a key the expiry [`NEVER`].
+//! - The winner of concurrent `SET`s keeps its own TTL, even a shorter one. Such a *ranked* expiry stores the
+//!   time of its write, and *overrules* the longer expiries that were set for earlier values.
 //! - A *mark* is an expiry that had already passed when it was set. It records that a site writes
 //!   to an expired key, and since when. Otherwise rounded times could make the new value seem old.
 //! - A *retained* expiry repeats the one that the author of a write saw, so that a concurrent
 //!   removal cannot leave the written value without it. It never extends a TTL that a client set.
 //!
-//! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the
-//! same time. The latest expiry then hides everything, as in the releases that write this format.
+//! Changes of format 4 have no times. Their values count as older than any expiry, and their expiries all start at
+//! time 0. The latest expiry then hides everything, as in the releases that write this format.
+//!
+//! A [held](HELD) expiry comes from a Redis that this site replicates. That Redis decides when the key expires.
 
 use std::ops::Range;
 
@@ -38,10 +40,11 @@ pub(crate) struct Expiry {
     /// The time since which this expiry, or one that it replaced, has kept the key alive. It includes
     /// the bits [`RETAINED`] and [`RANKED`], as in snapshots. [`Expiry::start`] returns the time alone.
     pub(crate) since: u64,
+    /// The time from which the earlier values are hidden, or [`NEVER`].
     pub(crate) until: u64,
 }
 
-/// An expiry or a mark as its author writes it.
+/// An expiry or a mark in a change. The times are those of [`Expiry`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NewExpiry {
     pub(crate) since: u64,
@@ -62,7 +65,7 @@ pub(crate) struct WriteTimes<'a> {
 }
 
 impl WriteTimes<'_> {
-    /// Returns the time of a change, rounded down. Changes after a mark were made after its time.
+    /// Returns the time of a change, rounded down. It is at least the time of its incarnation's preceding marks.
     pub(crate) fn at(&self, dot: Dot) -> u64 {
         let before = &self.marks[..self.marks.partition_point(|(mark, _)| *mark < dot)];
         let mark = before
@@ -89,6 +92,7 @@ impl Expiry {
         }
     }
 
+    /// Creates a retained expiry.
     pub(crate) const fn retained(dot: Dot, since: u64, until: u64) -> Self {
         Self {
             dot,
@@ -97,6 +101,7 @@ impl Expiry {
         }
     }
 
+    /// Returns [`Self::since`] without its flags and its epoch.
     pub(crate) const fn start(&self) -> u64 {
         clock(self.since)
     }
@@ -113,7 +118,7 @@ impl Expiry {
         self.since & RANKED != 0
     }
 
-    /// Returns the start with the epoch. It orders expiries as their values are ordered.
+    /// Returns [`Self::since`] with its epoch but without flags. It orders expiries like the writes they belong to.
     const fn rank(&self) -> u64 {
         self.since & !(RETAINED | RANKED)
     }
@@ -125,7 +130,8 @@ impl Expiry {
         self.is_ranked() && is_longer && !other.is_retained() && other.rank() < self.rank()
     }
 
-    /// Returns true if this expiry was set before `other` had passed, and ends later.
+    /// Returns true if this expiry was set before `other` had passed, and ends later. A retained expiry extends
+    /// only another retained one.
     const fn extends(&self, other: &Self) -> bool {
         self.start() < other.until
             && other.until < self.until
@@ -157,7 +163,7 @@ impl Expiries {
         }
     }
 
-    /// Returns the expiry, if there is exactly one.
+    /// Returns the expiry, if there is exactly one. Unlike [`Self::only`], it can be a mark.
     #[inline]
     pub(crate) fn only_mut(&mut self) -> Option<&mut Expiry> {
         if let [one] = &mut self.0[..] {
@@ -195,7 +201,7 @@ impl Expiries {
             .unwrap_or(0)
     }
 
-    /// Returns the latest finite expiry that is not held, even if it does not count, or 0.
+    /// Returns the latest end of an expiry or a mark, effective or not, or 0. Ignores [`NEVER`] and held expiries.
     #[inline]
     pub(crate) fn latest_end(&self) -> u64 {
         self.0
@@ -206,7 +212,8 @@ impl Expiries {
             .unwrap_or(0)
     }
 
-    /// Returns the effective expiries: those that no other expiry extended before they passed.
+    /// Returns the ends of the effective expiries: the finite ones that are neither overruled, nor extended
+    /// before they passed.
     fn effective(&self) -> impl Iterator<Item = u64> {
         let is_extended = |one: &Expiry| {
             self.0
@@ -215,15 +222,16 @@ impl Expiries {
         };
 
         // A mark only repeats an expiry, which another site may have replaced.
-        let set = self
+        let finite = self
             .in_force()
             .filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
-        set.filter(move |expiry| !is_extended(expiry))
+        finite
+            .filter(move |expiry| !is_extended(expiry))
             .map(|expiry| expiry.until)
     }
 
-    /// Returns all expiries except the overruled ones. No change keeps those, because they would
-    /// outlive the winning value's expiry.
+    /// Returns all expiries and marks except the overruled ones. Changes never keep an overruled expiry, because
+    /// it would outlive the winning value's expiry.
     pub(crate) fn in_force(&self) -> impl Iterator<Item = &Expiry> {
         self.0.iter().filter(|expiry| !self.is_overruled(expiry))
     }
@@ -238,23 +246,23 @@ impl Expiries {
         ahead.map(|expiry| expiry.start().max(passed)).min()
     }
 
-    /// Returns the passed expiries that can still hide something. `passed` is the last one.
+    /// Returns the ends of the passed expiries that a change must keep, because they can still hide values.
     ///
-    /// These are:
-    /// - the first, because other sites may know only that one;
+    /// The result is sorted. It contains `passed`, the last effective expiry that has passed (0 for none), and:
+    /// - the first expiry, because other sites may know only that one;
     /// - the last of each incarnation, because its author may have replaced any other by now;
     /// - the first after each value, because another site may have extended all later ones.
     ///
-    /// `has` returns true if a value was written in a range of times. It is only called for
+    /// `has_value_in` returns true if a value was written in a range of times. It is only called for
     /// expiries that would not stay otherwise.
-    pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
+    pub(crate) fn kept(&self, passed: u64, has_value_in: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
         if passed == 0 && self.0.iter().all(|expiry| expiry.until > 0) {
             return Vec::new();
         }
 
-        let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
+        let has_passed = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
         let is_last = |one: &&Expiry| {
-            let mut others = self.0.iter().filter(is_set);
+            let mut others = self.0.iter().filter(has_passed);
             !others.any(|other| {
                 other.dot.incarnation() == one.dot.incarnation() && other.until > one.until
             })
@@ -269,7 +277,7 @@ impl Expiries {
         let last = self
             .0
             .iter()
-            .filter(is_set)
+            .filter(has_passed)
             .filter(is_last)
             .map(|expiry| expiry.until);
         let mut kept: Vec<_> = first
@@ -278,19 +286,19 @@ impl Expiries {
             .chain((passed > 0).then_some(passed))
             .collect();
 
-        let mut before = 0;
-        let mut set: Vec<_> = self
+        let mut previous = 0;
+        let mut ends: Vec<_> = self
             .0
             .iter()
-            .filter(is_set)
+            .filter(has_passed)
             .map(|expiry| expiry.until)
             .collect();
-        set.sort_unstable();
-        for until in set {
-            if !kept.contains(&until) && has(before..until) {
+        ends.sort_unstable();
+        for until in ends {
+            if !kept.contains(&until) && has_value_in(previous..until) {
                 kept.push(until);
             }
-            before = until;
+            previous = until;
         }
 
         kept.sort_unstable();
@@ -302,7 +310,7 @@ impl Expiries {
         self.0.iter().filter(|expiry| expiry.is_mark())
     }
 
-    /// Returns the times of the values under the key.
+    /// Returns a lookup table for the times at which the key's values were written.
     pub(crate) fn write_times<'a>(&self, history: &'a History) -> WriteTimes<'a> {
         let mut marks = SmallVec::<[(Dot, u64); 2]>::new();
         for mark in self.marks() {
@@ -349,14 +357,15 @@ impl Expiries {
         self.marks().map(|mark| mark.since).min().unwrap_or(0)
     }
 
-    /// Returns the marks that were set after `until`.
+    /// Returns the dots of the marks that were set at the time `until` or later.
     pub(crate) fn marks_after(&self, until: u64) -> impl Iterator<Item = Dot> {
         self.marks()
             .filter(move |mark| mark.since >= until)
             .map(|mark| mark.dot)
     }
 
-    /// Removes the expiries that the author had seen, except those in `keeps`, and marks set after these.
+    /// Removes the expiries and marks that the author had seen. Those that end at a time in `keeps` stay, and so
+    /// do the marks that were set at the earliest of these times or later.
     pub(crate) fn clear(&mut self, author: &Author<'_>, keeps: &[u64]) {
         if self.0.is_empty() {
             return;
@@ -366,7 +375,7 @@ impl Expiries {
         self.0.retain(|expiry| {
             let is_kept =
                 keeps.contains(&expiry.until) || expiry.is_mark() && expiry.since >= first;
-            // A change can be applied for the second time.
+            // During a replay, the expiry that this very change adds can already be there.
             expiry.dot != author.dot && (is_kept || !author.has_seen(expiry.dot))
         });
         self.0.shrink_to_fit();
@@ -399,10 +408,11 @@ impl Expiries {
     }
 }
 
-/// Building the changes of an author. `passed` is the last expiry that has passed, and `kept` are
-/// [those](Self::kept) that can still hide something.
+/// Building this site's changes. `passed` is the last effective expiry that has passed, or 0, and `kept` is the
+/// result of [`Self::kept`].
 impl Expiries {
-    /// Returns the change that sets an expiry. It is ranked if it has the `rank` of a write.
+    /// Returns the change that sets the expiry `until`, or `passed + 1` if that is later. It is ranked if `rank`,
+    /// the time and epoch of the write that it belongs to, lies before its end.
     pub(crate) fn new_expiry(
         &self,
         now: u64,
@@ -427,7 +437,8 @@ impl Expiries {
         }
     }
 
-    /// Returns the rank of the write for which the current expiry was set, if there is one.
+    /// Returns the rank of the write for which the current expiry was set, if there is one. A new expiry for the
+    /// same value takes it over. `has_write` returns true if the key has a written value.
     pub(crate) fn rank_to_inherit(&self, passed: u64, has_write: impl Fn() -> bool) -> Option<u64> {
         let ahead = self
             .in_force()
@@ -437,7 +448,8 @@ impl Expiries {
         of_writes.map(Expiry::rank).max()
     }
 
-    /// Returns the mark that must precede a write of the incarnation `me`, if it needs one.
+    /// Returns the mark that the incarnation `me` must set before it writes to an expired key. Returns `None` if
+    /// no expiry has passed, or if `me` has set a mark since. `is_visible` returns true if readers see a value.
     #[inline]
     pub(crate) fn new_mark(
         &self,
@@ -447,8 +459,8 @@ impl Expiries {
         is_visible: impl Fn() -> bool,
         kept: impl FnOnce() -> Vec<u64>,
     ) -> Option<NewExpiry> {
-        // An expiry that does not count now will count if the longer one is removed. The rounded time of the
-        // write must not lie before it then.
+        // An extended expiry becomes effective if the longer one is removed. If it passed in the current interval,
+        // the write's rounded time would lie before it, so it needs a mark too.
         let recent = self
             .0
             .iter()
@@ -476,15 +488,17 @@ impl Expiries {
         })
     }
 
-    /// Returns the start and the end of the expiry that a frame with a write must repeat. Returns `None` if there
-    /// is none, or if one of the frame's changes, which are `open`, has set it.
+    /// Returns the start and the end of the expiry that a frame with a write must repeat. `open` is the range of
+    /// that frame's changes.
+    ///
+    /// Returns `None` if no expiry follows `hidden_until`, if it is held, or if the frame itself has set it.
     pub(crate) fn to_retain(&self, hidden_until: u64, open: &Range<Dot>) -> Option<(u64, u64)> {
         let until = self.next(hidden_until);
         let is_in_frame = self
             .0
             .iter()
             .any(|expiry| expiry.until == until && open.contains(&expiry.dot));
-        // A held expiry belongs to a followed Redis, which alone decides when the key ends.
+        // Only the Redis that this site replicates decides when a key with a held expiry ends.
         if until == NEVER || real_expiry(until) != until || is_in_frame {
             return None;
         }
@@ -506,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expiry_counts_unless_another_one_had_extended_the_ttl_before() {
+    fn an_expiry_is_effective_unless_another_extended_the_ttl_in_time() {
         for (all, next, last) in [
             (&[][..], NEVER, 0),
             (&[(0, 100)], 100, 100),

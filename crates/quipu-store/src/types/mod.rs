@@ -3,11 +3,27 @@
 //! A type's state is the content of one key, and lies in a layer below the keyspace. Its writes and commands
 //! use the store, and lie in layers above it.
 //!
-//! - `string/`, `counter/`: scalars, which every key can have without further memory.
+//! # Terms
+//!
+//! - A *scalar* ([`Scalar`]) is a string or a counter: the value of a key or a hash field, or a member's score.
+//! - A *part* ([`Part`]) is a key's content of one other type. Concurrent writes can give a key several parts.
+//! - A *block* ([`crate::collections::Block`]) holds a small hash, set or sorted set in one allocation, like a
+//!   listpack in Redis. A large one is a *table*.
+//! - The author of a change *had seen* its own earlier changes, and those that it had applied by then. A removal
+//!   affects only these (observed-remove semantics).
+//! - *Hidden* content was written before an expiry that has passed. It is not freed at once, because another site
+//!   may have extended the TTL in time.
+//! - A *mark* records that a site writes to an expired key. [`expiries`] has the rules.
+//! - A *format* is a [version of the encoding](crate::FORMAT) of frames and snapshots.
+//!
+//! # Files
+//!
+//! - `string/`, `counter/`: scalars. Every key holds one inline.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.
-//! - `expiries.rs`: the expiries of a key or a field, and which count.
+//! - `expiries.rs`: the expiries of a key or a field, and the rules that decide which of them take effect.
+//! - `raft_group.rs`: the replicated state of an elected home.
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 
@@ -127,7 +143,8 @@ fn is_behind(dot: Dot, sides: &Sides) -> bool {
     sides.ours.of(dot.incarnation()) < sides.theirs.of(dot.incarnation())
 }
 
-/// Returns true if two runs of changes, each given by its first number and its last change, overlap.
+/// Returns true if two ranges of changes belong to one incarnation and overlap. Each range is given by the number
+/// of its first change and the dot of its last.
 fn overlap((first, last): (u64, Dot), (other_first, other_last): (u64, Dot)) -> bool {
     last.incarnation() == other_last.incarnation()
         && other_first <= last.number()
@@ -137,7 +154,7 @@ fn overlap((first, last): (u64, Dot), (other_first, other_last): (u64, Dot)) -> 
 /// A list that most often has one item, and then needs no allocation. It is encoded like a `Vec`.
 pub(crate) type Few<T> = SmallVec<[T; 1]>;
 
-/// Returns names or values as changes hold them.
+/// Converts names or values to the type that [`Change`] holds.
 #[inline]
 fn as_bytes<'a>(texts: &[&'a [u8]]) -> Few<&'a Bytes> {
     match texts {
@@ -195,8 +212,11 @@ pub(crate) trait Part: Container {
     where
         Self: Sized;
 
-    /// Applies a change while the content for which `is_old` is true is kept apart in `older`. Entries that
-    /// do not change should keep their cells. The default takes time in proportion to all content.
+    /// Applies a change to a part whose hidden content has been split off into `older`. Content for which `is_old`
+    /// is true must end up in `older`, and the rest in `self`.
+    ///
+    /// Entries that do not change should keep their cells. The default joins both halves and splits them again, in
+    /// linear time.
     fn apply_beside(
         &mut self,
         (older, is_old): Older<'_, Self>,
@@ -218,11 +238,11 @@ pub(crate) trait Part: Container {
         true
     }
 
-    /// Removes what the author had seen. `seen` has the sums of other incarnations that it had
-    /// seen, by field.
+    /// Removes the content that the author had seen. `seen` lists the sums of other incarnations' increments that
+    /// it had seen, sorted by field.
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]);
 
-    /// Returns true if something can be left when an author who had seen everything clears the part.
+    /// Returns true if metadata can remain after [`Self::clear`], even if its author had seen all content.
     fn leaves_traces(&self) -> bool {
         false
     }
@@ -253,7 +273,7 @@ pub(crate) trait Part: Container {
     fn dump(&self, history: &History) -> String;
 }
 
-/// The content that an expiry hides and that is kept apart, and the test for its changes.
+/// The hidden content that was split off, and a predicate that is true for the changes that belong to it.
 pub(crate) type Older<'a, T> = (&'a mut T, &'a dyn Fn(Dot) -> bool);
 
 /// Collects items in ascending order, for a [dump](Part::dump).
@@ -264,6 +284,6 @@ fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     items
 }
 
-/// The changes of a type whose changes all have a [kind](crate::types::change::Change) of their own.
+/// The uninhabited [`Part::Change`] of hashes, sets and HLLs. Their changes are variants of [`Change`] itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum NoChange {}

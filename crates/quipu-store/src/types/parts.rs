@@ -1,4 +1,6 @@
-//! The parts of a key: at most one for each type in the [list](super).
+//! The parts of a key: at most one for each data type in the list `with_types!` of the [parent module](super).
+//!
+//! A key has several parts if sites concurrently wrote different types to it. Readers see the first with a value.
 
 use smallvec::SmallVec;
 
@@ -6,7 +8,7 @@ use super::{AnyPart, Kind, Part};
 use crate::causal::Dot;
 use crate::collections::LazyFree;
 
-/// A type in the list.
+/// A data type in `with_types!`, with its conversions from and to [`AnyPart`].
 pub(crate) trait Typed: Part + Sized + 'static {
     const KIND: Kind;
 
@@ -24,7 +26,7 @@ impl<T: Typed> From<T> for Parts {
     }
 }
 
-/// The parts of a key in the order of their types. One part needs no memory besides its own.
+/// The parts of a key, sorted by [`Kind`]. The usual single part is stored inline.
 #[derive(Clone, Default)]
 pub(crate) struct Parts(SmallVec<[AnyPart; 1]>);
 
@@ -67,7 +69,8 @@ impl Parts {
         T::of_mut(&mut self.0[at]).expect("the part was found by its type")
     }
 
-    /// Moves the large parts that leave no traces to `lazy_free`.
+    /// Moves the large parts to `lazy_free`, except those whose metadata can [outlive](Part::leaves_traces) a
+    /// removal.
     pub(crate) fn remove_large(&mut self, lazy_free: &mut LazyFree) {
         for part in std::mem::take(&mut self.0) {
             if part.is_large() && !part.leaves_traces() {
@@ -216,7 +219,8 @@ macro_rules! types {
         }
 
         impl Parts {
-            /// Applies a change to the part of its type. Old content is kept apart in other parts.
+            /// Applies a change to the part of its type, which is created if it is missing. `older` holds the
+            /// hidden content, if any was split off.
             pub(crate) fn apply(&mut self, older: Option<Older<'_, Self>>, change: &AnyChange<'_>, cx: &ApplyContext<'_>) {
                 match change {
                     $($(#[$only])* AnyChange::$kind(change) => {
@@ -229,7 +233,7 @@ macro_rules! types {
                 }
             }
 
-            /// Returns the parts that follow from the changes of this store and of another one.
+            /// Merges these parts with those that another store has under the same key.
             pub(crate) fn merged(mut self, mut other: Self, sides: &Sides, (history, seed): (&History, u64)) -> Self {
                 $($(#[$only])* if self.get::<$content>().or(other.get()).is_some() {
                     self.get_mut::<$content>(seed).merge(other.get_mut(seed), sides, history, seed);
@@ -238,6 +242,7 @@ macro_rules! types {
                 self
             }
 
+            /// Adds the entries of a snapshot. `name` translates their dots to the incarnation indexes of this store.
             pub(crate) fn restore(&mut self, snapshot: AnySnapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
                 match snapshot {
                     $($(#[$only])* AnySnapshot::$kind(snapshot) => {

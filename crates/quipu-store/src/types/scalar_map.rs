@@ -12,7 +12,7 @@ use super::string::expiry::update_annotations;
 use crate::causal::{Dot, History, Sides};
 use crate::collections::{Block, Container, Either, Table};
 
-/// Scalars by name. A small map is one block, and becomes a table `T` when it grows.
+/// Scalars by name. A small map is one [`Block`], and becomes a table `T` when it outgrows that.
 #[derive(Clone)]
 pub(crate) enum ScalarMap<T> {
     Small(Block<Scalar>),
@@ -48,12 +48,13 @@ pub(crate) trait ScalarTable {
     /// Returns the approximate size of a cell in a snapshot, in bytes.
     fn size_at(&self, cell: u32) -> usize;
 
-    /// Changes the scalar with a name, which can be new.
+    /// Calls `change` on the scalar with a name. A missing one starts empty, and an empty result is removed.
     fn change(&mut self, name: &[u8], change: impl FnOnce(&mut Scalar));
 
     /// Changes the scalar at a cell, and removes it if it becomes empty.
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar));
 
+    /// Calls `change` on every scalar, and removes those that become empty.
     fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
         for cell in 0..u32::try_from(self.table().end()).unwrap_or(u32::MAX) {
             let Some((name, _)) = self.table().at(cell) else {
@@ -99,6 +100,7 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
+    /// Returns true if some scalar may have increments. In a block, a folded sum or a field's expiry also counts.
     pub(crate) fn has_increments(&self) -> bool {
         match self {
             Self::Small(block) => block.entries().any(|entry| entry.encoding > 1),
@@ -118,12 +120,13 @@ impl<T: ScalarTable> ScalarMap<T> {
         }
     }
 
-    /// Changes the scalar with a name, which can be new. A new table depends on `seed`.
+    /// Calls `change` on the scalar with a name. A missing one starts empty. If the result does not fit into the
+    /// block, the map becomes a table with the hash seed `seed`.
     pub(crate) fn change(&mut self, name: &[u8], seed: u64, change: impl FnOnce(&mut Scalar)) {
         match self {
             Self::Small(block) => {
                 if let Err(scalar) = block.change(name, change) {
-                    self.large_mut(seed).change(name, |known| *known = scalar);
+                    self.large_mut(seed).change(name, |slot| *slot = scalar);
                 }
             }
             Self::Large(large) => large.change(name, change),
@@ -142,7 +145,7 @@ impl<T: ScalarTable> ScalarMap<T> {
         if let Self::Small(block) = self {
             let mut large = T::new(seed);
             for (name, scalar) in block.iter() {
-                large.change(name, |known| *known = scalar);
+                large.change(name, |slot| *slot = scalar);
             }
             *self = Self::Large(Box::new(large));
         }
@@ -201,7 +204,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         let mut older = Self::default();
         self.change_all(|name, scalar| {
             if scalar.has(is_old) {
-                older.change(name, seed, |known| *known = scalar.split_off(is_old));
+                older.change(name, seed, |slot| *slot = scalar.split_off(is_old));
             }
         });
         older
@@ -210,7 +213,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     fn join(&mut self, other: Self) {
         let large = self.large_mut(0);
         for (name, scalar) in other.iter() {
-            large.change(name, |known| known.join(scalar.into_owned()));
+            large.change(name, |slot| slot.join(scalar.into_owned()));
         }
     }
 
@@ -228,7 +231,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
             let mut scalar = ours.merged(theirs, sides);
             update_annotations(&mut scalar, history);
             if !scalar.is_empty() {
-                large.change(name, |known| *known = scalar);
+                large.change(name, |slot| *slot = scalar);
             }
         }
         self.compact();
@@ -276,7 +279,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         let large = self.large_mut(0);
         for (key, mut scalar) in snapshot {
             scalar.to_mut().rename(name);
-            large.change(key, |known| *known = scalar.into_owned());
+            large.change(key, |slot| *slot = scalar.into_owned());
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A small type that uses everything a new one needs. No other file knows it, except the list of types.
+//! Tests with [`Notes`], a minimal data type. They show that a new type needs only its own file and an entry in
+//! `with_types!`. The submodules test the real types.
 
 mod encodings;
 mod fields;
@@ -18,7 +19,7 @@ use crate::store::Portable;
 use crate::testing::{id, pass, say, store};
 use crate::{Receipt, Reply, Store};
 
-/// Texts that stay until a removal has seen them.
+/// An observed-remove bag of byte strings.
 #[derive(Clone)]
 pub(crate) struct Notes(Slab<Option<(Dot, Vec<u8>)>>);
 
@@ -47,7 +48,7 @@ impl Portable for Notes {
     }
 }
 
-/// The command of the type.
+/// Adds a note, as a command of the type would.
 fn write(store: &mut Store, key: &[u8], note: &[u8]) {
     let change = AnyChange::Notes(NoteChange::Write(Bytes::new(note)));
     store.change(&Change::Part {
@@ -56,6 +57,7 @@ fn write(store: &mut Store, key: &[u8], note: &[u8]) {
     });
 }
 
+/// Delivers the new frames of each store to the other one.
 fn exchange([one, other]: &mut [Store; 2]) {
     let frames: Vec<_> = one.take_frames().collect();
     assert!(
@@ -108,7 +110,7 @@ fn a_new_type_is_replicated_and_removed() {
 }
 
 #[test]
-fn commands_for_all_types_know_a_new_one() {
+fn generic_commands_work_on_a_new_type() {
     let mut store = store("paris", 1);
     write(&mut store, b"k", b"one");
     write(&mut store, b"k", b"two");

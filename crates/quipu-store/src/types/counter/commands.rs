@@ -47,8 +47,11 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
     reply(out, sum)
 }
 
-/// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits.
-/// An increment that returns to the range is then accepted.
+/// Returns the value of a counter after an integer increment, without changing it. Fails with `error` if the value
+/// is not an integer, and also fails if the result does not fit into an `i64`.
+///
+/// The increments of several sites can add up to more than 64 bits. An increment that brings such a value back into
+/// range is accepted.
 pub(crate) fn integer_sum(
     visible: Option<&Visible<'_>>,
     by: i64,
@@ -104,7 +107,8 @@ pub(crate) fn parse_decimal(text: &[u8], infinite: ErrorReply) -> Result<Number>
     })
 }
 
-/// Returns the result of a decimal increment.
+/// Returns the value of a counter after a decimal increment, without changing it. Fails with `error` if the value is
+/// not a number, and also fails if the result is infinite or too wide for the store's format.
 pub(crate) fn decimal_sum(
     store: &Store,
     visible: Option<&Visible<'_>>,
@@ -122,7 +126,8 @@ pub(crate) fn decimal_sum(
     }
 }
 
-/// Prepares an increment of a counter or field, and returns this incarnation's new sum.
+/// Prepares an increment of a counter or a field, and returns the `total` for its change: this incarnation's sum
+/// plus `by`. May first write a change that folds the sums of the site's earlier incarnations.
 pub(crate) fn prepare_increment(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
     store.fold_sums(at);
     let own = store

@@ -1,14 +1,14 @@
-//! The ids of increments that count once.
+//! The ids that deduplicate increments, so that each event is counted exactly once.
 //!
 //! `QUIPU.INCRBY` makes an ordinary increment of a counter. Its id is remembered beside the counter, and a
 //! known id does not count again. Two sites can count the same id concurrently. All sites then
 //! exclude the same increments from the sum:
 //!
-//! - Of several increments with one id, only the first by the names of their incarnations counts.
-//! - If a removal has taken one of them, no other counts: the event was in the counter at its removal.
+//! - Of several increments with one id, only the one with the lowest replica id counts.
+//! - If one of them has been removed, none counts: the event was part of the removed value.
 //!
 //! Ids outlive the removal or expiry of the counter. They are forgotten once their retention time
-//! is over and every other site has seen them, so that no site can count them unawares. Forgetting
+//! is over and every other site has seen them, so that no concurrent duplicate can still arrive. Forgetting
 //! does not change the sum, so each site does it independently.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,9 +36,11 @@ pub(crate) struct IdChange {
     pub(crate) id: Digest,
     /// The sum of the author's increments.
     pub(crate) total: Number,
+    /// The amount of this increment.
     pub(crate) by: i64,
 }
 
+/// An increment that carried an id, and its amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Counted {
     dot: Dot,
@@ -48,23 +50,26 @@ struct Counted {
 /// The increments with one id. Only concurrent ones are kept together.
 type IdIncrements = SmallVec<[Counted; 1]>;
 
-/// Returns the sum of the counter that contains an increment, if there is one.
+/// A function that identifies the sum which contains an increment: the index of its counter, and its first change
+/// number. It returns `None` if the increment has been removed.
 type SumOf<'a> = &'a dyn Fn(Dot) -> Option<(usize, u64)>;
 
 /// The known ids of a counter.
 #[derive(Clone)]
 pub(crate) struct Ids {
     table: Table<IdIncrements>,
-    /// The cells of the ids with several increments.
+    /// The cells of the ids that several sites have counted concurrently.
     duplicates: BTreeSet<u32>,
-    /// The increments that do not count.
+    /// The duplicate increments and their amounts. Reads subtract them from the counter.
     excluded: BTreeMap<Dot, i64>,
     /// The sum of the excluded increments of each incarnation, so that a read need not add them up.
     totals: BTreeMap<Incarnation, Number>,
-    /// The latest change of each incarnation that a removal has taken.
+    /// The latest change of each incarnation that a removal of the key had seen.
     removed: Vec<Dot>,
-    /// The next cell to examine, and the time at which all were examined.
-    examined: (u32, u64),
+    /// The cell at which [`Self::forget`] continues, or 0 between two passes.
+    next_cell: u32,
+    /// The time at which the last pass over all ids ended, in milliseconds.
+    last_pass: u64,
 }
 
 /// Ids in a snapshot.
@@ -83,12 +88,13 @@ struct IdSnapshot {
 }
 
 impl Ids {
-    /// Returns the number that was counted with an id.
+    /// Returns the amount that was counted with an id, or `None` if the id is unknown.
     pub(crate) fn get(&self, id: &Digest) -> Option<i64> {
         self.table.get(id)?.first().map(|increment| increment.by)
     }
 
-    /// Returns the sum of the counter's excluded increments. `sum_of` returns the sum with an increment.
+    /// Returns the total of the excluded increments that a counter still contains. `sum_of` identifies the
+    /// counter's sum that contains an increment, or returns `None` if none does.
     pub(crate) fn excluded_sum(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
         let mut all = Number::ZERO;
         for (&incarnation, total) in &self.totals {
@@ -115,15 +121,16 @@ impl Ids {
         !self.excluded.is_empty()
     }
 
-    /// Returns true if ids should be examined again: a sixteenth of their `time` has passed.
-    pub(crate) const fn are_due(&self, now: u64, time: u64) -> bool {
-        self.examined.0 > 0 || now.abs_diff(self.examined.1) >= time / 16
+    /// Returns true if [`Self::forget`] should run: a pass is unfinished, or a sixteenth of the `retention` time
+    /// has gone by since the last one.
+    pub(crate) const fn are_due(&self, now: u64, retention: u64) -> bool {
+        self.next_cell > 0 || now.abs_diff(self.last_pass) >= retention / 16
     }
 
-    /// Forgets the next ids whose increments satisfy `is_over`. `sum_of` returns the partial sum that
-    /// contains an increment.
+    /// Examines the next batch of ids, and forgets those whose increments all satisfy `is_over`. At the end of a
+    /// pass, also coalesces the excluded increments.
     pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
-        let from = self.examined.0;
+        let from = self.next_cell;
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
         let until = from.saturating_add(MAX_EXAMINED).min(end);
         for cell in from..until {
@@ -135,18 +142,17 @@ impl Ids {
             }
         }
 
-        self.examined = if until < end {
-            (until, self.examined.1)
+        if until < end {
+            self.next_cell = until;
         } else {
-            (0, now)
-        };
-        if until == end {
+            self.next_cell = 0;
+            self.last_pass = now;
             self.coalesce_excluded(is_over, sum_of);
         }
     }
 
-    /// Coalesces the old excluded increments of each sum, since a removal takes all of them or
-    /// none. Drops those that are removed.
+    /// Combines the excluded increments of each sum that satisfy `is_over`, since a removal now removes all of them
+    /// or none. Drops those that no sum contains any more.
     fn coalesce_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let mut last = None;
         for (dot, mut by) in std::mem::take(&mut self.excluded) {
@@ -193,7 +199,7 @@ impl Ids {
             .any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
-    /// Returns the first increment at a cell by incarnation name, which is the same at every site.
+    /// Returns the increment at a cell with the lowest replica id, which is the same at every site.
     fn first_at(&self, cell: u32, history: &History) -> Option<Dot> {
         self.table
             .at(cell)?
@@ -203,7 +209,8 @@ impl Ids {
             .min_by_key(|dot| history.wire_id(*dot))
     }
 
-    /// Excludes the increments at a cell that do not count. `first` counts unless another one is removed.
+    /// Excludes the duplicate increments at a cell. If one of them is removed, that is all the others. Otherwise it
+    /// is all except `first`, or none if `first` is `None`.
     fn exclude(&mut self, cell: u32, first: Option<Dot>) {
         let Some((_, increments)) = self.table.at(cell) else {
             return;
@@ -259,7 +266,8 @@ impl Part for Ids {
             .and_then(|cell| self.table.at_mut(cell))
             && !known.contains(&increment)
         {
-            // The author had forgotten the increments that it had seen, because their time was over.
+            // The author counted the id again, so it had forgotten the increments that it had seen. Its own later
+            // ones stay, because this can be a replay.
             known.retain(|known| {
                 !author.has_seen(known.dot)
                     || known.dot > increment.dot
@@ -337,7 +345,8 @@ impl Container for Ids {
             excluded: BTreeMap::new(),
             totals: BTreeMap::new(),
             removed: Vec::new(),
-            examined: (0, 0),
+            next_cell: 0,
+            last_pass: 0,
         }
     }
 

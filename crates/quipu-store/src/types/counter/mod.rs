@@ -1,10 +1,11 @@
 //! Counters. The increments of all sites add up.
 //!
-//! A counter with a written value is a [string](super::string). Most need only sums by writer.
+//! A counter is a scalar, and the [string module](super::string) has its merge rules. Most counters have no written
+//! value, and need only one sum for each incarnation.
 //!
-//! - `partial_sum.rs`: their compact encoding. `ids.rs`: the ids of increments that count once.
-//! - `source.rs`: the mark that keeps the position of a source from eviction.
-//! - `commands.rs`: `INCR` and its relatives. `commands/`: exactly-once counting, and windows.
+//! - `partial_sum.rs`: the compact encoding of such a sum. `ids.rs`: the ids that deduplicate increments.
+//! - `source.rs`: the flag that protects the position of an event source from eviction.
+//! - `commands.rs`: `INCR` and its relatives. `commands/`: exactly-once counting, and sliding windows.
 
 pub(crate) mod commands;
 pub(crate) mod ids;

@@ -5,7 +5,7 @@ use crate::causal::{Dot, Incarnation};
 /// The increments of one incarnation. None of them is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PartialSum {
-    /// Number of the first increment.
+    /// The change number of the first increment.
     pub(crate) first: u64,
     /// The last increment.
     pub(crate) last: Dot,
@@ -71,7 +71,8 @@ impl PackedSum {
         self.incarnation() >= FOLDED
     }
 
-    /// Returns the incarnation. A folded sum has none below [`INCARNATIONS`]: it gets no further increments.
+    /// Returns the incarnation. For a folded sum, the result has the bit [`FOLDED`] set, so it matches no
+    /// incarnation that could add to it.
     #[inline]
     pub(crate) const fn incarnation(&self) -> Incarnation {
         Incarnation::from_be_bytes([self.high.get() - 1, self.low])
@@ -102,7 +103,8 @@ impl PackedSum {
         }
     }
 
-    /// Sets the sum and the number of the last increment. Returns `None`, unchanged, if they do not fit.
+    /// Sets the change number of the last increment, and the total. Returns `None` and changes nothing if they do
+    /// not fit.
     #[inline]
     pub(crate) fn set(&mut self, number: u64, total: i64) -> Option<()> {
         let last = narrow(number)?;
@@ -111,7 +113,7 @@ impl PackedSum {
         Some(())
     }
 
-    /// Numbers the pending increments. Returns `None` and changes nothing if the number does not fit.
+    /// Assigns a change number to the pending increments. Returns `None` and changes nothing if it does not fit.
     pub(crate) fn number_increments(&mut self, number: u64) -> Option<()> {
         self.last = narrow(number)?;
         if self.first == [u8::MAX; 5] {
@@ -127,7 +129,7 @@ fn narrow(number: u64) -> Option<[u8; 5]> {
     (number < PENDING || number == Dot::PENDING).then(|| low_bytes(number))
 }
 
-/// Decodes what [`narrow`] wrote.
+/// Decodes the result of [`narrow`].
 #[inline]
 const fn wide(bytes: [u8; 5]) -> u64 {
     let number = number(bytes);

@@ -1,7 +1,8 @@
-//! The mark on a string that holds the position of a source of events.
+//! The *source mark*: a flag on a string that holds the position up to which a source of events has been counted.
 //!
-//! Without its position, a source would count its events again, so eviction skips such keys. `QUIPU.FROM` writes
-//! the mark with each position. Readers never see it, and whatever removes or replaces the string removes it.
+//! Without that position, the source's events would be counted again, so eviction skips marked keys. `QUIPU.FROM`
+//! writes the mark with each position. Readers never see it, and any change that removes or replaces the string
+//! removes it. It is unrelated to the marks of expiries.
 
 use std::ops::Range;
 
@@ -13,7 +14,8 @@ use crate::database::key_at;
 use crate::types::change::FieldSum;
 use crate::types::{ApplyContext, ENTRY, Part};
 
-/// The prefix of the keys of HTTP clients' outboxes. They need no mark, so older ones are protected too.
+/// The prefix of the keys that hold the positions of HTTP clients' outboxes. Eviction recognizes these keys by name,
+/// so they need no mark.
 pub const OUTBOX_PREFIX: &str = "quipu:source:";
 
 /// Returns true if the key with a stored name belongs to an outbox.
@@ -21,7 +23,7 @@ pub(crate) fn is_of_outbox(name: &[u8]) -> bool {
     key_at(name).starts_with(OUTBOX_PREFIX.as_bytes())
 }
 
-/// The changes that have marked a key. Only concurrent ones are kept together.
+/// The changes that have marked a key, and that no removal has seen.
 #[derive(Clone, Default)]
 pub(crate) struct SourceMarks(Vec<Dot>);
 

@@ -2,7 +2,8 @@
 //!
 //! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change
 //! different bits of a string, and of a concurrent 1 and 0 the 1 wins. An addition keeps its dot until it is
-//! [causally stable](Stable). It is then *old*: every later removal has seen it, so only the bit is stored.
+//! [causally stable](Stable). It is then *old*: every later removal has seen it, so it is compacted into a plain
+//! bitmap.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -18,11 +19,11 @@ use super::{More, Scalar, is_seen};
 use crate::causal::{Author, Dot, History, Known, Sides, Stable};
 use crate::types::Change;
 
-/// The change of one bit.
+/// The value that a `SETBIT` writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Digit {
     Zero,
-    /// A zero in the last byte of the string, or after it. The string must not become shorter.
+    /// A zero in the last byte of the string, or after it. It also keeps the string at least this long.
     LastZero,
     One,
 }
@@ -33,22 +34,24 @@ pub(crate) struct Bits {
     /// The string that results from the old (causally stable) changes.
     #[serde(with = "serde_bytes")]
     old: Vec<u8>,
-    /// The latest old change of each incarnation.
+    /// The latest change of each incarnation that is compacted into `old`. These are not the marks of expiries.
     marks: Vec<Dot>,
     /// The latest change of each incarnation, old or not.
     latest: Vec<Dot>,
-    /// The additions that are not old.
+    /// The additions that are not old: the position of each bit, and the change that set it.
     ones: BTreeSet<(u32, Dot)>,
-    /// Zeros that keep the string as long as it is.
+    /// The changes with [`Digit::LastZero`] that are not old. They determine the length of the string.
     ends: BTreeSet<(u32, Dot)>,
     /// The bits that were cleared in a written value: the dot of that value, and the position of the bit.
     zeros: BTreeSet<(Dot, u32)>,
-    /// The [number](Stable::number) of the stable changes when old additions were last searched.
+    /// The [generation](Stable::number) of the stable changes at the last compaction.
     #[serde(skip)]
     searched: u64,
 }
 
 impl Bits {
+    /// Applies the change of the bit `at`. `writes` are the written values that the author had seen; a zero also
+    /// clears the bit in those.
     fn change(
         &mut self,
         author: &Author<'_>,
@@ -96,9 +99,9 @@ impl Bits {
         self.ends.retain(|(_, dot)| !is_seen(author, *dot));
     }
 
-    /// Forgets the zeros in written values that are no longer there.
-    pub(super) fn keep_zeros(&mut self, is_there: impl Fn(Dot) -> bool) {
-        self.zeros.retain(|(dot, _)| is_there(*dot));
+    /// Drops the cleared bits of the written values for which `exists` is false.
+    pub(super) fn keep_zeros(&mut self, exists: impl Fn(Dot) -> bool) {
+        self.zeros.retain(|(dot, _)| exists(*dot));
     }
 
     /// Moves the stable changes into `old`.
@@ -130,7 +133,7 @@ impl Bits {
         self.ones.len() + self.ends.len()
     }
 
-    /// Returns true if there is a string without a written value.
+    /// Returns true if the bits form a string by themselves, even without a written value.
     pub(super) fn is_alive(&self) -> bool {
         !self.old.is_empty() || self.recent() > 0
     }
@@ -157,6 +160,7 @@ impl Bits {
         self.old.len().max(written).max(last.unwrap_or(0))
     }
 
+    /// Returns the bit `at` of the string that results from applying these bits to `write`.
     fn has_on(&self, write: Option<&ScalarWrite>, at: u32) -> bool {
         let is_written = |write: &ScalarWrite| {
             has(write.value.bytes(), at) && !self.zeros.contains(&(write.dot, at))
@@ -213,8 +217,8 @@ impl Bits {
         Cow::Owned(part)
     }
 
-    /// Returns true if `test` is true for the last change. For expiry, all bits count as written by that
-    /// change.
+    /// Returns true if `test` is true for the latest change of some incarnation. For expiries, all bits of an
+    /// incarnation count as written by that change.
     pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.latest.iter().any(|dot| test(*dot))
     }
@@ -224,7 +228,8 @@ impl Bits {
         self.latest.iter().chain(&self.marks).copied()
     }
 
-    /// Takes the bits out if all are old.
+    /// Removes and returns all bits if `is_old` is true for the latest change of every incarnation. Otherwise
+    /// returns none: an expiry never hides only some of the bits.
     pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         if self.latest.iter().all(|dot| is_old(*dot)) {
             std::mem::take(self)
@@ -233,6 +238,7 @@ impl Bits {
         }
     }
 
+    /// Adds the bits of `other`, and removes none.
     pub(super) fn join(&mut self, other: Self) {
         self.old.resize(self.old.len().max(other.old.len()), 0);
         for (byte, other) in self.old.iter_mut().zip(&other.old) {
@@ -266,7 +272,7 @@ impl Bits {
             .collect();
     }
 
-    /// Returns the bits that follow from the changes of both stores.
+    /// Merges these bits with those of another store.
     pub(crate) fn merged(mut self, mut other: Self, sides: &Sides) -> Self {
         let before = self.clone();
         self.drop_removed(&other, &sides.theirs);
@@ -275,7 +281,7 @@ impl Bits {
         self
     }
 
-    /// Drops the changes that the other store has seen and removed.
+    /// Drops the changes that the other store has seen and removed. `other` are its bits, and `known` its changes.
     fn drop_removed(&mut self, other: &Self, known: &Known) {
         if self.marks.iter().all(|mark| known.has(*mark)) {
             let theirs = other.on(None);
@@ -294,17 +300,18 @@ impl Bits {
             !known.has(end.1) || other.ends.contains(end) || byte(end.0) < other.old.len()
         });
 
-        let is_there = |dot: &Dot| {
+        let is_in_other = |dot: &Dot| {
             other
                 .latest
                 .iter()
                 .any(|later| later.incarnation() == dot.incarnation() && later >= dot)
         };
-        self.latest.retain(|dot| !known.has(*dot) || is_there(dot));
+        self.latest
+            .retain(|dot| !known.has(*dot) || is_in_other(dot));
     }
 }
 
-/// A string of which a part can be read without building the whole.
+/// A string from which a byte range can be read without building all of it.
 pub(crate) enum Text<'a> {
     Whole(Cow<'a, [u8]>),
     /// Changed bits on a written value.
@@ -337,7 +344,8 @@ impl Text<'_> {
 }
 
 impl Scalar {
-    /// Changes one bit of the string.
+    /// Applies a [`Change::Bit`], and compacts the changes that have become stable. If the string has folded
+    /// edits, changes their result instead, and records a conflict.
     pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, stable: &Stable) {
         let edit = Edit::Field(BitField::of_bit(at, digit == Digit::One));
         if self
@@ -365,7 +373,8 @@ impl Scalar {
         self.tidy();
     }
 
-    /// Stores old bits without their dots, and a written value with them if it is old, too.
+    /// Compacts the stable changes of bits into the bitmap. If all are stable, and so is the only written value,
+    /// that value moves into the bitmap too.
     fn compact_stable(&mut self, stable: &Stable) {
         let Some(More {
             writes,
@@ -408,7 +417,7 @@ impl Scalar {
             _ => change.removes_key(),
         };
 
-        // Otherwise a snapshot already had the change.
+        // If the bits are ahead of the history, this is a replay onto a snapshot that already has the change.
         let is_new = bits
             .latest
             .iter()
@@ -466,6 +475,7 @@ fn within<'a>(string: &'a [u8], bytes: &Range<usize>) -> &'a [u8] {
         .unwrap_or_default()
 }
 
+/// Returns the index of the byte that holds a bit.
 const fn byte(at: u32) -> usize {
     (at / 8) as usize
 }
@@ -477,7 +487,7 @@ pub(crate) fn has(string: &[u8], at: u32) -> bool {
         .is_some_and(|byte| byte & 128 >> (at % 8) != 0)
 }
 
-/// Sets a bit of a string, which becomes as long as necessary.
+/// Sets or clears a bit of a string, which grows with zeros as necessary.
 fn put(string: &mut Vec<u8>, at: u32, is_one: bool) {
     if string.len() <= byte(at) {
         string.resize(byte(at) + 1, 0);
@@ -485,19 +495,19 @@ fn put(string: &mut Vec<u8>, at: u32, is_one: bool) {
     string[byte(at)] = with_bit(string[byte(at)], at as usize, is_one);
 }
 
-/// Sets a bit in its byte. `at` is the position of the bit in the string.
+/// Returns `byte` with one bit set or cleared. `at` is the position of the bit in the whole string.
 pub(super) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
     let mask = 128 >> (at % 8);
     if is_one { byte | mask } else { byte & !mask }
 }
 
-/// Records a change in a list with the latest change of each incarnation.
-pub(crate) fn record_latest(marks: &mut Vec<Dot>, dot: Dot) {
-    match marks
+/// Records `dot` in a list that holds the latest change of each incarnation, unless a later one is there.
+pub(crate) fn record_latest(latest: &mut Vec<Dot>, dot: Dot) {
+    match latest
         .iter_mut()
-        .find(|mark| mark.incarnation() == dot.incarnation())
+        .find(|entry| entry.incarnation() == dot.incarnation())
     {
-        Some(mark) => *mark = dot.max(*mark),
-        None => marks.push(dot),
+        Some(entry) => *entry = dot.max(*entry),
+        None => latest.push(dot),
     }
 }

@@ -1,4 +1,6 @@
-//! Strings. A write replaces everything that its author had seen. Of concurrent writes the latest wins.
+//! `GET`, `SET` and the other string commands.
+//!
+//! A write replaces everything that its author had seen. Of concurrent writes the latest wins.
 
 pub(crate) mod bits;
 pub(crate) mod conditions;
@@ -28,7 +30,7 @@ use crate::types::counter::partial_sum::PackedSum;
 use crate::types::{HllShares, Target, Visible};
 use conditions::Comparison;
 
-/// Returns a key's string, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
+/// Returns a key's string, or a `HyperLogLog` in Redis's string encoding, which tools copy with `GET` and `SET`.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
     match store.string(key) {
         Err(_) if let Ok(Some(hll)) = store.part::<HllShares>(key) => {
@@ -46,7 +48,7 @@ fn text_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
     }
 }
 
-/// Writes the string under a key. The digits of a simple counter need no memory.
+/// Replies with the string under a key, or null. A compactly encoded counter is formatted without allocating.
 fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
     match store.get(key) {
         None => out.null(),
@@ -98,7 +100,7 @@ struct SetOptions<'a> {
     persists: bool,
     /// The condition on the old value, and its argument.
     comparison: Option<(Comparison, &'a [u8])>,
-    /// The time until the expiry, which is not parsed yet.
+    /// The unparsed argument of `EX`, `PX`, `EXAT` or `PXAT`, and its unit.
     time: Option<(&'a [u8], Unit)>,
 }
 
@@ -147,6 +149,7 @@ impl<'a> SetOptions<'a> {
         }
     }
 
+    /// Returns the requested expiry in milliseconds since 1970, if any. `command` is the name for errors.
     fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>> {
         self.time
             .map(|(time, unit)| positive_expiry(time, unit, now, command))
@@ -154,7 +157,8 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-/// Returns true for `SET NX`, for `SET` with a comparison, and for `SET XX` of a string that a home has decided.
+/// Returns true if a `SET` with these arguments is a *claim*, a conditional write that the home decides: `SET NX`,
+/// `SET` with a comparison, or `SET XX` of a string that a claim has written.
 pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
     let compares = || {
@@ -166,7 +170,7 @@ pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
         && (has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
 
-/// Parses a time, which must be positive, and returns the expiry.
+/// Parses a time, which must be positive, and returns the expiry in milliseconds since 1970.
 fn positive_expiry(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     match integer(time)? {
         ..=0 => Err(ErrorReply::expire_time(command)),
@@ -210,7 +214,7 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     }
 }
 
-/// Makes the write of a `SET` whose conditions hold.
+/// Writes the value and the expiry of a `SET` whose conditions hold, and raises its keyspace events.
 fn write_with_options(
     store: &mut Store,
     key: &[u8],
@@ -392,7 +396,7 @@ pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     reply(out, text.get(range))
 }
 
-/// Returns the indexes from `start` to `end`, inclusive. Negative ones count from the end, down to 0.
+/// Returns the indexes from `start` to `end`, inclusive. Negative ones count from the end, and are clamped to 0.
 fn string_range(len: usize, start: i64, end: i64) -> Range<usize> {
     index_range(len, start, end.max(-i64::try_from(len).unwrap_or(i64::MAX)))
 }

@@ -8,7 +8,7 @@ use serde_bytes::{ByteBuf, Bytes};
 use super::field::BitField;
 use super::value::{MAX_STRING_LEN, grow};
 
-/// A change of a part of a string. `B` holds bytes. Frames contain it since format 7.
+/// A change of a part of a string. `B` is the type of the bytes, owned or borrowed. Frames contain it since format 7.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Edit<B> {
     Append(B),
@@ -20,7 +20,7 @@ pub(crate) enum Edit<B> {
     Field(BitField),
 }
 
-/// The state of a string before an edit, as far as the edit has changed it.
+/// The data that reverts an edit: the previous length of the string, and the bytes that were overwritten.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Undo {
     length: usize,
@@ -41,7 +41,7 @@ impl Edit<&Bytes> {
 }
 
 impl<B: AsRef<[u8]>> Edit<B> {
-    /// Returns the bytes that the edit writes in a string of a length.
+    /// Returns the byte range that the edit writes, if the string has `length` bytes before it.
     pub(crate) fn range(&self, length: usize) -> Range<usize> {
         let at = |from: usize, bytes: &B| from..from.saturating_add(bytes.as_ref().len());
         match self {
@@ -51,11 +51,12 @@ impl<B: AsRef<[u8]>> Edit<B> {
         }
     }
 
-    /// Applies the edit. Does nothing if concurrent edits have left no room for it.
+    /// Applies the edit, and returns its undo record. Does nothing if the string would exceed the maximum length,
+    /// which concurrent edits can cause.
     pub(super) fn apply(&self, string: &mut Vec<u8>) -> Undo {
         let length = string.len();
         let range = self.range(length);
-        // A number can begin in the last byte of the longest string.
+        // A `BITFIELD` integer can begin in the last byte of the longest string.
         if range.end > MAX_STRING_LEN + size_of::<u64>() {
             return Undo {
                 length,
@@ -74,7 +75,7 @@ impl<B: AsRef<[u8]>> Edit<B> {
         Undo { length, replaced }
     }
 
-    /// Reverts the edit, which was the last one that was applied.
+    /// Reverts the edit, which must be the last one that was applied to `string`.
     pub(super) fn undo(&self, string: &mut Vec<u8>, Undo { length, replaced }: &Undo) {
         string.truncate(*length);
         let part = string.iter_mut().skip(self.range(*length).start);

@@ -2,15 +2,15 @@
 //!
 //! Every site applies all edits in one order: by time, and then by author. An edit's time is after that of
 //! all edits which its author had seen. The result is therefore the same as on a single Redis, and no edit
-//! replaces another. A removal takes the edits that its author had seen, and the others apply to what is
-//! left.
+//! replaces another. A removal drops the edits that its author had seen, and the others apply to the
+//! remaining value.
 //!
 //! An edit that arrives out of order undoes the later ones. These are redone on demand, so that a batch of old
 //! edits does not cost quadratic time.
 //!
 //! *Folding.* Once no concurrent change can arrive, the oldest edits become part of the value, and leave the
 //! log. A store also folds to limit its memory. A concurrent change may then arrive after all, and is a
-//! *conflict*: an edit still applies, but out of order, and a removal cannot take a part of the folded
+//! *conflict*: an edit still applies, but out of order, and a removal cannot remove only a part of the folded
 //! value. Sites can then differ, until one of them writes the whole string.
 
 use std::borrow::Cow;
@@ -30,7 +30,7 @@ const MAX_REDONE: usize = 64;
 /// Estimated memory of a logged edit without its bytes.
 const LOGGED_EDIT_SIZE: usize = size_of::<LoggedEdit>() + 16;
 
-/// The rank of an edit in the order of all: its time, its author, and its number there.
+/// The sort key of an edit: its time, its author, and its change number.
 type EditRank = (u64, ReplicaId, u64);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,12 +46,13 @@ struct LoggedEdit {
 /// The changes that are folded into the base of a log's text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct FoldedEdits {
-    /// The latest folded change of each incarnation, including writes and bits.
+    /// The latest folded change of each incarnation, including writes and bits. These are not the marks of
+    /// expiries.
     marks: Vec<Dot>,
     /// The highest rank of a folded edit, and that edit.
     last: EditRank,
     last_dot: Dot,
-    /// The number of all changes that the store knew at the latest fold.
+    /// The total number of changes that the store knew at the latest fold. See [`Scalar::detect_replay`].
     known: u64,
 }
 
@@ -62,8 +63,9 @@ pub(crate) struct EditLog {
     text: Option<ByteBuf>,
     /// If there are folded edits, the text does not depend on a written value.
     folded: Option<FoldedEdits>,
-    /// The edits in their order: those that the text has, and then the others.
+    /// The edits that are applied to `text`, in order.
     applied: VecDeque<LoggedEdit>,
+    /// The edits that follow them and are not applied yet, in order.
     undone: VecDeque<LoggedEdit>,
     /// The estimated memory of both lists, in bytes.
     bytes: usize,
@@ -89,7 +91,7 @@ impl LoggedEdit {
 
 /// Reads.
 impl EditLog {
-    /// Returns true if there is a string, even without a written value.
+    /// Returns true if there are logged or folded edits. They form a string even without a written value.
     pub(crate) fn is_alive(&self) -> bool {
         self.folded.is_some() || self.logged().next().is_some()
     }
@@ -123,7 +125,7 @@ impl EditLog {
         &self.latest
     }
 
-    /// Returns the logged edits with their dots, the last first.
+    /// Returns all logged edits with their dots, the newest first.
     pub(crate) fn newest(&self) -> impl Iterator<Item = (Dot, &Edit<ByteBuf>)> {
         self.logged().rev().map(|logged| (logged.dot, &logged.edit))
     }
@@ -162,6 +164,7 @@ impl EditLog {
         self.applied.iter().chain(&self.undone)
     }
 
+    /// Returns the latest folded change of each incarnation.
     fn marks(&self) -> &[Dot] {
         self.folded.as_ref().map_or(&[], |folded| &folded.marks)
     }
@@ -169,7 +172,8 @@ impl EditLog {
 
 /// Changes.
 impl EditLog {
-    /// Undoes all edits. Call it before the written value or the bits change.
+    /// Undoes all logged edits, and drops the text unless it has folded edits. Call it before the written value
+    /// or the bits change.
     pub(super) fn rewind(&mut self) {
         if self.folded.is_none() {
             self.text = None;
@@ -177,7 +181,8 @@ impl EditLog {
         self.undo_while(|_| true);
     }
 
-    /// Removes the edits that the author had seen.
+    /// Removes the edits that the author had seen. If it had not seen all of the folded value, that value stays,
+    /// and a conflict is recorded.
     pub(super) fn clear(&mut self, author: &Author<'_>) {
         self.rewind();
         let is_seen = |dot: &Dot| is_seen(author, *dot);
@@ -194,7 +199,8 @@ impl EditLog {
         self.recount();
     }
 
-    /// Drops a folded value that a write had not seen, if the write is later than all of its edits.
+    /// Drops the folded value if a concurrent write at `time` is later than all folded edits. Does nothing during
+    /// a replay.
     pub(super) fn yield_to(&mut self, time: u64) {
         if !self.is_replaying && self.folded.take_if(|folded| folded.last.0 < time).is_some() {
             self.text = None;
@@ -202,7 +208,8 @@ impl EditLog {
         }
     }
 
-    /// Applies an edit to the folded value, for a change of the bits under it. Returns false if there is none.
+    /// Applies a `SETBIT` directly to the folded value, which has absorbed the bits, and records a conflict.
+    /// Returns false if there is no folded value. Undoes the logged edits in both cases.
     pub(super) fn edit_folded(&mut self, dot: Dot, edit: &Edit<&Bytes>) -> bool {
         self.rewind();
         self.record_conflict(dot);
@@ -228,6 +235,8 @@ impl EditLog {
         }
     }
 
+    /// Inserts an edit at its rank. It and all later edits are left undone. Records a conflict if it ranks
+    /// before a folded edit.
     fn insert(&mut self, new: LoggedEdit) {
         // A snapshot already had the edit.
         if covers(&self.latest, new.dot) {
@@ -250,6 +259,7 @@ impl EditLog {
         self.undone.push_front(new);
     }
 
+    /// Undoes the last applied edit for as long as `test` is true for it.
     fn undo_while(&mut self, test: impl Fn(&LoggedEdit) -> bool) {
         while let Some(logged) = self.applied.pop_back_if(|logged| test(logged)) {
             if let Some(text) = &mut self.text {
@@ -259,7 +269,7 @@ impl EditLog {
         }
     }
 
-    /// Applies undone edits. The text must be built.
+    /// Applies the next undone edit for as long as `is_due` is true for it. Does nothing if the text is not built.
     fn redo_while(&mut self, is_due: impl Fn(&LoggedEdit) -> bool) {
         let Some(text) = &mut self.text else { return };
         while let Some(mut logged) = self.undone.pop_front_if(|logged| is_due(logged)) {
@@ -281,7 +291,8 @@ impl EditLog {
 
 /// Expiries and snapshots.
 impl EditLog {
-    /// Removes and returns the old edits. A folded value is as old as its last change.
+    /// Removes and returns the edits for which `is_old` is true. A folded value moves only if all its changes are
+    /// old. If only some are, it stays, and a conflict is recorded.
     pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         self.rewind();
         let mut old = Self {
@@ -335,7 +346,7 @@ impl EditLog {
         self.recount();
     }
 
-    /// Returns the edits that follow from the changes of both stores.
+    /// Merges this log with that of another store.
     pub(super) fn merged(mut self, mut other: Self, sides: &Sides) -> Self {
         let [ours, theirs] = [&self, &other].map(|log| {
             let mut dots: Vec<Dot> = log.logged().map(|logged| logged.dot).collect();
@@ -348,14 +359,14 @@ impl EditLog {
         self
     }
 
-    /// Drops the edits that another store has seen and removed. `marks` and `logged` are that store's marks
-    /// and sorted edits.
+    /// Drops the edits that another store has seen and removed. `marks` are that store's latest folded changes,
+    /// `logged` its logged edits in dot order, and `known` all its changes.
     fn drop_removed(&mut self, (marks, logged): &(Vec<Dot>, Vec<Dot>), known: &Known) {
         self.rewind();
         let is_removed =
             |dot: Dot| known.has(dot) && !covers(marks, dot) && logged.binary_search(&dot).is_err();
 
-        // The other store may have the folded write as a write, so check only the last edit.
+        // The other store may not have folded the written value yet, so check only the last edit.
         let is_known = self.marks().iter().all(|dot| known.has(*dot));
         if is_known
             && self
@@ -370,6 +381,7 @@ impl EditLog {
         self.undone.retain(|logged| !is_removed(logged.dot));
     }
 
+    /// Replaces each dot by the result of `name`, which translates it to the incarnation indexes of this store.
     pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
         let marks = self
             .folded
@@ -388,6 +400,8 @@ impl EditLog {
 }
 
 impl Scalar {
+    /// Logs the edit `dot`, and applies it. If it arrives far out of order, it and the later edits stay undone
+    /// until [`Self::redo_edits`].
     pub(crate) fn edit(&mut self, dot: Dot, time: u64, edit: &Edit<&Bytes>, history: &History) {
         let author = history.id(dot.incarnation());
         let logged = LoggedEdit {
@@ -420,7 +434,8 @@ impl Scalar {
         }
     }
 
-    /// Folds the oldest edits as long as they are stable. The written value and the bits must be stable, too.
+    /// Applies all edits, and folds the oldest ones for as long as they are stable. The written values and the
+    /// bits become part of the folded value, so nothing is folded unless they are present and stable too.
     pub(crate) fn fold_edits(&mut self, is_stable: &dyn Fn(Dot) -> bool, history: &History) {
         self.redo_edits(history);
 
@@ -467,7 +482,8 @@ impl Scalar {
         log.undone.shrink_to_fit();
     }
 
-    /// Records whether the next change is one that a snapshot's folded value already reflects.
+    /// Records whether the change `dot` is a replay: the folded value comes from a snapshot, and already reflects
+    /// it. Call it before each change is applied.
     #[inline]
     pub(crate) fn detect_replay(&mut self, dot: Dot, history: &History) {
         if let Some(log) = self.edits_mut() {
@@ -484,6 +500,7 @@ impl Scalar {
         }
     }
 
+    /// Records `changes` as involved in a conflict. Creates the edit log if there is none.
     pub(super) fn add_conflicts(&mut self, changes: &[Dot]) {
         let log = self
             .more
@@ -544,7 +561,7 @@ impl Scalar {
     }
 }
 
-/// Returns true if a list of latest changes has a change, or a later one of its incarnation.
+/// Returns true if `marks`, a list of latest changes, has `dot` or a later change of its incarnation.
 fn covers(marks: &[Dot], dot: Dot) -> bool {
     marks
         .iter()

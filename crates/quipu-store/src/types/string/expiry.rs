@@ -2,12 +2,12 @@
 //!
 //! A field has no room for expiries, so they are *annotations* among the writes of its [`Scalar`].
 //! They are removed, copied and merged like written values, and a field without a TTL needs no memory
-//! for them. A key differs in two ways, for which a field has further annotations:
+//! for them. A field differs from a key in two ways, and each needs a further kind of annotation:
 //!
-//! - `SET` stores the expiry [`NEVER`]. A written field only implies it, until an annotation
-//!   detaches it.
-//! - A key sets expired values aside when it changes. A field filters them when it is read, and so has the
-//!   time of each sum.
+//! - `SET` stores the expiry [`NEVER`]. A write to a field only *implies* that expiry. Once it is replaced, a
+//!   `Detached` annotation cancels the implication.
+//! - A key splits its hidden values off when it changes. A field filters them out when it is read, so it stores
+//!   the time of each sum in a `Time` annotation.
 //!
 //! `expiry/change.rs` has the changes, and `expiry/untimed.rs` the rules of format 6.
 
@@ -22,7 +22,7 @@ use crate::varint::{take, write};
 pub(crate) use change::FieldChange;
 pub(crate) use untimed::UntimedExpiry;
 
-/// The kind of an annotation. It is stored in place of the time of a write.
+/// The kind of an annotation. Its discriminant is stored in [`ScalarWrite::at`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum AnnotationKind {
     /// An [`UntimedExpiry`].
@@ -35,12 +35,12 @@ pub(super) enum AnnotationKind {
     Time,
 }
 
-/// The times by which a hash finds a field with annotations.
+/// The times under which a hash's schedule indexes a field with annotations.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timing {
     /// The time from which the whole field is hidden. It is 0 without a value, and can be [`NEVER`].
     pub(crate) until: u64,
-    /// The time from which marks, or hidden values beside newer ones, may no longer be needed, or 0.
+    /// The time from which marks, or hidden values beside newer ones, may be freed. It is 0 if there are none.
     pub(crate) cleanup: u64,
 }
 
@@ -83,12 +83,12 @@ impl<'a> TimedField<'a> {
         self.expiries.next(self.hidden_until)
     }
 
-    /// Returns the last expiry that has passed, or 0.
+    /// Returns the last effective expiry up to `now`, or 0. It is at least [`Self::hidden_until`].
     pub(crate) fn passed(&self, now: u64) -> u64 {
         self.expiries.last(now).max(self.hidden_until)
     }
 
-    /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
+    /// Returns the passed expiries that a change must keep. See [`Expiries::kept`].
     pub(crate) fn kept(&self, passed: u64) -> Vec<u64> {
         self.expiries.kept(passed, |times| {
             self.values()
@@ -104,13 +104,14 @@ impl<'a> TimedField<'a> {
             .chain(sums(self.scalar))
     }
 
-    /// Returns the [values](Self::values) that a key would not have set aside.
+    /// Returns the [values](Self::values) that were written at [`Self::hidden_until`] or later.
     pub(crate) fn newer_values(&self) -> impl Iterator<Item = Dot> {
         self.values()
             .filter(|dot| self.written_at(*dot) >= self.hidden_until)
     }
 
-    /// Returns the time of a value, as a key would have it.
+    /// Returns the time at which a value was written. As for a key, it is rounded down, but not below the
+    /// preceding marks of its incarnation.
     pub(crate) fn written_at(&self, dot: Dot) -> u64 {
         let time_of = |write: &ScalarWrite| match annotation_of(write) {
             None => interval(write.at),
@@ -161,6 +162,7 @@ pub(crate) fn visible_value<'a>(field: &'a Scalar, history: &History) -> Visible
     }
 }
 
+/// Returns the value of a field without the writes and increments that an earlier expiry hides.
 fn newer_part<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
     let timed = TimedField::of(field);
     if timed.hidden_until == 0 {
@@ -228,7 +230,7 @@ pub(crate) fn mark_of(field: &Scalar, incarnation: Incarnation) -> u64 {
         .unwrap_or(0)
 }
 
-/// Returns the sum to which an incarnation's next increment adds.
+/// Returns the entry to which an incarnation's next increment adds, or `None` if that starts a new one.
 pub(crate) fn open_increments(field: &Scalar, incarnation: Incarnation) -> Option<&Increments> {
     field
         .increments_of(incarnation)
@@ -244,19 +246,19 @@ pub(crate) fn update_annotations(field: &mut Scalar, history: &History) {
     }
 
     let written: Vec<Dot> = field.present_writes().map(|write| write.dot).collect();
-    let mut untimed: Vec<Dot> = if is_timed(field) {
+    let mut timed_sums: Vec<Dot> = if is_timed(field) {
         sums(field).collect()
     } else {
         Vec::new()
     };
     field.take_all(|write| match annotation_of(write) {
         Some(AnnotationKind::Detached) => !written.contains(&write.dot),
-        Some(AnnotationKind::Time) => !untimed.contains(&write.dot),
+        Some(AnnotationKind::Time) => !timed_sums.contains(&write.dot),
         _ => false,
     });
 
-    untimed.retain(|dot| !has_annotation(field, AnnotationKind::Time, *dot));
-    for dot in untimed {
+    timed_sums.retain(|dot| !has_annotation(field, AnnotationKind::Time, *dot));
+    for dot in timed_sums {
         field.insert(encode(AnnotationKind::Time, dot, &[history.time(dot)]));
     }
 
@@ -266,8 +268,8 @@ pub(crate) fn update_annotations(field: &mut Scalar, history: &History) {
     field.tidy();
 }
 
-/// Returns the merged annotations of both stores. `written` are the merged values.
-/// [`update_annotations`] must follow.
+/// Merges the annotations of a field in two stores. `written` are the merged values. The caller must call
+/// [`update_annotations`] afterwards.
 pub(super) fn merged_annotations(
     [ours, theirs]: [&Scalar; 2],
     written: &[ScalarWrite],
@@ -339,6 +341,7 @@ fn decode_expiries(field: &Scalar) -> Expiries {
     expiries
 }
 
+/// Returns true if a written value still implies the expiry [`NEVER`], because no other expiry has replaced it.
 fn implies_expiry(field: &Scalar, write: &ScalarWrite) -> bool {
     !has_annotation(field, AnnotationKind::Detached, write.dot)
         && !field

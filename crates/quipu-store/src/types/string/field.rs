@@ -14,6 +14,7 @@ pub(crate) enum Overflow {
     Fail,
 }
 
+/// The subcommand of a `BITFIELD` operation: `GET`, `SET` or `INCRBY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FieldAction {
     Get,
@@ -46,7 +47,7 @@ impl BitField {
         }
     }
 
-    /// Returns the bytes that hold the number.
+    /// Returns the range of the string's bytes that hold the number.
     pub(crate) fn bytes(&self) -> Range<usize> {
         let first = (self.from / 8) as usize;
         first..first + self.bits().end.div_ceil(8)
@@ -62,14 +63,14 @@ impl BitField {
         second.from - first.from < u32::from(first.width)
     }
 
-    /// Does the operation, and returns its reply. `part` begins with the first of the number's
-    /// [bytes](Self::bytes). Bits after its end read as 0, and are not written.
+    /// Runs the operation, and returns its reply, or `None` on an overflow with [`Overflow::Fail`]. `part` begins
+    /// with the first of the number's [bytes](Self::bytes). Bits after its end read as 0, and are not written.
     pub(crate) fn run(&self, part: &mut [u8]) -> Option<i64> {
         let old = self.read(part);
         let wanted = match self.action {
             FieldAction::Get => return i64::try_from(old).ok(),
             FieldAction::Set(value) if self.is_signed => value.into(),
-            // Redis reads a negative number as a large one.
+            // Redis reinterprets a negative value as unsigned.
             FieldAction::Set(value) => value.cast_unsigned().into(),
             FieldAction::Add(by) => old + i128::from(by),
         };
@@ -83,15 +84,16 @@ impl BitField {
         };
         self.write(part, new);
 
-        let shown = if matches!(self.action, FieldAction::Set(_)) {
+        let reply = if matches!(self.action, FieldAction::Set(_)) {
             old
         } else {
             self.read(part)
         };
-        i64::try_from(shown).ok()
+        i64::try_from(reply).ok()
     }
 
-    /// Returns the number's bits, counted from its first byte. Only corrupt frames have another width.
+    /// Returns the range of the number's bits, counted from its first byte. The width is clamped, because a
+    /// corrupt frame can have any.
     fn bits(&self) -> Range<usize> {
         let first = (self.from % 8) as usize;
         first..first + usize::from(self.width.clamp(1, 64))

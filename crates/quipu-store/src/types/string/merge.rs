@@ -6,7 +6,7 @@ use crate::causal::{Dot, Known, Sides};
 use crate::types::{is_behind, overlap};
 
 impl Scalar {
-    /// Returns the content that follows from the changes of both stores.
+    /// Merges this scalar with the one that another store has in its place.
     pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
         let [ours, theirs] = [self, other].map(|scalar| {
             scalar
@@ -147,6 +147,7 @@ impl Scalar {
         *self = Self::of(all);
     }
 
+    /// Creates a scalar from `more`, which holds all writes. One of them moves inline.
     fn of(mut more: More) -> Self {
         let write = more.writes.pop();
         let mut scalar = Self {
@@ -160,11 +161,11 @@ impl Scalar {
 }
 
 impl Increments {
-    /// Returns what is left of this sum after the removals that `other` knows. `other` must not know newer
-    /// increments of the sum.
+    /// Returns the rest of this sum after the removals of another store, or `None` if all of it is removed.
+    /// `other` is that store's scalar, and `known` its changes, which must not include newer increments of the sum.
     ///
     /// A store keeps no tombstone for a fully removed sum. If the sum has grown concurrently, all of it
-    /// therefore stays.
+    /// therefore stays, and [`Sides::has_revived`] is set.
     fn merged(&self, other: &Scalar, known: &Known, sides: &Sides) -> Option<Self> {
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         let Some(same) = other.increments().iter().find(overlaps) else {

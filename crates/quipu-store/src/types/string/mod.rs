@@ -9,13 +9,13 @@
 //! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
 //! ```
 //!
-//! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A
+//! *Increments.* Each incarnation has one *entry*, or *sum*: the total of its increments since the entry began. A
 //! clearing command removes a prefix of each entry, which is everything that its author had seen, and records
 //! the sum of the prefix. Of two concurrent prefixes the longer one counts, so nothing is subtracted twice.
 //! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount
 //! shows which part of the sum was removed.
 //!
-//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of
+//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore *folds* the entries of
 //! its earlier incarnations into one sum, once all members have them. A clearing command removes the sum if
 //! its author had seen the latest of these increments, because that one had seen all others. Otherwise the
 //! sum stays, even if the author had seen some of the increments. That can only happen to sites which
@@ -27,8 +27,8 @@
 //! *Patches.* Before that, and at a site without others, these commands write a new value. Their frames have
 //! only the difference to the *base*, the value that the author had read. A concurrent write may have
 //! replaced the base at this site. The new value is then *missing*, and readers see the previous value until
-//! a site that has the new value replicates it in full. Nothing is kept for patches that may still come: a
-//! site that returns after a long time could patch any value that it passes on its way to the newest.
+//! a site that has the new value replicates it in full. Replaced values are not kept as bases for later patches:
+//! a site that catches up after a long time could patch any of the intermediate values.
 //!
 //! - `value.rs`: written values. `bits.rs`: the bits of `SETBIT`. `score.rs`: a scalar as a score.
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
@@ -62,20 +62,23 @@ pub(crate) use edit_log::EditLog;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
 
-/// Approximate bytes of a write without its value, or of one incarnation's increments, in a snapshot.
+/// The approximate size in a snapshot of a write without its value, or of one sum, in bytes.
 const PART_SIZE: usize = 32;
 
 /// A written value, or the increments of a counter, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Scalar {
+    /// One of the written values, not necessarily the winner. Any others are in `more`.
     write: Option<ScalarWrite>,
     more: Option<Box<More>>,
 }
 
-/// The parts that few scalars have: increments, and writes concurrent with the first.
+/// The rest of a [`Scalar`]. It is boxed, because a plain string needs none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct More {
+    /// The further written values, and the [annotations](expiry) of a hash field.
     writes: Vec<ScalarWrite>,
+    /// The entries, sorted by incarnation and then by age.
     #[serde(deserialize_with = "super::small_vec")]
     increments: SmallVec<[Increments; 1]>,
     folded: Vec<Folded>,
@@ -87,7 +90,7 @@ struct More {
     edits: Option<Box<EditLog>>,
 }
 
-/// The increments of several ended incarnations of one site.
+/// The folded sum of the increments of several ended incarnations of one site.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Folded {
     /// The latest of these increments.
@@ -95,20 +98,20 @@ struct Folded {
     total: Number,
 }
 
-/// The increments of one incarnation.
+/// One entry of a counter: consecutive increments of one incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Increments {
-    /// Number of the first increment of the entry.
+    /// The change number of the entry's first increment.
     pub(crate) first: u64,
     /// The last increment.
     pub(crate) last: Dot,
     /// The sum of all increments of the entry.
     pub(crate) total: Number,
-    /// The removed prefix: the number up to which it reaches, and its sum.
+    /// The removed prefix: the last change number that it covers (0 if there is none), and its sum.
     removed: (u64, Number),
 }
 
-/// The sums of a counter's writers.
+/// The compact encoding of a counter: one sum for each incarnation, and the folded sums.
 pub(crate) type PartialSums = SmallVec<[PackedSum; 4]>;
 
 impl From<PartialSum> for Increments {
@@ -118,7 +121,7 @@ impl From<PartialSum> for Increments {
 }
 
 impl Increments {
-    /// Returns the entry as a partial sum, if its sum is an integer.
+    /// Returns the entry as a partial sum, if its total is an integer. The removed prefix is ignored.
     fn partial(&self) -> Option<PartialSum> {
         Some(PartialSum {
             first: self.first,
@@ -141,9 +144,10 @@ impl Increments {
         self.last.number() > self.removed.0
     }
 
-    /// Returns true if the incarnation's next increment, with this sum and amount, starts a new entry
-    /// instead of adding to this entry. After an expiry the counter restarts, while other sites may still
-    /// need the older increments.
+    /// Returns true if the incarnation's next increment starts a new entry instead of adding to this one.
+    ///
+    /// That is so if the increment follows a `mark` that is later than this entry, or if its new `total` equals
+    /// its amount `by`: the author has restarted from 0, while other sites may still need the older increments.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
@@ -162,6 +166,7 @@ impl Scalar {
         }
     }
 
+    /// Creates a counter from its compact encoding.
     pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
         let (folded, increments): (PartialSums, PartialSums) =
             partials.iter().copied().partition(PackedSum::is_folded);
@@ -181,7 +186,8 @@ impl Scalar {
         }
     }
 
-    /// Returns the compact encoding of a counter. Returns `None` if there is more, such as a removed prefix.
+    /// Returns the compact encoding of a counter. Returns `None` unless the scalar has nothing but small integer
+    /// sums, at most one for each incarnation, and none with a removed prefix.
     pub(crate) fn partials(&self) -> Option<PartialSums> {
         let More {
             writes,
@@ -216,7 +222,7 @@ impl Scalar {
             .filter(|partials| !partials.is_empty())
     }
 
-    /// Returns true if there is a value to show.
+    /// Returns true if there is a value: a write, increments, bits or edits. Expiries are not considered.
     #[inline]
     pub(crate) fn is_alive(&self) -> bool {
         let has_bits = || self.bits().is_some_and(Bits::is_alive) || self.is_edited();
@@ -236,6 +242,7 @@ impl Scalar {
         byte.map_or(0, |byte| (*byte).into()) ^ self.increments().first().map_or(0, |sum| sum.first)
     }
 
+    /// Returns true if there is neither a value nor metadata.
     pub(crate) const fn is_empty(&self) -> bool {
         self.write.is_none() && self.more.is_none()
     }
@@ -255,7 +262,8 @@ impl Scalar {
         !self.increments().is_empty() || !self.folded().is_empty()
     }
 
-    /// Replaces everything that the author had seen with a value.
+    /// Replaces everything that the author had seen with a value. `at` is the [time](ScalarWrite::at) of the
+    /// write, and `seen` is as in [`Self::clear`].
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
         if let Some(edits) = self.edits_mut() {
@@ -309,8 +317,8 @@ impl Scalar {
         }
     }
 
-    /// Applies a [`Change::Value`]: sets the value of a write if it is missing, and records that a
-    /// frame has all of it.
+    /// Applies a [`Change::Value`]: sets the value of the write `dot` if it is missing, and records that a frame
+    /// contains it in full. Does nothing if that write has been removed.
     pub(crate) fn set_full_value(&mut self, dot: Dot, value: &[u8]) {
         if let Some(write) = self.take(dot) {
             self.rewind_edits();
@@ -322,7 +330,8 @@ impl Scalar {
         }
     }
 
-    /// Sets the value of a write, if it is missing. No frame has the value.
+    /// Sets the value of the write `dot` if it is missing. Unlike in [`Self::set_full_value`], the value comes
+    /// from another store at this site, so it still counts as [patched](ValueState::Patched).
     pub(crate) fn supply(&mut self, dot: Dot, value: Vec<u8>) {
         let mut writes = self
             .write
@@ -349,10 +358,12 @@ impl Scalar {
         }
     }
 
+    /// Removes and returns the write with a dot.
     fn take(&mut self, dot: Dot) -> Option<ScalarWrite> {
         self.take_all(|write| write.dot == dot).pop()
     }
 
+    /// Removes and returns the writes and annotations for which `test` is true.
     fn take_all(&mut self, test: impl Fn(&ScalarWrite) -> bool) -> Vec<ScalarWrite> {
         let mut taken: Vec<ScalarWrite> = self
             .write
@@ -374,7 +385,7 @@ impl Scalar {
         }
     }
 
-    /// Removes all that the author had seen. `seen` lists the increments of other incarnations among it.
+    /// Removes everything that the author had seen. `seen` lists the sums of other incarnations that it had seen.
     pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         self.write.take_if(|write| is_seen(author, write.dot));
         let Some(more) = &mut self.more else { return };
@@ -401,7 +412,9 @@ impl Scalar {
         self.drop_replaced();
     }
 
-    /// Replaces increments of the author's site by their sum, unless they were removed. `last` is the latest.
+    /// Applies a [`Change::Fold`]: replaces the sums in `seen`, and the earlier folded sums of the author's site,
+    /// by one with the value `total`. `last` is the latest of their increments. If that increment has been
+    /// removed meanwhile, the new sum is not added.
     pub(crate) fn fold(
         &mut self,
         author: &Author<'_>,
@@ -421,7 +434,7 @@ impl Scalar {
             .filter(|sum| sum.last.incarnation() == last.incarnation());
         let is_alive = same.is_some() || increments.any(|sum| sum.removed.0 < last.number());
         if let Some(same) = same {
-            // Two copies of the site have done this. All sites must choose the same sum.
+            // Two copies of the site have folded the same increments. All sites must choose the same sum.
             total = total.min(same.total.clone());
         }
 
@@ -434,8 +447,10 @@ impl Scalar {
         self.tidy();
     }
 
-    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is
-    /// the growth since the previous increment. If the entry has no increment after `mark`, a new one begins.
+    /// Applies the increment `dot` to its incarnation's entry. `by` is the amount, and `total` the entry's new sum.
+    ///
+    /// Does nothing if the entry already has a later increment. Starts a new entry if there is none, or if it is
+    /// [closed](Increments::is_closed).
     pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
         let increments = &mut self.more.get_or_insert_default().increments;
         let latest = increments
@@ -459,7 +474,8 @@ impl Scalar {
         }
     }
 
-    /// Numbers the incarnation's pending increments, and returns its entry's sum, unless none is pending.
+    /// Assigns `dot` to the [pending](Dot::PENDING) increments of its incarnation, when their frame is sealed.
+    /// Returns the sum of their entry, or `None` if no increment is pending.
     pub(crate) fn number_increments(&mut self, dot: Dot) -> Option<Number> {
         let increments = &mut self.more.as_mut()?.increments;
         let pending = Dot::new(dot.incarnation(), Dot::PENDING);
@@ -474,7 +490,8 @@ impl Scalar {
         self.entries_of(incarnation).next_back()
     }
 
-    /// Returns the increments of other incarnations that a removal by `incarnation` takes, latest first.
+    /// Returns the sums that a removal by `incarnation` lists as seen: the entries of all other incarnations,
+    /// in reverse order.
     pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
         let others = self
             .increments()
@@ -499,7 +516,8 @@ impl Scalar {
             .chain(folded)
     }
 
-    /// Returns the first number of the sum that contains an increment, if that is not removed.
+    /// Returns the first change number of the entry that contains the increment `dot`, which identifies the entry.
+    /// Returns `None` if the increment is removed or folded.
     pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
         let contains = |sum: &&Increments| {
             (sum.first..=sum.last.number()).contains(&dot.number()) && sum.removed.0 < dot.number()
@@ -529,18 +547,19 @@ impl Scalar {
         self.more.as_ref().map_or(&[], |more| &more.folded)
     }
 
+    /// Returns all writes, including missing values and the annotations of a hash field.
     fn writes(&self) -> impl Iterator<Item = &ScalarWrite> {
         self.write
             .iter()
             .chain(self.more.iter().flat_map(|more| &more.writes))
     }
 
-    /// Returns the writes whose value this store has.
+    /// Returns the written values that this store has, without missing values and annotations.
     fn present_writes(&self) -> impl Iterator<Item = &ScalarWrite> {
         self.writes().filter(|write| write.value.is_present())
     }
 
-    /// Returns the written value, if there is nothing else. Most strings are like that.
+    /// Returns the written value, if there is nothing else. This is the fast path for most strings.
     #[inline]
     fn only_write(&self) -> Option<&ScalarWrite> {
         if self.more.is_none() {
@@ -550,6 +569,7 @@ impl Scalar {
         }
     }
 
+    /// Returns the write that wins among the present ones.
     fn latest(&self, history: &History) -> Option<&ScalarWrite> {
         self.present_writes()
             .max_by_key(|write| write.rank(history))
@@ -562,7 +582,8 @@ impl Scalar {
             .map(|write| (write.at, write.value.bytes()))
     }
 
-    /// Returns the write that readers see, unless they see a number or edits.
+    /// Returns the write that a patch can build on. Returns `None` unless readers see exactly its bytes, without
+    /// increments, changed bits or edits.
     pub(crate) fn base(&self, history: &History) -> Option<Dot> {
         let latest = self.latest(history)?;
         if self.is_edited() {
@@ -578,7 +599,7 @@ impl Scalar {
             .map(|write| write.dot)
     }
 
-    /// Returns the writes with a value that no frame has.
+    /// Returns the values that resulted from patches, and that no frame contains in full.
     pub(crate) fn patched(&self) -> impl Iterator<Item = (Dot, &[u8])> {
         let patched = self
             .writes()
@@ -623,7 +644,7 @@ impl Scalar {
             );
         }
         if let Some(bits) = self.bits() {
-            // Sites store old changes of bits when they learn that they are old.
+            // Each site compacts the changes of bits when it learns that they are stable.
             return format!(
                 "{:?} {increments:?} {folded:?}",
                 bits.on(self.latest(history))
@@ -632,7 +653,7 @@ impl Scalar {
         format!("{:?} {increments:?} {folded:?}", super::sorted(writes))
     }
 
-    /// Frees the parts that have become empty.
+    /// Frees the bits, the edit log and `more` if they have become empty.
     fn tidy(&mut self) {
         let Some(More {
             writes,
@@ -657,7 +678,8 @@ impl Scalar {
         }
     }
 
-    /// Applies a change of this scalar. The author's increments up to `mark` belong to an earlier sum.
+    /// Applies an `Increment`, `Fold`, `Write` or `Clear`, and ignores all other changes. The author's increments
+    /// before the change number `mark` belong to an earlier entry.
     pub(crate) fn apply(
         &mut self,
         change: &Change<'_>,
@@ -707,7 +729,7 @@ impl Scalar {
             .map_or(string, |base| Visible::Sum(base.plus(&sum)))
     }
 
-    /// Returns a write with the bits and the edits, but without the increments.
+    /// Returns the value of `latest` with the changed bits and the edits applied, but without the increments.
     fn string_on<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
         match self.edits().filter(|edits| edits.is_alive()) {
             Some(edits) => edits.on(|| self.unedited(latest).into_bytes()).into(),
@@ -715,7 +737,7 @@ impl Scalar {
         }
     }
 
-    /// Returns a write with the bits.
+    /// Returns the value of `latest` with only the changed bits applied.
     fn unedited<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
         match self
             .bits()
@@ -728,7 +750,8 @@ impl Scalar {
         }
     }
 
-    /// Returns all concurrent values, each as readers would see it if it won. The first is the winner.
+    /// Returns all concurrent values, each as readers would see it if it won. The first is the winner. An edited
+    /// string has only that one.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Visible<'_>> {
         let mut writes: Vec<_> = self.present_writes().collect();
         writes.sort_by_key(|write| std::cmp::Reverse(write.rank(history)));
@@ -746,12 +769,12 @@ impl Scalar {
             .collect()
     }
 
-    /// Returns true if there is one written value without increments.
+    /// Returns true if the scalar is a single write and nothing else. Its value can be missing.
     pub(crate) const fn is_one_write(&self) -> bool {
         self.write.is_some() && self.more.is_none()
     }
 
-    /// Returns the first written value, if some frame has the whole of it.
+    /// Returns the inline write, if its value has no [`ValueState`]: some frame contains it in full.
     #[inline]
     pub(crate) fn whole_mut(&mut self) -> Option<&mut ScalarWrite> {
         self.write
@@ -782,7 +805,7 @@ impl Scalar {
         (epoch > 0).then_some((epoch, latest.dot))
     }
 
-    /// Replaces the dots of all changes.
+    /// Replaces each dot by the result of `name`, which translates it to the incarnation indexes of this store.
     pub(crate) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
         if let Some(write) = &mut self.write {
             write.dot = name(write.dot);
@@ -806,7 +829,7 @@ impl Scalar {
         }
     }
 
-    /// Removes an incarnation's increments up to the number `last`, with this sum.
+    /// Removes an incarnation's increments up to the change number `last`. `total` is their sum.
     pub(crate) fn remove_increments(
         &mut self,
         incarnation: Incarnation,
@@ -820,7 +843,8 @@ impl Scalar {
         }
     }
 
-    /// Returns the last increment and the sum of each entry of another incarnation for which `test` is true.
+    /// Returns the last increment and the total of the entries whose last increment passes `test`. The entries of
+    /// the incarnation `me` are left out.
     pub(crate) fn increments_with(
         &self,
         me: Incarnation,
@@ -834,6 +858,7 @@ impl Scalar {
     }
 }
 
+/// Returns true if the value is kept only until the missing result of a patch arrives.
 fn is_replaced(write: &ScalarWrite) -> bool {
     write.value.state() == Some(ValueState::Replaced)
 }
@@ -854,6 +879,8 @@ impl More {
         self.increments.retain(|sum| sum.is_alive());
     }
 
+    /// Marks an incarnation's increments up to the change number `until` as removed, unless a longer prefix
+    /// already is. `total` is their sum.
     fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
         let entries = self
             .increments
@@ -870,8 +897,9 @@ impl More {
 pub(crate) enum Visible<'a> {
     Nothing,
     Bytes(&'a [u8]),
-    /// A string that was assembled from a written value and changed bits.
+    /// A string that had to be built, for example from a written value and changed bits or edits.
     Text(Vec<u8>),
+    /// A counter: the written number, or 0, plus all increments.
     Sum(Number),
 }
 
@@ -885,7 +913,7 @@ impl<'a> From<Cow<'a, [u8]>> for Visible<'a> {
 }
 
 impl<'a> Visible<'a> {
-    /// Returns the bytes of the value, which are none if there is no value.
+    /// Returns the bytes of the value, or an empty string if there is no value.
     fn into_bytes(self) -> Cow<'a, [u8]> {
         match self {
             Self::Text(bytes) => Cow::Owned(bytes),
@@ -903,7 +931,7 @@ impl<'a> Visible<'a> {
         }
     }
 
-    /// Returns the number that an increment adds to, which is 0 if there is no value.
+    /// Returns the number that an increment adds to: 0 if there is no value, and `None` if it is not a number.
     pub(crate) fn to_number(&self) -> Option<Number> {
         match self {
             Self::Nothing => Some(Number::ZERO),

@@ -1,15 +1,17 @@
-//! The encoding of a field in the [block](Block) of a small hash.
+//! The encoding of a scalar in the [block](Block) of a small hash or sorted set.
+//!
+//! Change numbers and times are stored as differences from the block's [`Origin`].
 //!
 //! | encoding | content | bytes |
 //! |---|---|---|
 //! | 0 | a value with the incarnation and time of the origin | number, value |
 //! | 1 | any value | number, incarnation, time, value |
 //! | 2 | sums of a counter | count, sums |
-//! | 3 | the same on a written value | count, sums, and a value in encoding 1 |
+//! | 3 | sums on top of a written value | count, sums, and a value in encoding 1 |
 //! | 2 | a field with [annotations](super::expiry) | 0, expiry, their length, annotations, encoding of the rest, rest |
 //!
-//! Concurrent values, which are rare and short-lived, have no encoding. Common changes work on the
-//! encoded bytes.
+//! Concurrent values, which are rare and short-lived, have no encoding: the block then becomes a table. The common
+//! changes have fast paths that work on the encoded bytes.
 
 use std::borrow::Cow;
 
@@ -24,10 +26,15 @@ use crate::number::Number;
 use crate::types::Change;
 use crate::varint::{take, unzigzag, write, zigzag};
 
-/// Bits of the first number of a sum: the sum is folded; a part of it is removed; it is an `i64`.
+// The flags in the three low bits of an encoded sum's header. The other bits hold the distance from its first
+// change number to its last.
+
+/// The sum is folded.
 const FOLDED: u64 = 1;
+/// A removed prefix follows the total.
 const REMOVED: u64 = 2;
-const WHOLE: u64 = 4;
+/// The total is an `i64`.
+const INTEGER: u64 = 4;
 
 /// The encoding of an annotated field. A count of 0 distinguishes it from the sums of a counter.
 const ANNOTATED: u8 = 2;
@@ -114,7 +121,7 @@ impl Packed for Scalar {
 
 /// The parts of an encoded annotated field.
 struct Annotated<'a> {
-    /// The time from which the field is hidden, or 0 if only a table can show it correctly.
+    /// The time from which the field is hidden, or 0 if the block must become a table before the field is read.
     until: u64,
     annotations: &'a [u8],
     encoding: u8,
@@ -122,6 +129,7 @@ struct Annotated<'a> {
 }
 
 impl<'a> Annotated<'a> {
+    /// Parses an entry, or returns `None` if it has no annotations.
     #[inline]
     fn of(encoding: u8, bytes: &'a [u8]) -> Option<Self> {
         if encoding != ANNOTATED {
@@ -196,7 +204,8 @@ fn pack_annotated(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Optio
     Some(ANNOTATED)
 }
 
-/// Returns the time from which an annotated field is hidden, or 0 if only a table can show it correctly.
+/// Returns the time from which an annotated field is hidden, or 0 if the block must become a table before the field
+/// is read. Returns `None` if the field has no annotations.
 #[inline]
 pub(crate) fn expiry(encoding: u8, value: &[u8]) -> Option<u64> {
     Annotated::of(encoding, value).map(|annotated| annotated.until)
@@ -217,8 +226,8 @@ fn sums_of<'a>(block: &'a Block<Scalar>, field: &[u8]) -> Option<(u64, &'a [u8])
     matches!(encoding, 2 | 3).then(|| (take(&mut bytes), bytes))
 }
 
-/// Appends a value, and returns its encoding. The short one needs the incarnation and time of the
-/// origin.
+/// Appends a value with its dot and time, and returns the encoding: 0 if `may_be_short` and the value has the
+/// incarnation and time of the origin, and otherwise 1.
 fn pack_value(
     (dot, at, value): (Dot, u64, &[u8]),
     may_be_short: bool,
@@ -237,7 +246,7 @@ fn pack_value(
     u8::from(!is_short)
 }
 
-/// Takes the beginning of an encoded value: the change that wrote it, and its time.
+/// Decodes and consumes the header of a value: the change that wrote it, and its time.
 fn take_change(encoding: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
     if encoding == 0 {
         return (origin.take_number(bytes), origin.time);
@@ -249,12 +258,12 @@ fn take_change(encoding: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
 
 impl Increments {
     fn pack(&self, is_folded: bool, origin: &Origin, bytes: &mut Vec<u8>) {
-        let whole = self.total.as_integer();
+        let integer = self.total.as_integer();
         let is_removed = self.removed.0 > 0;
         let flags = [
             (is_folded, FOLDED),
             (is_removed, REMOVED),
-            (whole.is_some(), WHOLE),
+            (integer.is_some(), INTEGER),
         ];
         let flags: u64 = flags
             .iter()
@@ -267,8 +276,8 @@ impl Increments {
             bytes,
             self.last.number().wrapping_sub(self.first) << 3 | flags,
         );
-        match whole {
-            Some(whole) => write(bytes, zigzag(whole)),
+        match integer {
+            Some(integer) => write(bytes, zigzag(integer)),
             None => self.total.pack(bytes),
         }
         if is_removed {
@@ -277,7 +286,7 @@ impl Increments {
         }
     }
 
-    /// Takes an encoded sum, and returns true with it if it is folded.
+    /// Decodes and consumes a sum. The flag in the result is true if it is folded.
     fn unpack(origin: &Origin, bytes: &mut &[u8]) -> (bool, Self) {
         let last = origin.take(bytes);
         let (first, total, removed) = take_sum(bytes);
@@ -293,7 +302,7 @@ impl Increments {
 /// bits, the total, and the removed prefix.
 fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
     let first = take(bytes);
-    let total = if first & WHOLE > 0 {
+    let total = if first & INTEGER > 0 {
         unzigzag(take(bytes)).into()
     } else {
         Number::unpack(bytes)
@@ -336,7 +345,7 @@ pub(crate) fn text(encoding: u8, value: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Returns a written value without the change that wrote it.
+/// Returns the bytes of an encoded written value, without its header.
 #[inline]
 pub(super) fn written(encoding: u8, mut bytes: &[u8]) -> &[u8] {
     // Skip the varints before the value. Each ends with a byte below 128.
@@ -349,7 +358,8 @@ pub(super) fn written(encoding: u8, mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// Returns the written value, and the sum of all increments.
+/// Returns the written value and the sum of the remaining increments, each if the entry has it. The entry must have
+/// no annotations.
 pub(super) fn decode(encoding: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Number>) {
     let mut sum = None;
     if encoding > 1 {
@@ -387,7 +397,8 @@ pub(crate) fn increments_of(
     own.last().map(|(_, sum)| sum)
 }
 
-/// Applies a change of a field, if that needs no scalar. Returns false and changes nothing otherwise.
+/// Applies a write or an increment directly to the encoded bytes. Returns false and changes nothing if the change
+/// needs the decoded [`Scalar`].
 pub(crate) fn apply(
     block: &mut Block<Scalar>,
     field: &[u8],
@@ -403,7 +414,8 @@ pub(crate) fn apply(
     }
 }
 
-/// Writes a field that is new, or whose author had seen its value.
+/// Writes a field that is new, or that has only a value which the author had seen. Returns false and changes
+/// nothing in other cases, or if the value does not fit into the block.
 pub(crate) fn write_value(
     block: &mut Block<Scalar>,
     field: &[u8],
@@ -421,7 +433,7 @@ pub(crate) fn write_value(
 
     let span = match block.find(field) {
         Err(count) if count < MAX_PACKED_ENTRIES => block.size()..block.size(),
-        Ok(entry) if is_replaced(entry.encoding, entry.value, &origin, author) => entry.span,
+        Ok(entry) if is_seen_value(entry.encoding, entry.value, &origin, author) => entry.span,
         _ => return false,
     };
 
@@ -435,8 +447,9 @@ pub(crate) fn write_value(
     is_stored
 }
 
-/// Rewrites the whole block, if `fields` starts with all its fields and the author had seen their
-/// values. That is how applications store objects. Otherwise returns false and changes nothing.
+/// Rewrites the whole block, and returns true, if `fields` starts with all its fields in order and the author had
+/// seen their values. This is the fast path for applications that store an object as a hash. Otherwise returns
+/// false and changes nothing.
 pub(crate) fn write_object(
     block: &mut Block<Scalar>,
     fields: &[(&Bytes, &Bytes)],
@@ -447,24 +460,24 @@ pub(crate) fn write_object(
         return false;
     }
 
-    let mut known = 0;
+    let mut matched = 0;
     let mut origin = None;
     for (name, encoding, value) in block.parts() {
         let is_same = fields
-            .get(known)
+            .get(matched)
             .is_some_and(|(field, _)| name == &field[..]);
         if !is_same {
             return false;
         }
         let origin = origin.get_or_insert_with(|| block.origin());
-        if !is_replaced(encoding, value, origin, author) {
+        if !is_seen_value(encoding, value, origin, author) {
             return false;
         }
-        known += 1;
+        matched += 1;
     }
 
     let is_repeated = |at: usize| fields[..at].iter().any(|(field, _)| *field == fields[at].0);
-    if (known..fields.len()).any(is_repeated) {
+    if (matched..fields.len()).any(is_repeated) {
         return false;
     }
 
@@ -478,7 +491,7 @@ pub(crate) fn write_object(
 }
 
 /// Returns true if an entry has only a written value, which the author had seen.
-fn is_replaced(encoding: u8, mut value: &[u8], origin: &Origin, author: &Author<'_>) -> bool {
+fn is_seen_value(encoding: u8, mut value: &[u8], origin: &Origin, author: &Author<'_>) -> bool {
     match encoding {
         0 => is_seen(author, origin.take_number(&mut value)),
         1 => is_seen(author, origin.take(&mut value)),
@@ -486,7 +499,8 @@ fn is_replaced(encoding: u8, mut value: &[u8], origin: &Origin, author: &Author<
     }
 }
 
-/// Sets the only sum of a field, if it has the same length afterwards.
+/// Applies an increment in place. Returns `None` and changes nothing unless it continues the field's only sum, and
+/// the encoded sum keeps its length.
 pub(crate) fn increment(
     block: &mut Block<Scalar>,
     field: &[u8],

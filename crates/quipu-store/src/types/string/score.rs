@@ -9,16 +9,17 @@ use super::value::{ScalarWrite, Value};
 use crate::causal::Dot;
 use crate::number::Number;
 
-/// The effect of a written score on concurrent ones. They are applied in clock order, as in one Redis.
+/// The `ZADD` option with which a score was written. Concurrent scores are applied in clock order, each by its rule,
+/// as in one Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Rule {
     /// The score replaces earlier ones.
     Set,
-    /// An earlier score stays.
+    /// `NX`: an earlier score stays.
     New,
-    /// The higher score stays.
+    /// `GT`: the higher score stays.
     Greater,
-    /// The lower score stays.
+    /// `LT`: the lower score stays.
     Less,
 }
 
@@ -42,8 +43,8 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// Returns the value of a [`Scalar`] with this score: the rule, and the bytes of the score without zeros
-    /// at the end. Most scores have few digits, and then few bytes.
+    /// Encodes the score as the value of a [`Scalar`]: the rule, and the big-endian score without trailing zero
+    /// bytes. Most scores have few digits, and then few bytes.
     pub(crate) fn to_bytes(self) -> SmallVec<[u8; 16]> {
         let score = self.score.to_be_bytes();
         let length = score
@@ -55,7 +56,7 @@ impl Written {
         bytes
     }
 
-    /// Returns the score that [`Written::to_bytes`] encoded. Corrupt bytes are read as 0.
+    /// Decodes the result of [`Written::to_bytes`]. A NaN, which only corrupt bytes yield, is read as 0.
     fn from_bytes(bytes: &[u8]) -> Self {
         let (rule, digits) = bytes.split_first().unwrap_or((&0, &[]));
         let bits = (1..=8).zip(digits).fold(0, |bits, (at, byte)| {

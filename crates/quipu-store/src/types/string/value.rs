@@ -1,4 +1,6 @@
-//! Written values. A patch changes their bytes in place.
+//! The written values of a [`Scalar`](super::Scalar), each with its dot and time, and their encoding in snapshots.
+//!
+//! A patch changes the bytes of a value in place.
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -26,7 +28,7 @@ pub(crate) const MAX_GAP: usize = 1 << 20;
 /// A growing string reserves its length divided by this as spare capacity.
 const SPARE_DIVISOR: usize = 8;
 
-/// Extends a string with zeros until it has at least a length.
+/// Extends a string with zeros to at least `length` bytes.
 pub(super) fn grow(string: &mut Vec<u8>, length: usize) {
     if length > string.capacity() {
         string.reserve_exact(length - string.len() + length / SPARE_DIVISOR);
@@ -51,12 +53,13 @@ struct EncodedWrite<B> {
     value: B,
 }
 
-/// The number of low bits of the encoded time. Format 5 has the state of the value above them.
+/// The number of low bits of the encoded `at` that hold the time. Since format 5, the two bits above them hold the
+/// [`ValueState`].
 const TIME_BITS: u32 = 62;
 
 impl Serialize for ScalarWrite {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // A missing value has no bytes, so format 6 uses its state with bytes for an expiry.
+        // All four codes are taken. An annotation shares the code of a missing value, which never has bytes.
         let state = match self.value.state() {
             None => 0,
             Some(ValueState::Expiry) => ValueState::Missing as u64,
@@ -93,10 +96,10 @@ impl<'de> Deserialize<'de> for ScalarWrite {
     }
 }
 
-/// The value of a write, in 16 bytes and those of the string.
+/// The value of a write. The rare variants are boxed, so that it takes 16 bytes besides the string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
-    /// Some frame has the whole value.
+    /// A value that some frame contains in full.
     Whole(Box<[u8]>),
     Other(Box<OtherValue>),
 }
@@ -147,6 +150,7 @@ impl Value {
         Self::Other(Box::new(OtherValue::Large(StoredBytes::of(bytes))))
     }
 
+    /// Returns `None` for an ordinary value, which some frame contains in full.
     #[inline]
     pub(crate) fn state(&self) -> Option<ValueState> {
         match self {
@@ -177,6 +181,7 @@ impl Value {
         }
     }
 
+    /// Replaces the value with a whole one.
     #[inline]
     pub(crate) fn set(&mut self, value: &[u8]) {
         match self {
@@ -196,8 +201,10 @@ impl Value {
         }
     }
 
-    /// Writes bytes from a position on. Zeros fill a gap before them. Takes time in proportion to their
-    /// number, apart from the occasional growth of the memory. A missing value stays missing.
+    /// Returns the value with `bytes` written at the offset `from`. Zeros fill a gap before them. The amortized
+    /// cost is proportional to the bytes written.
+    ///
+    /// A missing value stays missing. A patch beyond [`MAX_STRING_LEN`] or [`MAX_GAP`] leaves the bytes unchanged.
     pub(crate) fn patched(self, from: usize, bytes: &[u8]) -> Self {
         if self.is_missing() {
             return self;
@@ -206,7 +213,7 @@ impl Value {
         let end = from
             .checked_add(bytes.len())
             .filter(|end| *end <= MAX_STRING_LEN && from <= value.len() + MAX_GAP);
-        // Otherwise the bytes are corrupt.
+        // Only a corrupt frame exceeds these limits.
         if let Some(end) = end {
             grow(&mut value, end);
             value[from..end].copy_from_slice(bytes);

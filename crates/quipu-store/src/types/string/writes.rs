@@ -17,7 +17,8 @@ use crate::types::change::Base;
 use crate::types::expiries::RANKED;
 use crate::types::{Change, Kind, Target};
 
-/// Bytes that a patch must save. Shorter values are written whole, so that no site can lack them.
+/// The minimum number of bytes that a patch must save. Otherwise the whole value is written, which never leaves it
+/// missing at another site.
 const MIN_SAVED_BYTES: usize = 1 << 10;
 
 /// Replaces the content and the expiry of a key with a string, and raises `set`.
@@ -27,11 +28,11 @@ pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
     store.raise(STRING, "set", key);
 }
 
-/// Replaces the content of a key with a string. Raises no event.
+/// Replaces the content of a key with a string, and removes the TTL unless `keeps_expiry`. Raises no event.
 pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     // One lookup shows for most keys that they have neither hidden values nor increments.
     let is_plain = store.keys.is_missing_or_plain(key);
-    let hides = !is_plain && store.last_passed_expiry(key) > 0;
+    let has_expired = !is_plain && store.last_passed_expiry(key) > 0;
 
     let rank = store.prepare_rank(key);
     // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
@@ -51,10 +52,10 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
         at: Target::key(key),
         time: store.now() + rank + flag,
         value: Bytes::new(value),
-        keeps_expiry: keeps_expiry || hides,
+        keeps_expiry: keeps_expiry || has_expired,
         seen: borrowed(&increments),
     });
-    if hides && !keeps_expiry {
+    if has_expired && !keeps_expiry {
         store.expire_written(key, NEVER);
     }
 }
@@ -75,16 +76,16 @@ pub(crate) fn set_bit(
         _ => true,
     });
 
-    let changes = old != is_one || byte >= length;
+    let is_changed = old != is_one || byte >= length;
     if is_covered {
-        if changes && merges_edits(store) {
+        if is_changed && merges_edits(store) {
             edit(store, key, Edit::Field(BitField::of_bit(at, is_one)));
-        } else if changes {
+        } else if is_changed {
             let string = store.string(key).ok().flatten().unwrap_or_default();
-            let known = string.get(byte).copied().unwrap_or(0);
-            write_part(store, key, byte, &[with_bit(known, at as usize, is_one)]);
+            let old_byte = string.get(byte).copied().unwrap_or(0);
+            write_part(store, key, byte, &[with_bit(old_byte, at as usize, is_one)]);
         }
-        return changes;
+        return is_changed;
     }
 
     let digit = match is_one {
@@ -94,7 +95,7 @@ pub(crate) fn set_bit(
     };
 
     // Writing a 1 again protects it from a concurrent 0.
-    if is_one || changes {
+    if is_one || is_changed {
         drop_expired_string(store, key);
         store.open_for_write(key);
         store.change_silently(&Change::Bit {
@@ -103,10 +104,10 @@ pub(crate) fn set_bit(
             digit,
         });
     }
-    if changes {
+    if is_changed {
         store.notify(key);
     }
-    changes
+    is_changed
 }
 
 /// Removes an expired string. All its bits count as written at the time of the latest bit, so setting a new
@@ -121,8 +122,8 @@ fn drop_expired_string(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Returns true if changes to a part of a string are written as edits. A site without others saves
-/// their memory by writing values.
+/// Returns true if changes to a part of a string are written as edits, which merge with concurrent ones. A site
+/// without others writes values or patches instead, and so needs no edit log.
 pub fn merges_edits(store: &Store) -> bool {
     store.format() >= EDITS && !store.history.is_alone()
 }
@@ -136,7 +137,8 @@ pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
     }
 }
 
-/// Edits a string, or creates it. Other sites can edit it concurrently, and the expiry stays.
+/// Applies an edit to a string, which is created if it is missing. The edit merges with concurrent ones, and the
+/// expiry stays. Raises only the event `new`.
 pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     drop_expired_string(store, key);
     store.open_for_write(key);
@@ -169,11 +171,12 @@ pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     });
 }
 
-/// Writes bytes at an offset. Zeros fill a gap, and the expiry stays. The result replaces concurrent values.
+/// Writes bytes at an offset, as a patch if that saves enough, and otherwise as a whole value. Zeros fill a gap,
+/// and the expiry stays. Unlike an edit, the result does not merge with concurrent writes: the latest wins.
 pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     store.open_for_write(key);
 
-    // Other sites may lack the base of a patch, and could not ask a draft for the value.
+    // Other sites may lack the base of a patch, and cannot ask a speculative store for the value.
     let may_patch = store.format() >= PATCHES && !store.draft.is_on();
     if may_patch && from > MAX_GAP && base_of(store, key).is_none() {
         // A counter or a short bitmap becomes a written value first, so that no frame holds the gap's zeros.
@@ -197,12 +200,14 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
         return write_string(store, key, &whole, true);
     }
 
+    // A patch may leave a gap of at most `MAX_GAP`, so a longer one is bridged in steps.
     for gap in (end..from.saturating_sub(MAX_GAP)).step_by(MAX_GAP) {
         patch(store, key, gap + MAX_GAP - 1, b"\0");
     }
     patch(store, key, from, bytes);
 }
 
+/// Makes a [`Change::Patch`]. Does nothing if the key has no [base](base_of).
 fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     let Some(base) = base_of(store, key) else {
         return;
@@ -222,8 +227,8 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     });
 }
 
-/// Returns the id of the value that readers of a string see, on which a patch builds. Returns
-/// `None` for a counter.
+/// Returns the value on which a patch of a key builds. Returns `None` for a counter, and for a string with changed
+/// bits or edits.
 fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     let Some(content) = store.get(key) else {
         return Some(Base::Empty);
@@ -235,7 +240,8 @@ fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     })
 }
 
-/// Writes a string that the home has decided. It beats concurrent values, and higher epochs beat it.
+/// Writes a string as a decision of the home, such as a lock. The write carries the home's epoch, so it wins over
+/// concurrent plain writes, and over the decisions of earlier epochs.
 pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
     let before = store.homes.set_deciding(true);
     write_string(store, key, value, keeps_expiry);

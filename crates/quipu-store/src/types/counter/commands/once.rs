@@ -1,8 +1,8 @@
 //! Commands that count an event once, however often they are repeated.
 //!
 //! `QUIPU.INCRBY` remembers the id of each event. `QUIPU.FROM` remembers the position up to which a source of
-//! events is counted, as a string under the source's name. Its home decides whether a batch of events
-//! follows, so a batch counts once at whichever site its consumer runs.
+//! events is counted, as a string under the source's name. The key's home decides whether a batch of events is
+//! new, so a batch counts once regardless of the site at which its consumer runs.
 
 use serde_bytes::Bytes;
 
@@ -36,7 +36,11 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, sum)
 }
 
-/// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
+/// Validates an increment with an id, without making it. Returns the value that the counter will have, and the id's
+/// digest, or `None` in its place if the id is already counted.
+///
+/// Fails if the id is empty or was counted with another amount, if the result is not an `i64`, or if the store's
+/// format has no ids.
 pub(crate) fn check_id(
     store: &Store,
     key: &[u8],
@@ -71,7 +75,7 @@ pub(crate) fn check_id(
     Ok((sum, Some(id)))
 }
 
-/// Returns the beginning of the SHA-1 hash of an id.
+/// Returns the first 16 bytes of the SHA-1 hash of an id.
 fn digest(id: &[u8]) -> Digest {
     let hash = sha1_smol::Sha1::from(id).digest().bytes();
     *hash.first_chunk().expect("a hash has 20 bytes")
@@ -87,17 +91,17 @@ pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
     });
 }
 
-/// A position in a source of events: a number, or two with a hyphen, as the ids of streams.
+/// A position in a source of events. It is written like a stream id: a number, or two with a hyphen between them.
 type SourcePosition = (u64, u64);
 
 /// `QUIPU.FROM source [position [AFTER previous]]`: records that the events up to `position` are counted.
 /// Replies with null if they were counted already, or if the stored position is not `previous`. Without a
 /// position, replies with the stored position.
 pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let known = store.string(args[0])?.map(std::borrow::Cow::into_owned);
-    let last = known.as_deref().map_or(Ok((0, 0)), parse_position)?;
+    let stored = store.string(args[0])?.map(std::borrow::Cow::into_owned);
+    let last = stored.as_deref().map_or(Ok((0, 0)), parse_position)?;
     let (position, previous) = match args[1..] {
-        [] => return reply(out, known),
+        [] => return reply(out, stored),
         [position] => (position, last),
         [position, after, previous] if is(after, "after") => (position, parse_position(previous)?),
         _ => return Err(ErrorReply::MISUSE),

@@ -1,8 +1,9 @@
-//! Windows: the number of events in the last seconds, minutes or hours.
+//! `QUIPU.WINDOW`: sliding-window counters, which count the events of the last seconds, minutes or hours.
 //!
 //! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a
-//! counter. So the events of all sites add up, also those that arrive late. The command that starts a bucket removes
-//! the old ones, and prolongs the key. One more field has the length of the window, unless that is an hour.
+//! counter. So the events of all sites add up, including those that arrive late. The command that starts a bucket
+//! removes the old ones, and extends the key's TTL. One more field holds the length of the window, unless that is
+//! the default of an hour.
 
 use std::ops::Range;
 
@@ -22,13 +23,14 @@ const MAX_SECONDS: i64 = 10 * 366 * 24 * 3600;
 /// The field with the length of a window in seconds.
 const LENGTH_FIELD: &[u8] = b"last";
 
-/// The times that are in milliseconds: from 1973 to 5138. In another unit, a time of today is outside.
+/// The accepted timestamps, in milliseconds: the years 1973 to 5138. A current timestamp in seconds or microseconds
+/// lies outside this range.
 const PLAUSIBLE_MILLIS: Range<u64> = 100_000_000_000..100_000_000_000_000;
 
 /// The time by which the clock of a client can be ahead, in milliseconds.
 const MAX_CLIENT_SKEW: u64 = 600_000;
 
-/// Number of buckets in a window. A hash with that many fields needs little memory.
+/// The number of buckets in a window. A hash with that many fields still fits into a block.
 const BUCKETS: u64 = 60;
 
 /// The options of the commands.
@@ -67,18 +69,19 @@ impl WindowOptions {
         1000 * self.seconds.unsigned_abs()
     }
 
-    /// The length of a bucket.
+    /// The length of a bucket, in milliseconds.
     const fn width(&self) -> u64 {
         self.length().div_ceil(BUCKETS)
     }
 }
 
-/// Returns an event's time. A wrong unit would make it too old for every window, or one of today.
+/// Validates the argument of `AT`, and returns it clamped to `now`. Fails if it is not in milliseconds, or too far
+/// in the future.
 fn event_time(time: i64, now: u64) -> Result<u64> {
-    let known = u64::try_from(time)
+    let plausible = u64::try_from(time)
         .ok()
         .filter(|time| PLAUSIBLE_MILLIS.contains(time));
-    let time = known.ok_or(
+    let time = plausible.ok_or(
         "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
     )?;
     if time > now + MAX_CLIENT_SKEW {
@@ -135,19 +138,19 @@ fn begin_bucket(
     begin: u64,
     options: &WindowOptions,
 ) {
-    let time = options.length() + options.width();
+    let lifetime = options.length() + options.width();
     let now = store.now();
     for (begin, _) in window
         .buckets
         .iter()
-        .filter(|(begin, _)| begin + time <= now)
+        .filter(|(begin, _)| begin + lifetime <= now)
     {
         store.clear_field(key, begin.to_string().as_bytes());
     }
 
     let expiry = store.get(key).map_or(NEVER, Content::expiry);
-    if expiry == NEVER || expiry < begin + time {
-        store.set_expiry(key, begin + time);
+    if expiry == NEVER || expiry < begin + lifetime {
+        store.set_expiry(key, begin + lifetime);
     }
 }
 
@@ -161,15 +164,17 @@ fn count(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
 
 /// The content of a window.
 struct TimeWindow {
-    /// The beginnings and counts of all buckets.
+    /// The start time in milliseconds and the count of each bucket.
     buckets: Vec<(u64, i64)>,
-    /// The length.
+    /// The length of the window.
     seconds: i64,
 }
 
 impl TimeWindow {
-    /// Reads a hash. One with anything else is not a window, and must not be changed like one.
+    /// Reads the window under a key. A missing key is an empty window. Fails with `WRONGTYPE` if the hash has any
+    /// other field, so that an ordinary hash is never changed like a window.
     fn read(store: &Store, key: &[u8]) -> Result<Self> {
+        // No bucket is older than twice the longest window.
         let earliest = store
             .now()
             .saturating_sub(2000 * MAX_SECONDS.unsigned_abs());

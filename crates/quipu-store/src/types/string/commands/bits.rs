@@ -1,4 +1,4 @@
-//! The bits of strings. Concurrent changes by `SETBIT` and `BITFIELD` merge. `BITOP` writes a string.
+//! The bitmap commands. Concurrent changes by `SETBIT` and `BITFIELD` merge. `BITOP` writes a whole string.
 
 use std::ops::Range;
 
@@ -70,8 +70,8 @@ pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, bit_of(store, args[0], at)?.0)
 }
 
-/// Returns the bit range from `start` to `end`. Negative ends count from the end of the string. `width` is
-/// the size of a unit in bits: 8 or 1.
+/// Returns the bit range from `start` to `end`, inclusive, in a string of `length` bytes. Negative ends count from
+/// the end of the string. `width` is the size of their unit in bits: 8 or 1.
 fn bit_range([start, end]: [i64; 2], width: usize, length: usize) -> Range<usize> {
     let units = string_range(length * 8 / width, start, end);
     units.start * width..units.end * width
@@ -143,7 +143,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             find_bit(&part, &bits, is_one).map(|at| before + at)
         });
 
-    // The string is padded with zeros, unless the client has named its end.
+    // The string counts as padded with zeros, unless the client gave an end.
     let found =
         found.or_else(|| (!is_one && end.is_none() && !bits.is_empty()).then_some(bits.end));
     reply(
@@ -152,7 +152,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     )
 }
 
-/// Returns the first bit of a range that has this value.
+/// Returns the position of the first bit in the range `bits` that equals `is_one`.
 fn find_bit(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
     let other = if is_one { 0 } else { 0xff };
     let mut at = bits.start / 8;
@@ -188,7 +188,7 @@ pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     reply(out, result.len())
 }
 
-/// Returns the result of an operation on several strings. Short ones are padded with zeros.
+/// Returns the result of a `BITOP` operation on the strings under `keys`. Shorter ones are padded with zeros.
 fn combine(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
     let join: fn(u8, u8) -> u8 = match () {
         () if is(operation, "and") => |one, other| one & other,
@@ -220,7 +220,7 @@ fn combine(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
     Ok(result)
 }
 
-/// Parses an operation of `BITFIELD` without its name.
+/// Parses the arguments of the `BITFIELD` subcommand `name`: the type, the offset, and the value unless it is `GET`.
 fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitField> {
     let width_up_to = |text, max| {
         integer(text)
@@ -259,6 +259,7 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
     })
 }
 
+/// Parses all operations of `BITFIELD`. An `OVERFLOW` applies to the operations after it.
 fn parse_fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
     let mut fields = Vec::new();
     let mut overflow = Overflow::Wrap;
@@ -287,6 +288,7 @@ fn parse_fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
 pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = parse_fields(&args[1..])?;
     redo_edits(store, args[0]);
+    // Fail on a wrong type, even if there is no operation.
     string_text(store, args[0])?;
 
     let mut replies = vec![None; fields.len()];
@@ -296,6 +298,7 @@ pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
             is_changed |= edit_field(store, args[0], *field, reply)?;
         }
     } else {
+        // Read and write each cluster of nearby numbers once. Within a cluster, the command's order applies.
         let mut order: Vec<_> = fields.iter().enumerate().collect();
         order.sort_by_key(|(_, field)| field.from);
         for near in order
@@ -329,7 +332,7 @@ fn edit_field(
     *result = field.run(&mut part);
     let is_changed = part != before || grows;
     if is_changed {
-        // The string grows even if the number did not fit. The client knows that its operation had no effect.
+        // After `OVERFLOW FAIL` the string still grows, but the number must not change at any site.
         let action = if result.is_some() {
             field.action
         } else {
@@ -340,8 +343,8 @@ fn edit_field(
     Ok(is_changed)
 }
 
-/// Runs operations on numbers that are near each other. Each comes with the index of its reply.
-/// Returns true if the string has changed.
+/// Runs operations on numbers that are near each other, and writes the changed bytes with one [`write_part`]. Each
+/// operation comes with its index in `replies`. Returns true if the string has changed.
 fn run_fields(
     store: &mut Store,
     key: &[u8],
@@ -350,18 +353,22 @@ fn run_fields(
 ) -> Result<bool> {
     let fields = || near.iter().map(|(_, field)| *field);
     let is_written = |field: &&BitField| field.action != FieldAction::Get;
-    let written = fields()
+    let written_end = fields()
         .filter(is_written)
         .map(|field| field.bytes().end)
         .max();
 
-    // The part of the string with all numbers that are written, or not behind its end.
+    // Copy the bytes that hold the numbers. Only writes extend the copy beyond the end of the string.
     let from = fields().map(|field| field.bytes().start).min().unwrap_or(0);
-    let read = fields().map(|field| field.bytes().end).max().unwrap_or(0);
+    let read_end = fields().map(|field| field.bytes().end).max().unwrap_or(0);
     let string = string_text(store, key)?.unwrap_or_default();
     let length = string.len();
-    let mut part = string.get(from..read).into_owned();
-    part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
+    let mut part = string.get(from..read_end).into_owned();
+    part.resize(
+        part.len()
+            .max(written_end.unwrap_or(0).saturating_sub(from)),
+        0,
+    );
 
     let before = part.clone();
     for (index, field) in near {
@@ -374,7 +381,7 @@ fn run_fields(
     let differs = |at: &usize| part[*at] != before[*at];
     let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
     // The string grows even if a number did not fit.
-    let Some(end) = last.max(written.filter(|end| *end > length)) else {
+    let Some(end) = last.max(written_end.filter(|end| *end > length)) else {
         return Ok(false);
     };
     let first = (0..part.len())

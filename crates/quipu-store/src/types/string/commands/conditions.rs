@@ -32,7 +32,8 @@ impl Comparison {
         })
     }
 
-    /// Returns true if the condition holds. A missing value equals nothing.
+    /// Returns true if the condition holds. A missing value is unequal to everything. Fails if a digest is needed
+    /// and `expected` has the wrong length.
     pub(super) fn holds(self, value: Option<&[u8]>, expected: &[u8]) -> Result<bool> {
         let is_equal = match value {
             None => false,
@@ -77,6 +78,7 @@ pub(crate) fn delifeq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     reply(out, is_equal)
 }
 
+/// `DIGEST key`: replies with the XXH3 hash of a string, for `IFDEQ` and `IFDNE`.
 pub(crate) fn digest(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(
         out,

@@ -59,29 +59,29 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
 }
 
 impl Subsequence {
-    /// Finds the text with a table of all pairs of offsets. Ties are broken as in Redis.
+    /// Computes the subsequence by dynamic programming over all pairs of offsets. Ties are broken as in Redis.
     fn of(one: &[u8], other: &[u8]) -> Self {
         let width = other.len();
-        // A bit for each pair: whether the text continues before the byte of `one`.
+        // One bit for each pair of offsets. It is set if backtracking from there skips a byte of `one`.
         let mut bits = vec![0_u64; (one.len() * width).div_ceil(64)];
-        // The lengths for the bytes of `one` so far, and each beginning of `other`.
+        // One row of the table: the LCS length of the bytes of `one` so far and each prefix of `other`.
         let mut lengths = vec![0_u32; width + 1];
         for (i, byte) in one.iter().enumerate() {
-            let mut before = 0;
-            for (j, same) in other.iter().enumerate() {
+            let mut diagonal = 0;
+            for (j, other_byte) in other.iter().enumerate() {
                 let above = lengths[j + 1];
                 let left = lengths[j];
-                lengths[j + 1] = if byte == same {
-                    before + 1
+                lengths[j + 1] = if byte == other_byte {
+                    diagonal + 1
                 } else {
                     above.max(left)
                 };
                 bits[(i * width + j) / 64] |= u64::from(above > left) << ((i * width + j) % 64);
-                before = above;
+                diagonal = above;
             }
         }
 
-        // Walks back from the ends of both strings.
+        // Backtrack from the ends of both strings.
         let mut i = one.len();
         let mut j = width;
         let mut continues = false;
@@ -113,6 +113,7 @@ impl Subsequence {
         common
     }
 
+    /// Writes the reply of `LCS … IDX`.
     fn write_matches(&self, with_lengths: bool, out: &mut dyn Output) {
         out.map(2);
         out.bulk(b"matches");

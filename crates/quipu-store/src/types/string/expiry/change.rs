@@ -1,4 +1,4 @@
-//! The changes of a hash field with expiries. Each does what its counterpart does to a key.
+//! The changes of a hash field with expiries. Each has the effect that its counterpart in `Change` has on a key.
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ pub(crate) enum FieldChange<'a> {
 }
 
 impl FieldChange<'_> {
-    /// Returns the change that removes the values which were written before `passed`.
+    /// Returns the [`Self::Free`] that removes the values which were written before `passed`.
     pub(crate) fn freeing(
         field: &TimedField<'_>,
         passed: u64,
@@ -76,6 +76,7 @@ impl FieldChange<'_> {
         }
     }
 
+    /// Applies the change: decodes the field's expiries, changes them and the values, and encodes them again.
     pub(crate) fn apply_to(&self, field: &mut Scalar, author: &Author<'_>, history: &History) {
         let mut expiries = decode_expiries(field);
         let annotations = field.take_all(|write| annotation_of(write).is_some());
@@ -116,6 +117,7 @@ impl FieldChange<'_> {
     }
 }
 
+/// Removes the listed writes and folded sums, and the listed prefixes of entries.
 fn free(field: &mut Scalar, values: &[WireId], increments: &[(WireId, Number)], history: &History) {
     let is_listed = |dot: Dot| values.contains(&history.wire_id(dot));
     field.take_all(|write| is_listed(write.dot));

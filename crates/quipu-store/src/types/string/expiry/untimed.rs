@@ -1,10 +1,11 @@
-//! The expiries of fields in format 6. They hide the whole field, whenever its parts were written.
+//! The expiries of fields in format 6. They are *untimed*: they hide the whole field, regardless of when its values
+//! were written.
 //!
 //! A field follows these rules until it gets an expiry of format 7:
 //!
 //! - An expiry belongs to the written values that its author had seen. If a concurrent `HSET` wins, the field
 //!   has the expiry of that value, or none.
-//! - Of concurrent expiries the latest counts. `HPERSIST` sets one that never comes.
+//! - Of concurrent expiries the latest wins. `HPERSIST` sets the expiry [`NEVER`].
 //! - An increment *retains* the expiry that its author saw. That one counts only if no client has set one.
 
 use serde::{Deserialize, Serialize};
@@ -39,7 +40,8 @@ impl UntimedExpiry {
         }
     }
 
-    /// Adds the expiry to a field. It replaces those that its author had seen; a retained one only its own kind.
+    /// Adds the expiry to a field. It replaces those that its author had seen, but a retained expiry replaces only
+    /// retained ones.
     pub(crate) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
         let is_replaced = |old: &ScalarWrite| match annotation_of(old) {
             Some(AnnotationKind::Untimed) => {
@@ -78,7 +80,7 @@ impl UntimedExpiry {
         }
     }
 
-    /// Returns true if a client has set this expiry for a written value.
+    /// Returns true if a client has set this expiry while it saw `write`.
     pub(super) fn is_set_for(&self, write: &ScalarWrite) -> bool {
         !self.is_retained && self.writes.contains(&tag(write))
     }
@@ -86,7 +88,7 @@ impl UntimedExpiry {
 
 /// Returns the time from which a field with a value is hidden, or [`NEVER`] if none of its expiries counts.
 pub(super) fn effective_expiry(field: &Scalar) -> u64 {
-    let of = |write: Option<&ScalarWrite>| {
+    let expiry_of = |write: Option<&ScalarWrite>| {
         let belongs =
             |expiry: &UntimedExpiry| write.is_none_or(|write| expiry.writes.contains(&tag(write)));
         let expiries = field.writes().filter_map(decode).filter(belongs);
@@ -99,9 +101,9 @@ pub(super) fn effective_expiry(field: &Scalar) -> u64 {
     // Among values from the same millisecond, any may be the visible one, so use the longest of their TTLs.
     let latest = field
         .present_writes()
-        .map(|write| (write.at, of(Some(write))))
+        .map(|write| (write.at, expiry_of(Some(write))))
         .max();
-    latest.map_or_else(|| of(None), |(_, until)| until)
+    latest.map_or_else(|| expiry_of(None), |(_, until)| until)
 }
 
 /// Returns the time and the number of a write. Unlike its dot, they are the same at all sites.
@@ -109,6 +111,7 @@ const fn tag(write: &ScalarWrite) -> (u64, u64) {
     (write.at, write.dot.number())
 }
 
+/// Decodes an annotation of format 6. Returns `None` for any other write.
 pub(super) fn decode(write: &ScalarWrite) -> Option<UntimedExpiry> {
     if annotation_of(write) != Some(AnnotationKind::Untimed) {
         return None;
