@@ -1,4 +1,6 @@
-//! Hashes. Each field is a string or counter of its own, so changes of different fields do not conflict.
+//! `HSET` and the other hash commands.
+//!
+//! Each field is a string or counter of its own, so changes of different fields do not conflict.
 
 pub(crate) mod expiry;
 
@@ -24,7 +26,8 @@ use crate::types::string::Visible;
 use crate::types::string::expiry::visible_value;
 use crate::types::{Change, Few, Target, distinct_names};
 
-/// Maximum size of the fields and values of one change, in bytes. A frame can end between larger ones.
+/// Maximum size of the fields and values of one [`Change::WriteFields`], in bytes. A larger command makes one change
+/// for each field, so that a frame can end between them.
 const MAX_BATCH_BYTES: usize = 1 << 16;
 
 pub(crate) fn hset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -36,7 +39,7 @@ pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     reply(out, OK)
 }
 
-/// Writes pairs of fields and values, and returns how many fields are new.
+/// Runs `HSET` or `HMSET` without replying, and returns how many fields are new. `command` is the name for errors.
 fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
     let key = args[0];
     let (pairs, []) = args[1..].as_chunks::<2>() else {
@@ -71,28 +74,31 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
     Ok(new)
 }
 
-/// Returns the fields that the hash does not have yet, if a single change can write all pairs. Such a change
-/// lists no increments, so neither these fields nor expired content may contain increments.
+/// Returns the fields among `pairs` that the hash does not have yet, or `None` if one [`Change::WriteFields`] cannot
+/// write all pairs.
+///
+/// That change lists no increments. It therefore needs a key without hidden content, and fields that are missing or
+/// hold a single value without a TTL.
 fn new_plain_fields<'a>(
     store: &Store,
     key: &[u8],
     pairs: &[[&'a [u8]; 2]],
 ) -> Result<Option<Few<&'a [u8]>>> {
     let fields = store.part::<Fields>(key)?;
-    let is_whole = match store.keys.content(key) {
+    let has_no_hidden = match store.keys.content(key) {
         Some(Content::Object(object)) => fields.is_some() && object.expired.is_none(),
         content => fields.is_some() || content.is_none(),
     };
     let size: usize = pairs.as_flattened().iter().map(|text| text.len()).sum();
-    if store.format() < FIELD_BATCHES || !is_whole || size > MAX_BATCH_BYTES {
+    if store.format() < FIELD_BATCHES || !has_no_hidden || size > MAX_BATCH_BYTES {
         return Ok(None);
     }
 
     let mut are_plain = true;
     let new = distinct_names(pairs.iter().map(|[field, _]| *field).filter(|field| {
-        let is_there = fields.map_or(Some(false), |fields| fields.has_plain(field));
-        are_plain &= is_there.is_some();
-        is_there == Some(false)
+        let exists = fields.map_or(Some(false), |fields| fields.has_plain(field));
+        are_plain &= exists.is_some();
+        exists == Some(false)
     }));
     Ok(are_plain.then_some(new))
 }
@@ -258,6 +264,7 @@ pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     Ok(())
 }
 
+/// Adds `by` to a field, which keeps its TTL. The caller checks the result beforehand, and raises the event.
 pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
     fields::refresh(store, key, field);
     let at = Target::field(key, field);

@@ -40,15 +40,17 @@ pub(crate) type Fields = ScalarMap<FieldTable>;
 #[derive(Clone)]
 pub(crate) struct FieldTable {
     table: Table<Scalar>,
-    /// The cells of the fields that have a value and have not expired.
+    /// The cells of the visible fields: those that have a value and have not expired.
     alive: Cells,
     /// Number of fields with increments.
     incremented: usize,
+    /// `None` unless some field has expiry metadata.
     schedule: Option<Box<Schedule>>,
 }
 
 impl Fields {
-    /// Applies a change of one field. Its key has no expiry.
+    /// Applies a change to one field of a key without an expiry. Unlike [`apply_to_field`], it ignores the
+    /// expiries of the field.
     pub(crate) fn apply_to(&mut self, field: &[u8], change: &Change<'_>, cx: &ApplyContext<'_>) {
         let ApplyContext {
             author,
@@ -130,7 +132,9 @@ impl Fields {
         }
     }
 
-    /// Returns a field if it has sums of a counter.
+    /// Returns a field that may have increments. Returns `None` if it is missing, or certainly has none.
+    ///
+    /// A table answers for the whole hash: it returns any field as long as some field has unfolded increments.
     pub(crate) fn counter(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Small(block) => {
@@ -162,7 +166,7 @@ impl Fields {
         }
     }
 
-    /// Returns the sum of an incarnation in a field.
+    /// Returns the entry of a field to which an incarnation's next increment adds.
     pub(crate) fn increments_of(
         &self,
         field: &[u8],
@@ -174,7 +178,7 @@ impl Fields {
         }
     }
 
-    /// Returns all fields if some may have sums of a counter.
+    /// Returns all fields if some of them may have increments, and otherwise none. The fields are not filtered.
     pub(crate) fn counters(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         self.has_increments()
             .then(|| self.iter())
@@ -182,7 +186,7 @@ impl Fields {
             .flatten()
     }
 
-    /// Appends fields with these values as RDB, and returns the type byte.
+    /// Appends `pairs` as an RDB hash, with the expiries that these fields have here. Returns the type byte.
     pub(crate) fn put_pairs(&self, bytes: &mut Vec<u8>, pairs: &[(&[u8], Cow<'_, [u8]>)]) -> u8 {
         let expiry = |name| {
             self.expiry(name)
@@ -208,7 +212,7 @@ impl Fields {
         }
     }
 
-    /// The fields that have a value, with the values that readers see.
+    /// Returns the visible fields with their values.
     pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         match self {
             Self::Small(block) => Either::Small(
@@ -238,7 +242,7 @@ impl Fields {
         Some((name, visible.to_bytes()?))
     }
 
-    /// Returns the table of the fields and the cells of those with a value, unless they are in a block.
+    /// Returns the table and the cells of its visible fields, or `None` if the hash is a block.
     pub(crate) fn alive(&self) -> Option<(&Table<Scalar>, &Cells)> {
         if let Self::Large(large) = self {
             Some((&large.table, &large.alive))
@@ -294,6 +298,7 @@ impl Fields {
         })
     }
 
+    /// Returns a summary of the fields' expiries.
     #[inline]
     pub(crate) fn times(&self) -> FieldTimes {
         match self {
@@ -310,7 +315,8 @@ impl Fields {
         }
     }
 
-    /// Hides the fields that have expired by a time, and returns how many were visible.
+    /// Hides the fields that have expired by `now`, and returns the number of newly hidden ones. A block with such
+    /// fields becomes a table.
     #[inline]
     pub(crate) fn set_time(&mut self, now: u64, seed: u64) -> usize {
         if let Self::Small(block) = self
@@ -356,6 +362,7 @@ pub(crate) fn apply_to_field(
     update_annotations(field, history);
 }
 
+/// Returns the expiry of each field of a block that has expiry metadata.
 fn expiries_in(block: &Block<Scalar>) -> impl Iterator<Item = u64> {
     block
         .parts()
@@ -457,10 +464,10 @@ impl Part for Fields {
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]) {
         self.change_all(|name, scalar| {
             let from = seen.partition_point(|(field, _)| *field < Some(name));
-            let here = seen[from..]
+            let of_field = seen[from..]
                 .iter()
                 .take_while(|(field, _)| *field == Some(name));
-            let sums: SmallVec<[SeenSum; 1]> = here.map(|(_, sum)| sum.clone()).collect();
+            let sums: SmallVec<[SeenSum; 1]> = of_field.map(|(_, sum)| sum.clone()).collect();
             scalar.clear(author, &sums);
         });
     }

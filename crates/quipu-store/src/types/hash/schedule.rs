@@ -30,7 +30,7 @@ pub(crate) struct FieldTimes {
     pub(crate) next: Option<u64>,
     /// True if some field has expired content that is not removed yet.
     pub(crate) has_hidden: bool,
-    /// True if some expiry is held for a followed Redis.
+    /// True if some expiry is [held](HELD): the Redis that this site replicates decides when it passes.
     pub(crate) has_held: bool,
 }
 
@@ -56,8 +56,8 @@ impl Schedule {
             .extend(new.into_iter().flat_map(entries_of).flatten());
     }
 
-    /// Takes the fields that have expired by `now` out of `visible`, and returns their number. If the clock was
-    /// set back, it puts fields back.
+    /// Removes the fields that have expired since the last call from `visible`, and returns their number. If the
+    /// clock was set back, makes fields visible again, and returns 0.
     pub(super) fn set_time(&mut self, now: u64, visible: &mut Cells) -> usize {
         let before = std::mem::replace(&mut self.now, now);
         let between = self.from((before.min(now).saturating_add(1), 0));

@@ -1,4 +1,4 @@
-//! `HyperLogLog`: estimates the number of distinct elements. Merging the HLLs of all sites adds no error.
+//! `PFADD`, `PFCOUNT` and `PFMERGE`. Merging the HLLs of all sites adds no error to the estimate.
 
 use quipu_crdt::{Lattice, wire};
 use quipu_rdb::{Value, hash_for_hll, read_hll};
@@ -15,6 +15,7 @@ use crate::types::{Change, Kind};
 const WRONG_TYPE: ErrorReply =
     ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
+/// Returns the HLL under a key, whether it is stored as registers or as a string.
 fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     match hll_in_string(store, key)? {
         None => Ok(store.part(key)?.map(HllShares::union)),
@@ -22,7 +23,8 @@ fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     }
 }
 
-/// Returns the HLL if the key has the bytes of one, which a tool has copied with `GET` and `SET`.
+/// Decodes an HLL that a tool has copied with `GET` and `SET`. Returns `None` if the key holds no string, and fails
+/// if it holds any other string.
 fn hll_in_string(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     if store.get(key).and_then(Content::kind) != Some(Kind::String) {
         return Ok(None);
@@ -45,8 +47,8 @@ fn convert_string(store: &mut Store, key: &[u8]) -> Result {
 }
 
 pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let known = if let Ok(known) = store.part::<HllShares>(args[0]) {
-        known
+    let shares = if let Ok(shares) = store.part::<HllShares>(args[0]) {
+        shares
     } else {
         convert_string(store, args[0])?;
         store.part(args[0])?
@@ -54,7 +56,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
     // Using Redis's hash function lets an HLL be copied to Redis and back without counting elements twice.
     let is_legacy =
-        store.format() < TIMED || known.is_some_and(|hll| hll.has_legacy_hash(&store.history));
+        store.format() < TIMED || shares.is_some_and(|hll| hll.has_legacy_hash(&store.history));
     let mut registers = Hll::default();
     for element in &args[1..] {
         let mut one = Hll::default();
@@ -63,18 +65,18 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         } else {
             one.add_hash(hash_for_hll(element));
         }
-        if !known.is_some_and(|hll| hll.has_register(&one)) {
+        if !shares.is_some_and(|hll| hll.has_register(&one)) {
             registers.join(&one);
         }
     }
 
-    let changes = known.is_none() || !registers.is_bottom();
-    if changes {
+    let is_changed = shares.is_none() || !registers.is_bottom();
+    if is_changed {
         store.open_for_write(args[0]);
         add_registers(store, args[0], &registers);
         store.raise(STRING, "pfadd", args[0]);
     }
-    reply(out, changes)
+    reply(out, is_changed)
 }
 
 fn union(store: &Store, keys: &[&[u8]]) -> Result<Hll> {

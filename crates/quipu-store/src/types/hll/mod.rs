@@ -1,6 +1,6 @@
 //! `HyperLogLog` sketches (HLLs), which estimate the number of distinct elements.
 //!
-//! Each incarnation adds to a share of its own. Single additions cannot be subtracted from the registers, so
+//! Each incarnation adds to its own registers, its *share*. Single additions cannot be subtracted from them, so
 //! a removal that has not seen all of a share leaves the whole share. Only its own incarnation can drop a
 //! removed share, because that incarnation may still add to it. `commands.rs` has `PFADD` and its relatives.
 
@@ -28,7 +28,7 @@ const SHARE_SIZE: usize = 12_288;
 /// Bits of a hash after those that select the register.
 const RANK_BITS: u32 = 50;
 
-/// Returns an HLL with the register ranks of a dump.
+/// Returns an HLL whose registers have these values, as they are decoded from Redis's encoding.
 pub(crate) fn hll_of(ranks: &[u8]) -> Hll {
     let mut hll = Hll::default();
     for (register, rank) in (0..).zip(ranks).filter(|(_, rank)| **rank > 0) {
@@ -52,15 +52,17 @@ pub(crate) struct HllShares {
 /// The registers that one incarnation has added.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct HllShare {
-    /// Number of the first addition.
+    /// The change number of the first addition.
     first: u64,
+    /// The last addition.
     last: Dot,
-    /// The number up to which others have removed the share.
+    /// The change number up to which other sites have removed the additions, or 0.
     removed: u64,
     registers: Hll,
 }
 
 impl HllShare {
+    /// Returns true if some addition is not removed. All registers of the share then count.
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed
     }
@@ -95,8 +97,8 @@ impl HllShares {
         &mut self.shares
     }
 
-    /// Adds registers to the author's share. Starts a new share if the current share has no addition after
-    /// `mark`.
+    /// Adds registers to the latest share of the incarnation of `dot`, unless that already has a later addition.
+    /// Starts a new share if there is none, or if its last addition precedes the change number `mark`.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
         let own = self
             .shares_mut()
@@ -150,7 +152,7 @@ impl HllShares {
         })
     }
 
-    /// Returns true if the union has the register of `one`, an HLL of a single element.
+    /// Returns true if adding `one`, the HLL of a single element, would not change the union.
     pub(crate) fn has_register(&self, one: &Hll) -> bool {
         self.shares
             .iter()

@@ -1,4 +1,4 @@
-//! Lists. Changes name the positions of elements, because indexes differ between sites.
+//! `LPUSH` and the other list commands. Their changes refer to positions, because indexes differ between sites.
 
 use std::ops::Range;
 
@@ -25,7 +25,7 @@ const ZERO_RANK: ErrorReply = ErrorReply::new(
      or use negative to start from the end of the list",
 );
 
-/// Fails unless all sites know lists.
+/// Fails unless the store's format has lists.
 pub(crate) fn require_format(store: &Store) -> Result {
     store.require(LISTS, "lists")
 }
@@ -38,7 +38,7 @@ const fn pop_event(is_head: bool) -> &'static str {
     if is_head { "lpop" } else { "rpop" }
 }
 
-/// A value that a pop hands out, with its encoded position if it may have to be [put back](return_elements).
+/// A popped value, with its encoded position if it may have to be [put back](return_elements).
 struct Popped {
     position: Option<Vec<u8>>,
     value: Vec<u8>,
@@ -65,12 +65,15 @@ impl ToReply for Popped {
     }
 }
 
+/// Returns true if the reply must carry the positions of popped elements, so that the pop can be undone.
 fn keeps_positions(store: &Store, out: &dyn Output) -> bool {
     store.format() >= POPPED_POSITIONS && out.keeps_positions()
 }
 
 /// Undoes a pop, given its recorded reply. Each element goes back to its original position, so the list
-/// regains its order no matter which pop is undone first. Returns false if the reply has no positions.
+/// regains its order no matter which pop is undone first.
+///
+/// Returns false and changes nothing if the reply has no positions, or if the key now has another type.
 pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u8]) -> bool {
     let elements = popped_elements(reply).into_iter();
     let values = elements
@@ -92,8 +95,9 @@ pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u
     true
 }
 
-/// Pops elements from an end of a list, and raises the event. Returns them in the order in which they were taken.
-fn take_elements(
+/// Pops up to `count` elements from an end of a list, and raises the event. Returns them in the order of popping.
+/// Writes nothing to `out`, which only decides whether they carry their positions.
+fn pop_elements(
     store: &mut Store,
     key: &[u8],
     is_head: bool,
@@ -108,13 +112,13 @@ fn take_elements(
     let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
     let keeps = keeps_positions(store, out);
-    let mut taken: Vec<_> = list
+    let mut popped: Vec<_> = list
         .elements(range.start)
         .take(count)
         .map(|it| Popped::new(it, keeps))
         .collect();
     if !is_head {
-        taken.reverse();
+        popped.reverse();
     }
 
     if count > 0 {
@@ -122,7 +126,7 @@ fn take_elements(
         cut_and_record(store, key, removed);
         store.raise_removal(LIST, pop_event(is_head), key);
     }
-    taken
+    popped
 }
 
 /// Pops the element at an end of a list, and raises the event. Returns the result of `read` for the element.
@@ -132,7 +136,7 @@ fn pop_element<T>(
     is_head: bool,
     read: impl FnOnce(Element<'_, Step>) -> T,
 ) -> Result<Option<T>> {
-    let popped = take_element(store, key, is_head, read)?;
+    let popped = remove_end(store, key, is_head, read)?;
     if popped.is_some() {
         store.raise_removal(LIST, pop_event(is_head), key);
     }
@@ -140,7 +144,7 @@ fn pop_element<T>(
 }
 
 /// Removes the element at an end of a list without an event, and returns the result of `read` for it.
-fn take_element<T>(
+fn remove_end<T>(
     store: &mut Store,
     key: &[u8],
     is_head: bool,
@@ -158,20 +162,19 @@ fn take_element<T>(
     Ok(Some(result))
 }
 
-/// Returns the first and last position in a range of indexes, unless it is empty.
+/// Returns the first and the last position of a range of indexes, as an item of [`Spans`]. Returns `None` if the
+/// range is empty.
 fn span_of(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<ListPosition>)> {
     let first = list.position(range.clone().next()?)?;
-    Some((
-        first,
-        if range.len() > 1 {
-            list.position(range.end - 1)
-        } else {
-            None
-        },
-    ))
+    let last = if range.len() > 1 {
+        list.position(range.end - 1)
+    } else {
+        None
+    };
+    Some((first, last))
 }
 
-/// Parses the name of an end. Returns true for the head.
+/// Parses `LEFT` or `RIGHT`. Returns true for `LEFT`, the head.
 fn parse_is_head(arg: &[u8]) -> Result<bool> {
     choice(arg, &[("left", true), ("right", false)]).ok_or(ErrorReply::SYNTAX)
 }
@@ -229,8 +232,8 @@ pub(crate) fn pop(
         },
         Some(_) if store.part::<List>(key)?.is_none() => reply(out, NullArray),
         Some(count) => {
-            let taken = take_elements(store, key, is_head, count, out);
-            reply(out, taken)
+            let popped = pop_elements(store, key, is_head, count, out);
+            reply(out, popped)
         }
     }
 }
@@ -336,7 +339,7 @@ pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     Ok(())
 }
 
-/// Returns the position ranges that cover some elements, given with their indexes. Neighbours share a range.
+/// Returns the position ranges that cover some elements, which are sorted by index. Neighbours share a range.
 fn merge_adjacent(elements: Few<(usize, ListPosition)>) -> Spans {
     let mut ranges = Spans::new();
     let mut next = 0;
@@ -395,14 +398,14 @@ fn move_element(
 
     // Rotating a list of one element empties it for a moment, but the list must keep its expiry.
     store.open_for_write(to);
-    let taken = take_element(store, from, from_head, |it| it.value().to_vec())?;
-    if let Some(value) = &taken {
+    let popped = remove_end(store, from, from_head, |it| it.value().to_vec())?;
+    if let Some(value) = &popped {
         push_elements(store, to, to_head, &[value]);
         // Redis reports the destination first.
         store.raise(LIST, push_event(to_head), to);
         store.raise_removal(LIST, pop_event(from_head), from);
     }
-    reply(out, taken)
+    reply(out, popped)
 }
 
 /// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
@@ -412,8 +415,8 @@ pub(crate) fn lmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let count = pop_count(options)?;
     for key in keys {
         if store.part::<List>(key)?.is_some() {
-            let taken = take_elements(store, key, is_head, count, out);
-            return reply(out, (key_at(key), taken));
+            let popped = pop_elements(store, key, is_head, count, out);
+            return reply(out, (key_at(key), popped));
         }
     }
     reply(out, NullArray)
@@ -492,7 +495,7 @@ pub(crate) fn blmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     lmpop(store, &args[1..], out)
 }
 
-/// Adds elements at an end of a list, in the order of the list.
+/// Adds elements at an end of a list, without an event. `values` are in list order, also for the head.
 pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
     let end = store
         .keys
@@ -520,7 +523,8 @@ fn put_element(store: &mut Store, key: &[u8], at: ListPosition, value: &[u8]) {
     store.change(&part(key, put));
 }
 
-/// Removes the elements between positions, both ends included. Without any, the key only counts as changed.
+/// Removes the elements in ranges of positions. Without any range, only notifies the clients that watch or track
+/// the key.
 fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     if ranges.is_empty() {
         store.notify(key);
@@ -537,7 +541,8 @@ fn cut_and_record(store: &mut Store, key: &[u8], ranges: Spans) {
     races::record_removed(store, key, first);
 }
 
-/// Returns the mark of this incarnation, and the lowest number of its next change.
+/// Returns the `author` and the `number` for a new [`Step`]: this incarnation's hash, and the lowest number that its
+/// next change can have.
 fn next_step(store: &Store) -> (u32, i64) {
     (
         author_hash(store.id()),

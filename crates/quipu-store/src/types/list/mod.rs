@@ -1,6 +1,6 @@
-//! The elements of a list, by [position]. A change names positions, never an index.
+//! Lists. Each element has a [position] that is the same at all sites. Changes refer to positions, never to indexes.
 //!
-//! The removal of many elements is a small change, because it cuts everything between two positions.
+//! The removal of many adjacent elements is a small change, because it names only the first and the last position.
 //!
 //! `position.rs` has the positions and their encoding, and `commands.rs` has `LPUSH` and its relatives.
 
@@ -25,23 +25,25 @@ const BATCH: usize = 1024;
 /// The elements of a list.
 pub(crate) type List = Sequence<Step>;
 
+/// A change of a list.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ListChange<'a> {
-    /// Adds elements at an end, in the order of the list. They share a [step](Step) with this time.
+    /// Adds elements at the head or the tail. `values` are in list order. Their [steps](Step) have this `time`, and
+    /// differ only in their index.
     Push {
         is_head: bool,
         time: i64,
         #[serde(borrow, deserialize_with = "super::small_vec")]
         values: Few<&'a Bytes>,
     },
-    /// Writes values in place of what the author had seen at these positions.
+    /// Writes values at positions, which can be new. They replace the values that the author had seen there.
     Put {
         /// The author's wall clock in milliseconds.
         time: u64,
         #[serde(borrow)]
         values: Vec<(ListPosition, &'a Bytes)>,
     },
-    /// Removes what the author had seen from one position to another, or at one.
+    /// Removes the values that the author had seen in ranges of positions.
     Cut(#[serde(deserialize_with = "super::small_vec")] Spans),
 }
 
@@ -98,6 +100,7 @@ impl List {
         }
     }
 
+    /// Returns the first step of the position of the first or the last element.
     pub(crate) fn end_step(&self, is_head: bool) -> Option<Step> {
         let end = if is_head {
             self.position(0)
@@ -154,7 +157,7 @@ impl Part for List {
             }
             ListChange::Put { time, values } => {
                 for (at, value) in values {
-                    // A time of 0 stands for a push.
+                    // The time 0 is reserved for pushed values.
                     let write = Write {
                         time: (*time).max(1),
                         value,
@@ -178,12 +181,12 @@ impl Part for List {
         change: &ListChange<'_>,
         cx: &ApplyContext<'_>,
     ) {
-        let (here, other) = if is_old(cx.author.dot) {
+        let (target, other) = if is_old(cx.author.dot) {
             (older, self)
         } else {
             (self, older)
         };
-        here.apply(change, cx);
+        target.apply(change, cx);
 
         match change {
             ListChange::Push { .. } => {}

@@ -1,6 +1,7 @@
 //! Positions of the elements in a list.
 //!
-//! A position is stable and unique, so sites can name an element by it. An index differs between sites.
+//! A position is unique and never changes, so all sites can refer to an element by it, unlike by its index. As in
+//! Logoot, it is a path of *steps*, and a new position can always be found between two others.
 
 use std::cmp::Ordering;
 
@@ -27,12 +28,13 @@ const WHOLE: u8 = 4;
 /// The gap between the times of two steps, if no neighbour limits it.
 const GAP: i64 = 1 << 32;
 
-/// One step of a position.
+/// One step of a position. Steps are ordered by their fields, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Step {
-    /// The author's clock in ms, or a later time if the end of the list has one. Negative at the head.
+    /// For a push, the author's clock in ms, negated at the head, or a value further out if the list already
+    /// reaches there. For an insertion, any value between those of the neighbours.
     pub(crate) time: i64,
-    /// The [mark](author_hash) of the author.
+    /// The [hash](author_hash) of the author.
     pub(crate) author: u32,
     /// The number of the change. Negative at the head.
     pub(crate) number: i64,
@@ -48,8 +50,7 @@ pub(crate) struct ListPosition {
     pub(crate) more: Vec<Step>,
 }
 
-/// Returns a hash of the author, which breaks ties between steps with the same time and number. All
-/// sites compute the same one.
+/// Returns a hash of the author, which breaks ties between steps with the same time. All sites compute the same one.
 pub(crate) fn author_hash(author: ReplicaId) -> u32 {
     let bytes = author
         .node

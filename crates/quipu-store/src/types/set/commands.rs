@@ -1,4 +1,6 @@
-//! Sets. A removal affects only the additions that its author had seen, so a concurrent addition wins.
+//! `SADD` and the other set commands.
+//!
+//! A removal affects only the additions that its author had seen, so a concurrent addition wins.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +17,8 @@ use crate::store::class::SET;
 use crate::store::{Portable, Store, races};
 use crate::types::{Change, as_bytes, distinct, distinct_names};
 
-/// A set difference collects the members of a subtracted set, instead of searching in it, if that set is
-/// smaller by this factor.
+/// A set difference collects the members of a subtracted set, instead of looking up each candidate in it, if there
+/// are this many times more candidates than members.
 pub(crate) const COLLECT_RATIO: usize = 8;
 
 /// Returns the members of a set, in no particular order.
@@ -141,7 +143,7 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let count = optional_count(&args[1..])?;
     let mut rng = store.rng.clone();
     let key = args[0];
-    let taken: Vec<Vec<u8>> = store.part::<Members>(key)?.map_or_else(Vec::new, |set| {
+    let popped: Vec<Vec<u8>> = store.part::<Members>(key)?.map_or_else(Vec::new, |set| {
         let indexes = distinct_indexes(set.len(), count.unwrap_or(1), &mut rng);
         indexes
             .into_iter()
@@ -151,20 +153,20 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     });
     store.rng = rng;
 
-    if !taken.is_empty() {
-        let members: Vec<_> = taken.iter().map(Vec::as_slice).collect();
+    if !popped.is_empty() {
+        let members: Vec<_> = popped.iter().map(Vec::as_slice).collect();
         remove_members(store, key, &members);
         store.raise_removal(SET, "spop", key);
     }
 
     if count.is_some() {
-        reply_with_set(&taken, out)
+        reply_with_set(&popped, out)
     } else {
-        reply(out, taken.first())
+        reply(out, popped.first())
     }
 }
 
-/// Combines sets. The result is sorted.
+/// A union, intersection or difference of the sets under some keys. The result is sorted.
 type Combine = for<'a> fn(&'a Store, &[&[u8]]) -> Result<Vec<&'a [u8]>>;
 
 pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
@@ -185,7 +187,7 @@ pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&
     Ok(distinct(common_members(store, keys)?.collect()))
 }
 
-/// Returns the members that all sets have. Each is searched when the iterator reaches it.
+/// Returns the members that all sets have, lazily: each is looked up when the iterator reaches it.
 fn common_members<'a>(
     store: &'a Store,
     keys: &[&[u8]],
@@ -271,22 +273,23 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 /// concurrent removals, but wakes no watcher.
 pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) -> bool {
     let set = store.get(key).and_then(Content::part::<Members>);
-    let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));
-    write_members(store, key, members, are_known);
-    !are_known
+    let all_exist = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));
+    write_members(store, key, members, all_exist);
+    !all_exist
 }
 
-/// Adds members. `are_known` is true if the set has all of them.
-fn write_members(store: &mut Store, key: &[u8], members: &[&[u8]], are_known: bool) {
+/// Adds members. Notifies the clients that watch or track the key, unless `all_exist` says that none is new.
+fn write_members(store: &mut Store, key: &[u8], members: &[&[u8]], all_exist: bool) {
     store.change_silently(&Change::Add {
         key: Bytes::new(key),
         members: as_bytes(members),
     });
-    if !are_known {
+    if !all_exist {
         store.notify(key);
     }
 }
 
+/// Removes members, and records that for the race detector. Raises no event.
 fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     store.change(&Change::Remove {
         key: Bytes::new(key),

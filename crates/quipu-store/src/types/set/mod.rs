@@ -21,7 +21,7 @@ use crate::collections::{
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const MAX_INTSET_ENTRIES: usize = 512;
 
-/// The first addition of a member, as bytes. Without alignment, a table entry takes 29 bytes.
+/// One addition of a member, as the bytes of its dot. They need no alignment, so a table entry takes 29 bytes.
 type First = [u8; size_of::<Dot>()];
 
 /// The members of a set, each with the additions that keep it in the set.
@@ -31,7 +31,7 @@ pub(crate) enum Members {
     Large(Box<MemberTable>),
 }
 
-/// The additions of a member. Only concurrent ones are kept together.
+/// The dots of the additions that keep a member in the set. There are several only if they were concurrent.
 type Additions = SmallVec<[Dot; 1]>;
 
 /// The members of a set that is too large for a block.
@@ -123,7 +123,7 @@ impl Members {
         }
     }
 
-    /// Removes the additions of members that the author had seen.
+    /// Removes the additions of `members` that the author had seen. A member with a concurrent addition stays.
     pub(crate) fn remove(&mut self, author: &Author<'_>, members: &[&Bytes]) {
         for member in members {
             match self {
@@ -239,24 +239,26 @@ impl Members {
 }
 
 impl MemberTable {
+    /// Adds a member. The new addition replaces those that the author had seen.
     fn add(&mut self, author: &Author<'_>, member: &[u8]) {
         let cell = self.table.find_or_insert(member, || author.dot.to_bytes());
         self.remove_seen_more(author, cell);
         let Some(first) = self.table.at_mut(cell) else {
             return;
         };
-        let known = Dot::from_bytes(*first);
-        if known == author.dot {
+        let first_dot = Dot::from_bytes(*first);
+        if first_dot == author.dot {
             return;
         }
 
-        if author.has_seen(known) {
+        if author.has_seen(first_dot) {
             *first = author.dot.to_bytes();
         } else {
             self.more.insert((cell, author.dot));
         }
     }
 
+    /// Removes the additions at a cell that the author had seen, and the member if none remains.
     fn remove_at(&mut self, author: &Author<'_>, cell: u32) {
         self.remove_seen_more(author, cell);
         let next = self.more_of(cell).next();
@@ -296,7 +298,7 @@ impl MemberTable {
             .map(|(_, dot)| *dot)
     }
 
-    /// Adds an addition that is not known yet.
+    /// Records an addition of a member, and removes no other.
     fn insert(&mut self, member: &[u8], dot: Dot) {
         let cell = self.table.find_or_insert(member, || dot.to_bytes());
         if self

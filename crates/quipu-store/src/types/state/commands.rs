@@ -17,7 +17,8 @@ const NO_GENERATION: ErrorReply = ErrorReply::new(
     "BADSTATE the generation is damaged: send what QUIPU.STATE GENERATION returned",
 );
 
-/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: replies whether the state has changed.
+/// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: joins a delta or a state into the
+/// key. Replies with 1 if the state has changed, and otherwise 0.
 pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut options = OptionParser(&args[2..]);
     let mut limit = usize::MAX;
@@ -49,12 +50,12 @@ pub(crate) fn get(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     )
 }
 
-/// `QUIPU.STATE VERSION key`.
+/// `QUIPU.STATE VERSION key`: replies with the encoded version, for `SINCE` at another replica.
 pub(crate) fn version(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, state_at(store, args[0])?.map(AnyState::version))
 }
 
-/// `QUIPU.STATE SINCE key version`: replies with what a replica of this version lacks.
+/// `QUIPU.STATE SINCE key version`: replies with the delta that a replica with this version lacks.
 pub(crate) fn since(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(state) = state_at(store, args[0])? else {
         return reply(out, Null);
@@ -104,7 +105,7 @@ pub(crate) fn changes(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     reply(out, delta)
 }
 
-/// Returns the join of encoded deltas.
+/// Returns the encoded join of encoded deltas: no bytes if there are none, and `None` if decoding fails.
 fn join_deltas(deltas: &[&[u8]]) -> Option<Vec<u8>> {
     let [first, others @ ..] = deltas else {
         return Some(Vec::new());
@@ -130,6 +131,7 @@ fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
 /// The id by which all sites know the change that created a generation.
 type Creation = (ReplicaId, u64);
 
+/// Returns the ids of the changes that created a key's generations, sorted.
 fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
     let dots = store
         .part(key)?
@@ -166,6 +168,7 @@ fn generation_name(creations: &[Creation]) -> String {
         .collect()
 }
 
+/// Decodes the result of [`generation_name`].
 fn parse_name(name: &[u8]) -> Option<Vec<Creation>> {
     let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
     postcard::from_bytes(&name.chunks(2).map(byte).collect::<Option<Vec<u8>>>()?).ok()

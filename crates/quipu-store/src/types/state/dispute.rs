@@ -2,8 +2,8 @@
 //!
 //! The library's join keeps the content that it has seen first, so sites would differ for ever. A site that finds
 //! such a *dispute* therefore writes its whole state as a *settlement*, whose content replaces that of others.
-//! Of concurrent settlements, the one with the highest rank wins. A site that receives another content writes
-//! a further one, so the ranks need not survive a restart.
+//! Of concurrent settlements, the one with the highest rank wins. A site that receives a settlement with different
+//! content writes a further one, so the ranks need not survive a restart.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -13,7 +13,7 @@ const MAX_SETTLEMENTS: u8 = 64;
 /// The progress of the disputes about one key at this site.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Dispute {
-    /// True if another site may have another content.
+    /// True if another site may have different content under some id.
     is_open: bool,
     /// The highest rank so far: the round of a settlement, and the hash of its state.
     rank: (u64, u64),
@@ -22,13 +22,14 @@ pub(super) struct Dispute {
 }
 
 impl Dispute {
-    /// Records a delta or a generation, which may have another content under a known id.
+    /// Records a delta or a generation. `differs` is true if it has different content under a known id.
     pub(super) const fn on_delta(&mut self, differs: bool) {
         self.is_open |= differs;
         self.settlements = 0;
     }
 
-    /// Records a settlement. `is_complete` is true if it lacks no change of this site. Returns true if it wins.
+    /// Records a settlement, and returns true if it outranks all earlier ones. `differs` is true if it has
+    /// different content under a known id, and `is_complete` if it includes all of this site's state.
     pub(super) fn on_settlement(
         &mut self,
         round: u64,

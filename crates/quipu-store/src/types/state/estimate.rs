@@ -1,19 +1,19 @@
 //! The estimated size of an encoded state, and when a limit justifies measuring it.
 //!
 //! The encoding is compressed, so the size is only known after encoding the whole state. Near a
-//! limit, that must not happen for each keystroke. A delta that does not fit by the estimate gets a
-//! *trial* on a copy only if the estimate may be far too high, and is otherwise rejected. The limit
-//! holds, but its last 64th may stay unused.
+//! limit, that must not happen for each keystroke. A delta that exceeds the limit by the estimate is rejected,
+//! unless the estimate may be far too high. It then gets a *trial*: it is joined into a copy, which is measured.
+//! The limit always holds, but its last 64th may stay unused.
 
 use std::sync::{Mutex, PoisonError};
 
-/// A trial is due once the deltas since the last measurement are this fraction of the state.
+/// A trial is due once the deltas since the last measurement add up to the state's size divided by this.
 const PRECISION: usize = 64;
 
 /// A trial is also due once this many characters were deleted, so that a writer can make room.
 const MIN_DELETED: usize = 256;
 
-/// After a trial that rejects its delta, the next one waits 1 ms for this many bytes of the state.
+/// After a trial that rejects its delta, the next trial waits 1 ms for each this many bytes of the state.
 const BYTES_PER_MILLISECOND: usize = 1000;
 
 /// Number of such trials that can follow each other without a pause.
@@ -35,7 +35,7 @@ pub(super) struct SizeEstimate {
 pub(super) struct DeltaSize {
     /// The size of its encoding, in bytes.
     pub(super) bytes: usize,
-    /// The number of characters that it deletes, or the maximum if it can remove anything else.
+    /// The number of characters that it deletes, or `usize::MAX` if it can remove something other than text.
     pub(super) deleted: usize,
 }
 
@@ -107,6 +107,7 @@ impl SizeEstimate {
         (is_stale || may_shrink) && !is_pausing
     }
 
+    /// Returns the time between two rejecting trials, in milliseconds.
     const fn pause(self) -> u64 {
         (self.measured / BYTES_PER_MILLISECOND) as u64
     }

@@ -36,6 +36,7 @@ impl MeasuredState {
         })
     }
 
+    /// Joins `other` into this state, updates the estimate, and compacts the state if that is due.
     pub(super) fn merge(&mut self, other: &Self) {
         let delta = self.delta_size(&other.state, other.size());
         if !self.state.merge(&other.state) {
@@ -81,6 +82,7 @@ impl MeasuredState {
         !matches!(self.state.news(&other.state), Ok(Some(delta)) if delta == other.state)
     }
 
+    /// Returns true if joining `other` would add nothing to this state.
     pub(super) fn includes(&self, other: &Self) -> bool {
         matches!(self.state.news(&other.state), Ok(None))
     }
@@ -100,9 +102,12 @@ impl MeasuredState {
         self.estimate.get().size()
     }
 
-    /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. It can be
-    /// an [estimate](SizeEstimate). If the result is `None`, the caller must join the delta. A
-    /// delta that does not make the state larger always fits, so that a full state can shrink.
+    /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. The size can be an
+    /// [estimate](SizeEstimate). A trial accepts a delta that does not make the state larger, so that a full state
+    /// can shrink.
+    ///
+    /// A trial also updates the estimate, and assumes that an accepted delta is joined. So if the result is `None`,
+    /// the caller must join the delta.
     pub(super) fn excess(
         &self,
         delta: &AnyState,

@@ -1,7 +1,7 @@
-//! States of the library `quipu-crdt` in keys: carts, texts, documents and the other types.
+//! Keys that hold a *state*: any CRDT of the library `quipu-crdt`, such as a cart, a text or a document.
 //!
 //! The change that creates a key begins a *generation*, and its dot names that generation. A later delta is
-//! joined into each generation whose creation its author had seen. A removal takes those generations whole,
+//! joined into each generation whose creation its author had seen. A removal drops those generations entirely,
 //! with any concurrent deltas: a delta makes no sense without the state that it was made for.
 //!
 //! Sites that create a key concurrently each begin a generation, and readers see the join of all. They stay
@@ -66,7 +66,8 @@ pub(crate) enum StateChange<'a> {
     Create(#[serde(borrow)] &'a Bytes),
     /// Joins a delta into the generations that the author had seen.
     Join(#[serde(borrow)] &'a Bytes),
-    /// Joins the author's whole state in the same way. It can replace contents under known ids. Since format 7.
+    /// Joins the author's whole state in the same way, to resolve a [dispute]. If it wins, its content replaces
+    /// other content under the same ids. Since format 7.
     Settle { round: u64, state: &'a Bytes },
 }
 
@@ -76,7 +77,7 @@ impl Generations {
         self.visible().map_or(0, MeasuredState::size)
     }
 
-    /// Returns true if this site must write a settlement.
+    /// Returns true if this site must write a settlement, to resolve a [dispute].
     pub(crate) fn is_disputed(&self) -> bool {
         self.dispute.due_round().is_some()
     }
@@ -93,6 +94,7 @@ impl Generations {
         self.all.iter().map(|generation| generation.created)
     }
 
+    /// Builds the union of the generations. Opens the dispute if they have different contents under one id.
     fn of(all: Vec<Generation>, mut dispute: Dispute) -> Self {
         let union = match &all[..] {
             [] | [_] => None,
@@ -133,7 +135,7 @@ impl Generations {
         *self = Self::of(all, self.dispute);
     }
 
-    /// Takes out the generations whose creation passes a test.
+    /// Removes and returns the generations whose creation passes `test`.
     fn take(&mut self, test: &dyn Fn(Dot) -> bool) -> Vec<Generation> {
         let taken: Vec<_> = self
             .all
@@ -145,6 +147,7 @@ impl Generations {
         taken
     }
 
+    /// Applies a [`StateChange::Join`], and records the delta for the readers that follow the key.
     fn join_delta(&mut self, bytes: &[u8], author: &Author<'_>) {
         let Some(delta) = self.decode_for(bytes, author) else {
             return;
@@ -163,6 +166,7 @@ impl Generations {
         }
     }
 
+    /// Applies a [`StateChange::Settle`]. This invalidates the cursors of the readers that follow the key.
     fn settle(&mut self, round: u64, bytes: &[u8], author: &Author<'_>) {
         let (Some(state), Some(visible)) = (self.decode_for(bytes, author), self.visible()) else {
             return;
@@ -192,7 +196,7 @@ impl Generations {
         MeasuredState::decode(bytes)
     }
 
-    /// Returns the states into which a delta of an author is joined.
+    /// Returns the states into which an author's delta is joined: the generations that it had seen, and the union.
     fn seen_by(&mut self, author: &Author<'_>) -> impl Iterator<Item = &mut MeasuredState> {
         let seen = self
             .all

@@ -17,6 +17,7 @@ use crate::{Reply, Store, settle_disputes};
 /// The reply of `JOIN` when the state has changed.
 const CHANGED: Reply = Reply::Integer(1);
 
+/// Runs a subcommand of `QUIPU.STATE` on the key `k`.
 fn state(store: &mut Store, subcommand: &str, args: &[&[u8]]) -> Reply {
     call(
         store,
@@ -65,6 +66,7 @@ impl Editor {
     }
 }
 
+/// Exchanges the new frames of two sites, and checks that they converge.
 fn heal([paris, tokyo]: &mut [Store; 2]) {
     let frames = frames_of(paris);
     pass(tokyo, paris);
@@ -281,10 +283,10 @@ fn a_key_created_empty_has_a_generation_before_it_has_content() {
     assert_eq!(code(&state(&mut sites[1], "JOIN", upload)), "REMOVED");
 }
 
-/// The number of classes that [`write_as`] knows.
+/// The number of CRDT types that [`write_as`] supports.
 const CLASSES: usize = 7;
 
-/// Changes an encoded state of a class as a writer, and returns the delta.
+/// Decodes `current` as the CRDT type with the index `class`, changes it as `writer`, and returns the encoded delta.
 fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
     fn decoded<T: wire::Encoded + Default>(bytes: &[u8]) -> T {
         wire::decode(bytes).unwrap_or_default()
@@ -338,6 +340,7 @@ fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
     }
 }
 
+/// Returns the whole encoded state of the key `k`, or no bytes if the key is missing.
 fn content(store: &mut Store) -> Vec<u8> {
     if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) {
         bytes
@@ -530,7 +533,7 @@ fn change(store: &mut Store, rng: &mut Rng) -> String {
     format!("JOIN {:?}", state(store, "JOIN", &[&delta]))
 }
 
-/// Applies frames in any order that their causes allow.
+/// Delivers the frames in a random causal order.
 #[test]
 fn sites_converge_by_frames_and_by_snapshots() {
     let mut with_state = 0;

@@ -14,8 +14,10 @@ use crate::types::{AnyChange, Change};
 /// Maximum number of states that are settled at a time.
 const MAX_SETTLED: usize = 8;
 
-/// Joins encoded bytes into the state under a key, which may then take `limit` bytes. Only what the state
-/// lacks is written. Returns false if that is nothing. An empty state creates a missing key only with `creates`.
+/// Joins an encoded delta or state into the state under a key, and replicates only the part that is new. Returns
+/// true if the key has changed.
+///
+/// Fails if the result would exceed `limit` bytes. An empty delta creates a missing key only if `creates` is true.
 pub(super) fn join_state(
     store: &mut Store,
     key: &[u8],
@@ -56,7 +58,8 @@ pub(super) fn join_state(
     Ok(true)
 }
 
-/// Writes a settlement for some states in which sites may differ. A site that writes calls this regularly.
+/// Resolves a few of the states in which sites may differ, because clients have shared a writer ID. For each, this
+/// site replicates its whole state. A site that accepts writes must call this regularly.
 pub fn settle_disputes(store: &mut Store) {
     if store.format() < SETTLEMENTS {
         return;
@@ -83,7 +86,7 @@ pub fn settle_disputes(store: &mut Store) {
 
 /// Returns the reply for a delta or a version that the library has refused. `what` names the argument.
 pub(super) fn decode_error(what: &str, error: &AnyError) -> ErrorReply {
-    // The names of parts are users' text, and an error reply is one line.
+    // The message can contain names that users have chosen, and an error reply must be one line.
     let cause = error.to_string().replace(char::is_control, " ");
     match error {
         AnyError::Mismatch { .. }

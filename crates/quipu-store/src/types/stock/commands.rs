@@ -14,7 +14,8 @@ pub(crate) const TIMEOUT: u64 = 10_000;
 
 const NOT_ELECTED: &str = "ERR QUIPU.STOCK cannot run at an elected home, because units belong to one site: call it outside of scripts and transactions";
 
-/// `QUIPU.STOCK`: sells or shows a stock. With too few units `TAKE` replies null, and the host asks peers.
+/// `QUIPU.STOCK SHOW|ADD|TAKE|GIVE key ...`. If this site has too few units, `TAKE` replies with null, and the
+/// server then asks other sites for units.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(key) = args.get(1) else {
         return Err(ErrorReply::MISUSE);
@@ -87,7 +88,8 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     Ok(())
 }
 
-/// Sells units, unless the id is known. Returns the number sold now, or `None` if this site has too few.
+/// Runs `TAKE`. Returns the number of units sold, which is 0 if the sale's id is already known, or `None` if this
+/// site has too few. A sale with an id is also counted in the key `<key>:sold`, which remembers the id.
 fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<Option<i64>> {
     let sold = [key, b":sold"].concat();
     let id = match options {
@@ -111,6 +113,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
     Ok(Some(count))
 }
 
+/// Parses a number of units, which must be positive.
 pub(crate) fn units(count: &[u8]) -> Result<i64> {
     let count = integer(count).ok().filter(|count| *count > 0);
     count.ok_or(ErrorReply::new(

@@ -1,16 +1,16 @@
-//! Stocks that several sites sell from without ever selling a unit twice.
+//! Stocks: bounded counters by escrow. Several sites sell from one without ever selling a unit twice.
 //!
 //! A stock is a hash. Each field is the share of one data directory, such as `paris:8f3a12bc01234567`, and
 //! counts the units that may be sold there. Only the site that runs with the directory takes from its share.
-//! Others can only add to it, so a site never overestimates its own share, and the sum of all shares
-//! is what is left.
+//! Others can only add to it, so a site never overestimates its own share. The sum of all shares is the
+//! remaining stock.
 //!
 //! A share belongs to a directory and not a name: a copy has the same name, and must not sell the same units.
 //!
 //! `DEL` removes only what its author had seen, so units that are transferred concurrently would survive it
 //! at the receiver. Since format 6, each unit therefore belongs to a *generation*. The first `ADD` writes
 //! its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of its shares end with that.
-//! Whatever removes a unit also removes the marker, which is never written again. Shares without their
+//! Any removal that has seen a unit also removes the marker, which is never written again. Shares without their
 //! marker cannot be sold.
 //!
 //! Two sites can each take units for a sale that a client has retried. Since format 7, the stock therefore
@@ -32,7 +32,7 @@ use crate::causal::Dot;
 /// Number of hex digits of the time at which a generation began, and of the random number after it.
 const DIGITS: usize = 12;
 
-/// The data directories from whose shares sites sell.
+/// The ids of the data directories that own shares: this site's, and those of the other sites.
 #[derive(Clone, Debug, Default)]
 pub struct Directories {
     /// The ids of this site's data directory, and of the directories that it has replaced.
@@ -99,7 +99,8 @@ struct StockFields {
     generations: Vec<String>,
     /// The shares that can be sold.
     valid: Vec<StockShare>,
-    /// The sum of the other shares. Both halves of a transfer cancel out.
+    /// The sum of the shares that cannot be sold, because their generation was removed. The two halves of a
+    /// transfer cancel out in it.
     removed: i64,
 }
 
@@ -183,7 +184,7 @@ impl Directories {
 }
 
 impl Stock {
-    /// Returns the number of units that are left.
+    /// Returns the number of units that remain at all sites together, without the lost ones.
     pub fn left(&self) -> i64 {
         self.others
             .values()
@@ -252,8 +253,8 @@ pub(crate) fn is_stock(fields: &Fields) -> bool {
     names.any(|field| field.is_ok_and(|field| parse_share(field, 0).is_some()))
 }
 
-/// Returns true if a change for which `matches` holds has added to a pre-format-6 share of a site other than
-/// `site`.
+/// Returns true if another site than `site` has a share from before format 6, with a sum whose last increment
+/// satisfies `matches`.
 pub(crate) fn has_legacy_transfer(
     fields: &Fields,
     site: &str,

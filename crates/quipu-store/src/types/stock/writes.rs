@@ -17,11 +17,11 @@ use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::hash::commands::{increment_field, pairs};
 use crate::types::{Change, Fields, Target};
 
-/// Longest time for which a site waits until its clock has reached the beginning of a generation, in
-/// milliseconds. A later beginning is from a clock that was wrong.
+/// The longest time that a site waits for its clock to reach the start of a generation, in milliseconds. A start
+/// further in the future must come from a wrong clock, and is ignored.
 const MAX_WAIT: u64 = 20_000;
 
-/// Returns a stock. Without the key there is nothing left.
+/// Returns the stock under a key. A missing key is an empty stock. Fails if the key holds anything else.
 pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
     let StockFields { valid, removed, .. } = read_stock_fields(store, name)?;
     let others = other_sites(store).map(|site| (site, 0)).collect();
@@ -50,18 +50,19 @@ pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
     Ok(stock)
 }
 
-/// Returns the stock under a key, as it is stored, or an empty one if the key has something else.
+/// Returns the stock under a stored name, or an empty one if the key holds anything else.
 pub fn stock_of(store: &Store, name: &[u8]) -> Stock {
     stock_at(store, name).unwrap_or_default()
 }
 
-/// Returns the stocks at some cells of which this site has units, with their number.
+/// Returns the stored name of each stock in a range of cells of which this site has units, and their number.
 pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
     let names = cells.filter_map(|cell| Some(store.keys.at(cell)?.0));
     let stocks = names.map(|name| (name.to_vec(), stock_of(store, name).here));
     stocks.filter(|(_, units)| *units > 0).collect()
 }
 
+/// Adds units to this site's share. Begins a generation if the stock needs one.
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.open_for_write(name);
     let StockFields {
@@ -94,7 +95,8 @@ pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     increment_field(store, name, field.as_bytes(), by);
 }
 
-/// Takes units from this site's shares, and returns how many are of each generation. Takes all or none.
+/// Takes `count` units from this site's shares, and returns each generation with the number taken from it. Returns
+/// `None` and changes nothing if there are too few.
 pub(crate) fn take_stock(
     store: &mut Store,
     name: &[u8],
@@ -116,7 +118,8 @@ pub(crate) fn take_stock(
     Some(all)
 }
 
-/// Records the id of the sale that has just taken `count` units, so that they return if another site has made it too.
+/// Records the id of the sale that has just taken `count` units, so that they are refunded if another site has made
+/// the same sale. Does nothing before format 7.
 pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64) {
     if store.format() < REFUNDS {
         return;
@@ -143,7 +146,8 @@ pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64
     }
 }
 
-/// Moves units to another site's share. Returns false if that is not linked, or there are too few here.
+/// Moves units to another site's share. Returns false and changes nothing if that site is not linked, or if this
+/// site cannot sell that many now.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else {
         return false;
@@ -162,7 +166,7 @@ pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> boo
     true
 }
 
-/// Returns the directory id of a linked site, or `None` if its release reports no id.
+/// Returns the directory id of a site. Returns `None` if it is not linked, or if its release reports no id.
 pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
     if store.is_present(site) {
         store.directories.directory_id_of(site)
@@ -195,8 +199,10 @@ pub(crate) fn check_stock_rename(store: &Store, name: &[u8]) -> Result {
     Err(message.into())
 }
 
-/// Gives the copy of a stock its own generation. The old markers could bring back what was removed. The shares
-/// are read from the `original`, because its fields lack the refunds.
+/// Moves the shares of `name`, a fresh copy of `original`, into a new generation, because the copied markers could
+/// revive removed units. Does nothing unless `original` is a stock with a generation.
+///
+/// The shares are read from `original`, because the copied fields lack the refunds.
 pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
     let Some(shares) = read_stock_fields(store, original)
         .ok()
@@ -225,7 +231,7 @@ pub(crate) fn can_take_stock(store: &Store, name: &[u8], count: i64) -> bool {
     sellable_shares(store, name, count).is_some()
 }
 
-/// Returns the shares from which this site can sell now, if they have enough.
+/// Returns the shares from which this site can sell now, or `None` if they have fewer than `count` units.
 fn sellable_shares(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>> {
     let mut own = read_stock_fields(store, name).ok()?.valid;
     own.retain(|share| {
@@ -258,10 +264,12 @@ fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockFields> {
     }
     generations.sort();
 
-    // A generation begins only where there are no older shares, so these remain of a stock that was removed.
-    let has_older = generations.is_empty() && !is_remnant(store, name, &valid);
+    // A generation begins only if there are no legacy shares (those without a generation). So any legacy share
+    // beside a marker is a remnant of a removed stock.
+    let are_legacy_valid = generations.is_empty() && !is_remnant(store, name, &valid);
     let is_removed = |share: &mut StockShare| {
-        !(generations.contains(&share.generation) || has_older && share.generation.is_empty())
+        !(generations.contains(&share.generation)
+            || are_legacy_valid && share.generation.is_empty())
     };
     let removed = valid
         .extract_if(.., is_removed)
@@ -277,7 +285,7 @@ fn read_stock_fields(store: &Store, name: &[u8]) -> Result<StockFields> {
 /// with a removal. In that case both halves of each transfer cancel out, and no site has a unit that it
 /// added itself.
 fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
-    let older = || shares.iter().filter(|share| share.generation.is_empty());
+    let legacy = || shares.iter().filter(|share| share.generation.is_empty());
     let fields = store.keys.content(name).and_then(Content::part::<Fields>);
     let has_added = |share: &StockShare| {
         let is_own = |dot: Dot| store.history.id(dot.incarnation()).node.as_str() == share.site;
@@ -290,9 +298,9 @@ fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
     };
 
     store.format() >= REFUNDS
-        && older().any(|share| share.count < 0)
-        && older().fold(0, |sum: i64, share| sum.saturating_add(share.count)) <= 0
-        && !older().any(has_added)
+        && legacy().any(|share| share.count < 0)
+        && legacy().fold(0, |sum: i64, share| sum.saturating_add(share.count)) <= 0
+        && !legacy().any(has_added)
 }
 
 /// Writes the marker of a new generation, and returns its name.
@@ -305,8 +313,8 @@ fn begin_generation(store: &mut Store, name: &[u8]) -> String {
     marker
 }
 
-/// Returns true if this site's clock has reached the beginning of a generation. Until then, an expiry of an
-/// earlier stock could remove a sale, and leave the marker and the units.
+/// Returns true if this site's clock has reached the start of a generation, or if that is more than [`MAX_WAIT`]
+/// away. Before the start, an expiry of an earlier stock could remove a sale, and leave the marker and the units.
 fn has_reached(store: &Store, generation: &str) -> bool {
     generation_start(generation)
         .is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)

@@ -29,7 +29,7 @@ pub(super) struct Authors {
 #[derive(Clone)]
 struct IdBounds {
     incarnation: Incarnation,
-    /// The lowest and the highest number of a change.
+    /// The lowest and the highest change number.
     numbers: (u64, u64),
     /// The lowest and the highest id.
     ids: (Id, Id),
@@ -37,7 +37,7 @@ struct IdBounds {
     arrival: u64,
 }
 
-/// The changes that added the entries.
+/// The dots of a stream's entries, sorted by incarnation. A group's lag is counted from it without a scan.
 #[derive(Clone, Default)]
 struct LagIndex {
     /// The [key] of each entry that one change added.
@@ -87,6 +87,7 @@ impl Authors {
         }
     }
 
+    /// Records entries from a snapshot or from a part that was split off, and drops the index.
     pub(super) fn restore(&mut self, entries: &[Element<'_, Added>]) {
         self.drop_index();
         for entry in entries {
@@ -96,6 +97,7 @@ impl Authors {
         }
     }
 
+    /// Removes an entry from the index. The bounds stay as they are.
     pub(super) fn remove(&mut self, dot: Dot) {
         if let Some(index) = self.index.get_mut() {
             index.dots.remove(key(dot.incarnation(), dot.number()));
@@ -106,7 +108,7 @@ impl Authors {
         self.index.take();
     }
 
-    /// Returns true if all entries are known to be delivered to a group.
+    /// Returns true if the bounds prove that all entries were delivered to a group. False proves nothing.
     pub(super) fn are_delivered(&self, group: &Group) -> bool {
         self.spans
             .iter()
@@ -136,8 +138,8 @@ impl LagIndex {
 }
 
 impl Stream {
-    /// Returns a cursor at an id: for each incarnation with an entry after `id`, a change number
-    /// that separates those entries from its earlier ones.
+    /// Converts an id to a group's cursor. For each incarnation with entries that arrived after `id`, returns the
+    /// change number just before the first of them. Other incarnations are left out.
     pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Incarnation, u64> {
         let start = self.arrival_of(id);
         let late = self
@@ -148,29 +150,30 @@ impl Stream {
 
         // The bounds decide most incarnations. The others need a walk over the entries.
         let mut numbers = BTreeMap::new();
-        let mut searched = BTreeSet::new();
+        let mut undecided = BTreeSet::new();
         for span in &self.authors.spans {
             if span.ids.0 > start.top {
                 numbers.insert(span.incarnation, span.numbers.0 - 1);
             } else if span.ids.1 > start.top || late.is_some_and(|late| span.arrival >= late) {
-                searched.insert(span.incarnation);
+                undecided.insert(span.incarnation);
             }
         }
 
         let mut dots = self
             .elements_after(start)
             .map(|(_, entry)| first_write(&entry).dot);
-        while !searched.is_empty()
+        while !undecided.is_empty()
             && let Some(dot) = dots.next()
         {
-            if searched.remove(&dot.incarnation()) {
+            if undecided.remove(&dot.incarnation()) {
                 numbers.insert(dot.incarnation(), dot.number() - 1);
             }
         }
         numbers
     }
 
-    /// Returns the number of entries that were not delivered to a group.
+    /// Returns the number of entries that were not delivered to a group. The first call for a group that is far
+    /// behind builds the index, in a pass over all entries.
     pub(super) fn lag(&self, group: &Group) -> usize {
         let is_near = self
             .elements_after(self.start_of(group))

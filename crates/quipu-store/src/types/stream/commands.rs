@@ -32,8 +32,8 @@ const TWO_LIMITS: ErrorReply = ErrorReply::new(
     "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
 );
 
-/// Parses an id. If it has only a time, the count is `missing`.
-pub(crate) fn parse_id(text: &[u8], missing: u64) -> Result<Id> {
+/// Parses an id. If the text has only a time, the count is `default_count`.
+pub(crate) fn parse_id(text: &[u8], default_count: u64) -> Result<Id> {
     let number = |text: &str| text.parse().map_err(|_| INVALID_ID);
     let text = std::str::from_utf8(text).map_err(|_| INVALID_ID)?;
     let (ms, count) = text
@@ -41,7 +41,7 @@ pub(crate) fn parse_id(text: &[u8], missing: u64) -> Result<Id> {
         .map_or((text, None), |(ms, count)| (ms, Some(count)));
     Ok(Id {
         ms: number(ms)?,
-        count: count.map_or(Ok(missing), number)?,
+        count: count.map_or(Ok(default_count), number)?,
     })
 }
 
@@ -53,7 +53,8 @@ fn distinct_ids(args: Args<'_>) -> Result<Vec<Id>> {
         .map(distinct)
 }
 
-/// Parses an end of a range. `-` and `+` stand for all ids, and a parenthesis excludes the id.
+/// Parses the lower end of a range, or the upper end if `is_last`, and returns it as an inclusive bound. `-` and `+`
+/// are the lowest and the highest id, and a leading `(` excludes the id.
 pub(crate) fn parse_range_end(text: &[u8], is_last: bool) -> Result<Id> {
     match text {
         b"-" => Ok(Id::MIN),
@@ -71,18 +72,19 @@ pub(crate) fn parse_range_end(text: &[u8], is_last: bool) -> Result<Id> {
     }
 }
 
-/// A limit for the entries of a stream.
+/// The trimming options of `XADD` and `XTRIM`.
 struct Trim {
     limit: Limit,
     /// True for `~`. Only whole [nodes](super::STREAM_NODE) are removed then.
     is_approximate: bool,
-    /// The value of `LIMIT`: the maximum number of entries that are removed, or 0.
+    /// The value of `LIMIT`: the maximum number of entries that are removed, or 0 for no limit.
     max: Option<usize>,
 }
 
 enum Limit {
+    /// `MAXLEN`.
     Length(usize),
-    /// The first id that stays.
+    /// `MINID`: the first id that stays.
     First(Id),
 }
 
@@ -182,7 +184,7 @@ fn apply_trim(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
         Limit::First(id) => stream.count_before(id, max),
     };
     if trim.is_approximate && surplus < stream.len() {
-        // A part of the first node can be gone.
+        // Round down to the boundary of a node. Earlier removals can have emptied a part of the first one.
         let before = usize::try_from(stream.added)
             .unwrap_or(0)
             .saturating_sub(stream.len())
@@ -199,8 +201,8 @@ fn apply_trim(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
 
 /// `XADD key [NOMKSTREAM] [LATE] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id (name value)...`.
 ///
-/// With `LATE`, the entry can be older than the last one, and gets the next free id. A site that follows a
-/// Redis needs this, because clients may have added newer entries here.
+/// With `LATE`, an explicit id can be lower than the last one. If it is in use, the entry gets the next free id. A
+/// site that replicates a Redis needs this, because its own clients may have added newer entries.
 pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let XaddOptions {
@@ -250,6 +252,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
     store.open_for_write(key);
     add_entry(store, key, id, texts);
+    // Adding an entry sets the last id, which must not go back.
     if id < last {
         set_last_id(store, key, last, None, None);
     }
@@ -428,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_that_polls_in_vain_is_inactive_but_not_idle() {
+    fn a_consumer_whose_polls_return_nothing_is_inactive_but_not_idle() {
         let mut store = store_at("paris", 1, 1000);
         say_all(
             &mut store,

@@ -1,8 +1,11 @@
 //! The consumer groups of a stream.
 //!
-//! The *cursor* of a group is a number for each incarnation: that of its last delivered entry. It is
-//! the same at every site, so a new home continues without a gap, although entries arrived there in
+//! The *cursor* of a group is a version vector: for each incarnation, the change number of its last delivered
+//! entry. It is the same at every site, so a new home continues without a gap, although entries arrived there in
 //! another order.
+//!
+//! A group's *birth* tells it apart from other groups with the same name. Its *turn* counts the `XGROUP SETID`
+//! commands, so that a concurrent delivery cannot advance a cursor that has been reset.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,22 +26,24 @@ use crate::collections::{Container, Element};
 /// another site's delivery is applied.
 const MAX_EXTRA_STEPS: usize = 16;
 
+/// A consumer group.
 #[derive(Clone)]
 pub(crate) struct Group {
     pub(crate) name: Vec<u8>,
-    /// The group's creation time. If two sites concurrently created the group, readers see the later one.
+    /// The creation time in milliseconds, above the 16 bits of the creating site's suffix. If two sites
+    /// concurrently created the group, readers see the one with the greater birth.
     pub(crate) birth: u64,
     /// The change that created it.
     pub(super) dot: Dot,
-    /// The number of times that the group's cursor was set.
+    /// The number of times that the cursor was set after the group's creation.
     pub(crate) turn: u64,
-    /// The number of the last delivered entry of each incarnation.
+    /// The cursor: the change number of the last delivered entry of each incarnation, by index.
     pub(super) delivered: Vec<u64>,
-    /// The id after which entries count, if the cursor was set beyond the end of the stream.
+    /// Entries up to this id are skipped. It is [`Id::MIN`] unless the cursor was set beyond the end of the stream.
     pub(super) first: Id,
     /// The highest id that was delivered, or to which the cursor was set.
     pub(crate) last: Id,
-    /// The number of entries that were ever added up to the cursor, if it is known.
+    /// Redis's `entries-read`: the number of entries that were ever added up to the cursor, if it is known.
     pub(crate) read: Option<u64>,
     /// All entries up to this position in this site's arrival order are delivered.
     pub(super) next: Arrival,
@@ -49,7 +54,8 @@ pub(crate) struct Group {
 /// A consumer of a group.
 #[derive(Clone, Default)]
 pub(super) struct GroupConsumer {
-    /// The changes that named the consumer last, and their times.
+    /// The latest changes that created the consumer or delivered to it, with their times. The consumer exists
+    /// until a removal has seen all of them.
     pub(super) named: SmallVec<[(Dot, u64); 1]>,
     /// The time of its latest read or claim at this site, or 0. It is neither replicated nor logged, so that
     /// polling an empty stream stays a read.
@@ -70,17 +76,19 @@ pub(super) struct Groups {
 /// A change of a group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum GroupChange<'a> {
-    /// Creates the group, or sets its cursor. Everything that the author had seen counts as
-    /// delivered, or nothing if `is_new`. `progress` overrides that for some incarnations. Ids up to
-    /// `first` are skipped.
+    /// Creates the group if `progress.turn` is 0, and sets its cursor.
+    ///
+    /// If `is_new`, all entries are undelivered. Otherwise those that the author had seen count as delivered.
+    /// `progress.numbers` overrides that for some incarnations. Ids up to `first` are skipped.
     Begin {
         is_new: bool,
         first: Id,
         progress: GroupProgress,
     },
-    /// Removes the group.
+    /// Removes the groups with this name that the author had seen.
     End,
-    /// Gives entries to a consumer, each with the number of its deliveries. The consumer can be new.
+    /// Makes entries pending for a consumer, which is created if it is missing. Each entry has its delivery count.
+    /// `progress` advances the cursor.
     Take {
         #[serde(borrow)]
         consumer: &'a Bytes,
@@ -88,7 +96,7 @@ pub(crate) enum GroupChange<'a> {
         entries: Vec<(Id, u64)>,
         progress: Option<GroupProgress>,
     },
-    /// Ends the deliveries that the author had seen.
+    /// Removes entries from the pending list, unless they were concurrently delivered again.
     Acknowledge(Vec<Id>),
     /// Removes a consumer and its pending entries.
     Leave(#[serde(borrow)] &'a Bytes),
@@ -97,6 +105,7 @@ pub(crate) enum GroupChange<'a> {
 /// A move of a group's cursor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct GroupProgress {
+    /// The group's [turn](Group::turn). A move from an earlier turn is ignored.
     pub(crate) turn: u64,
     /// The number of the last delivered entry of some incarnations.
     pub(crate) numbers: Vec<(ReplicaId, u64)>,
@@ -167,6 +176,7 @@ impl Group {
         self.consumers.contains_key(name)
     }
 
+    /// Marks the entries of an incarnation up to a change number as delivered.
     pub(super) fn raise_cursor(&mut self, incarnation: Incarnation, number: u64) {
         let incarnation = usize::from(incarnation);
         if self.delivered.len() <= incarnation {
@@ -175,6 +185,7 @@ impl Group {
         self.delivered[incarnation] = self.delivered[incarnation].max(number);
     }
 
+    /// Applies the deliveries of a [`GroupChange::Take`], and creates the consumer if it is missing.
     fn assign(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
         let named = &mut self.consumers.entry(consumer.to_vec()).or_default().named;
         named.retain(|(dot, _)| !author.has_seen(*dot));
@@ -182,6 +193,7 @@ impl Group {
         self.pending.assign(consumer, time, entries, author);
     }
 
+    /// Removes a consumer and its pending entries, as far as the author had seen them.
     fn remove_consumer(&mut self, consumer: &[u8], author: &Author<'_>) {
         if let Some(GroupConsumer { named, .. }) = self.consumers.get_mut(consumer) {
             named.retain(|(dot, _)| !author.has_seen(*dot));
@@ -208,7 +220,8 @@ impl Group {
         true
     }
 
-    /// Sets the cursor, unless a later change has set it.
+    /// Applies a [`GroupChange::Begin`], unless the group has a later turn. Concurrent cursors of one turn are
+    /// joined. `next` is the new value of [`Self::next`].
     fn set_cursor(
         &mut self,
         (is_new, first, next): (bool, Id, Arrival),
@@ -328,6 +341,7 @@ impl Groups {
         }
     }
 
+    /// Adds the groups of `others`, except those whose name and birth are already here.
     pub(super) fn join(&mut self, others: Self) {
         for group in others.by_name.into_values().flatten() {
             if self.get(&group.name, group.birth).is_none() {
@@ -352,6 +366,7 @@ impl Groups {
 
 /// Reading.
 impl Stream {
+    /// Returns the group with a name that readers see.
     pub(crate) fn group(&self, name: &[u8]) -> Option<&Group> {
         self.groups.by_name.get(name)?.last()
     }
@@ -424,14 +439,14 @@ impl Stream {
     }
 }
 
-/// The numbers of entries that a group has read and that it lacks, as Redis 7 counts them. They are only
-/// known while no entry was removed beyond the group's cursor.
+/// A group's `entries-read` and `lag`, as Redis 7 computes them. They are only known while no entry was removed
+/// beyond the group's cursor.
 impl Stream {
     pub(crate) fn first_id(&self) -> Option<Id> {
         self.id_at(0)
     }
 
-    /// Returns true if an entry after an id may have been removed with `XDEL`.
+    /// Returns true if `XDEL` may have removed an entry at `id` or later, from between the remaining entries.
     fn has_gap_after(&self, id: Id) -> bool {
         self.removed > Id::MIN
             && self.first_id().is_some_and(|first| first <= self.removed)
@@ -457,7 +472,7 @@ impl Stream {
         is_known.then_some(before + u64::from(id == first))
     }
 
-    /// Returns the number of entries that a group has read after it gets the entries with these ids.
+    /// Returns a group's `entries-read` after the entries with these ids are delivered, or `None` if it is unknown.
     pub(crate) fn read_with(&self, group: &Group, ids: &[Id]) -> Option<u64> {
         let Group {
             mut last, mut read, ..
@@ -477,7 +492,7 @@ impl Stream {
         read
     }
 
-    /// Returns the numbers of entries that a group has read and not read, as far as they are known.
+    /// Returns a group's `entries-read` and `lag` for `XINFO`, each `None` if it is unknown.
     pub(crate) fn read_and_lag(&self, group: &Group) -> [Option<u64>; 2] {
         if !self.late.is_empty() {
             // Late entries make ids useless for telling which entries were read.
@@ -498,6 +513,8 @@ impl Stream {
 
 /// Changes.
 impl Stream {
+    /// Applies a change to a group. `End`, `Acknowledge` and `Leave` ignore `birth`, and affect all groups with the
+    /// name.
     pub(super) fn change_group(
         &mut self,
         (name, birth): (&[u8], u64),
@@ -554,7 +571,8 @@ impl Stream {
                         .is_some_and(|progress| group.advance(progress, history));
                 });
 
-                // This site numbers its change before applying it. It has just walked these entries.
+                // The history already has this site's own change when it is applied. Its command has just scanned
+                // the same entries, so the scan needs no limit.
                 let is_own = history.known(author.dot.incarnation()) >= author.dot.number();
                 let steps = if is_own {
                     usize::MAX

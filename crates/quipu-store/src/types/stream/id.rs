@@ -1,7 +1,8 @@
 //! Ids of the entries in a stream, and the order in which late entries arrived.
 //!
-//! An id is a time and a count. If a cluster has several sites, the last 16 bits of the count are those of
-//! the site, so two sites never choose the same id.
+//! An id is a time and a count, which Redis calls the sequence number. If a cluster has several sites, the low 16
+//! bits of a generated count are the site's *suffix*, a hash of its name. Two sites therefore generate different
+//! ids, unless their suffixes collide.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -22,10 +23,10 @@ pub(crate) struct Id {
     pub(crate) count: u64,
 }
 
-/// The number of bits of a count that say which site has chosen it.
+/// The number of low bits of a count that hold the suffix of the site.
 const SUFFIX_BITS: u32 = 16;
 
-/// The lowest suffix of a site. Counts of a site without others begin with 0, so they do not look like marks.
+/// The bit that is set in every suffix. The counts of a site without others start at 0, so they rarely have it.
 const MIN_SUFFIX: u64 = 1 << (SUFFIX_BITS - 1);
 
 /// Returns the suffix of a site, which is the same in all its incarnations.
@@ -75,7 +76,7 @@ impl Id {
     }
 }
 
-/// Returns the next count of a site within a millisecond.
+/// Returns the next count after `count` for a site with this suffix, or `None` on overflow.
 fn count_after(count: u64, suffix: u64) -> Option<u64> {
     if suffix == 0 {
         count.checked_add(1)
@@ -90,13 +91,13 @@ impl fmt::Display for Id {
     }
 }
 
-/// An entry with one content, as nearly all are.
+/// The position and metadata of an entry with a single write, as nearly all are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Added {
     id: Id,
     /// The number of the change.
     number: u64,
-    /// The number of the entry's arrival, or 0 if it was newer than all others.
+    /// The arrival number if the entry was late, and otherwise 0. For a pending entry, the time of its delivery.
     arrival: u64,
 }
 
@@ -118,15 +119,15 @@ pub(crate) struct EntryCodecState {
 
 // The flags of an encoded entry.
 
-/// The entry is of the other incarnation than the last one.
+/// The entry belongs to the second of the two latest incarnations.
 const OTHER: u8 = 1;
 /// The time differs from that of the last entry. The difference follows.
 const LATER: u8 = 2;
-/// The count does not follow from the last entries. It follows here.
+/// The count is not the predicted one. It is stored explicitly.
 const COUNT: u8 = 4;
 /// The number is not the next one of the incarnation. The difference follows.
 const NUMBER: u8 = 8;
-/// The incarnation is none of the last two. It follows.
+/// The incarnation is neither of the two latest. It is stored explicitly.
 const INCARNATION: u8 = 16;
 /// The entry was late. The difference to the last late arrival follows.
 const LATE: u8 = 32;
@@ -137,7 +138,7 @@ const SHORT: [u8; 4] = [0, LATER, OTHER, OTHER | LATER];
 const FLAGS: u8 = 4;
 
 impl EntryCodecState {
-    /// Returns the count that the next id of a site has, as far as the last entries show.
+    /// Predicts the count of a site's next id. `is_later` is true if its time differs from that of the last id.
     fn next_count(&self, is_later: bool, suffix: u64) -> u64 {
         if is_later {
             suffix
@@ -187,6 +188,7 @@ impl EntryCodecState {
         Some((incarnation, added))
     }
 
+    /// Updates the state after an entry was encoded or decoded.
     #[inline]
     fn record(
         &mut self,
@@ -320,7 +322,7 @@ pub(crate) struct Arrival {
 
 impl SimplePosition for Arrival {
     type Position = Self;
-    /// The last one, and its incarnation.
+    /// The previous arrival, and its incarnation.
     type Last = (Incarnation, Self);
 
     fn of(position: &Self, _: &Write<'_>) -> Option<Self> {

@@ -1,10 +1,11 @@
-//! The entries of a stream by [id].
+//! Streams: their entries by [id], the order in which the entries arrived, and their consumer groups.
 //!
 //! Readers follow the order of arrival, not the order of ids: an entry of another site can be *late*, which
 //! means that its id is lower than the highest id here. A late entry comes after all that had arrived before
 //! it. The order is that of the site's WAL, so it is the same after a restart.
 //!
-//! `XTRIM` and `XDEL` cut ids out. A concurrent entry stays, like a concurrent push to a list.
+//! `XTRIM` and `XDEL` remove the entries that their author had seen. A concurrent entry stays, like a concurrent
+//! push to a list.
 //!
 //! - `id.rs`: ids and arrivals. `names.rs`: the names of fields. `authors.rs`, `id_set.rs`: indexes.
 //! - `groups.rs`, `pending.rs`: consumer groups and their pending entries.
@@ -40,15 +41,17 @@ use names::Names;
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis by default.
 pub(crate) const STREAM_NODE: usize = 100;
 
+/// The content of a stream.
 #[derive(Clone, Default)]
 pub(crate) struct Stream {
+    /// The entries by id. The [time](Write::time) of each is its arrival number if it was late, and otherwise 0.
     entries: Sequence<Added>,
     /// The ids of late entries in the order of their arrival.
     late: Sequence<Arrival>,
     names: Names,
-    /// The newest id that has arrived.
+    /// The highest id that has arrived. An entry whose id is not higher is late.
     top: Id,
-    /// The number of the latest arrival.
+    /// The [arrival number](History::arrival_of) of the latest entry.
     arrived: u64,
     /// The changes that have set the last id. A new one replaces those that its author had seen. They remain
     /// when all entries are removed, so an empty stream exists as in Redis.
@@ -61,6 +64,7 @@ pub(crate) struct Stream {
     groups: Groups,
 }
 
+/// A change of a stream.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum StreamChange<'a> {
     /// Adds an entry: alternating names and values.
@@ -69,7 +73,8 @@ pub(crate) enum StreamChange<'a> {
         #[serde(borrow)]
         texts: Vec<&'a Bytes>,
     },
-    /// Removes what the author had seen from one id to another, or at one.
+    /// Removes the entries that the author had seen in inclusive ranges of ids. A range without an end is the
+    /// single id of an `XDEL`, and also raises the highest removed id.
     Cut(Vec<(Id, Option<Id>)>),
     /// Sets the last id, and optionally the number of added entries and the highest removed id.
     SetLast {
@@ -77,7 +82,7 @@ pub(crate) enum StreamChange<'a> {
         added: Option<u64>,
         removed: Option<Id>,
     },
-    /// Changes a consumer group.
+    /// Changes the consumer group with this name and [birth](groups::Group::birth).
     Group {
         name: &'a Bytes,
         birth: u64,
@@ -127,6 +132,7 @@ impl Stream {
         entries.map(|entry| self.entry(&entry))
     }
 
+    /// Returns the id of the entry at an index, in the order of ids.
     pub(crate) fn id_at(&self, index: usize) -> Option<Id> {
         self.entries
             .elements(index)
@@ -222,7 +228,7 @@ impl Stream {
         })
     }
 
-    /// Returns an entry of a chunk. Concurrent entries with the same id become one with both contents.
+    /// Decodes a stored entry. Concurrent entries with the same id become one that has the fields of all.
     fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> StreamEntry<'a> {
         if let Element::Simple { at, value, .. } = *entry {
             return StreamEntry {
@@ -250,12 +256,12 @@ impl Stream {
     }
 }
 
-/// Returns the content of an entry that arrived first. Nearly all have one.
+/// Returns the write of an entry that arrived first. There are several only if sites chose the same id.
 fn first_write<'a>(entry: &'a Element<'_, Added>) -> Write<'a> {
     entry.writes().min().expect("an element has a value")
 }
 
-/// Returns the number of an entry's arrival, or 0 if it was newer than all others.
+/// Returns the arrival number of a late entry, or 0 if the entry was not late.
 fn arrival(entry: &Element<'_, Added>) -> u64 {
     if let Element::Simple { at, .. } = entry {
         at.change().1
@@ -264,7 +270,7 @@ fn arrival(entry: &Element<'_, Added>) -> u64 {
     }
 }
 
-/// Encodes the id of a late entry.
+/// Encodes the id of a late entry relative to `top`, the highest id at its arrival.
 fn pack_late_id(top: Id, id: Id) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(8);
     write(&mut bytes, top.ms.wrapping_sub(id.ms));
@@ -281,7 +287,8 @@ fn unpack_late_id(top: Id, mut bytes: &[u8]) -> Id {
 
 /// Changes.
 impl Stream {
-    /// Adds an entry. `number` is its arrival number.
+    /// Adds an entry, and records its arrival if it is late. `number` is its arrival number. Adding the same change
+    /// again has no further effect.
     fn add(&mut self, id: Id, texts: &[&(impl AsRef<[u8]> + ?Sized)], dot: Dot, number: u64) {
         // A lower number means that the entry is replayed after a restart.
         if number > self.arrived {
@@ -302,16 +309,18 @@ impl Stream {
         }
 
         // The entry is late, or replayed.
-        let known = self.entries.at(&id);
-        let is_shared = known.is_some();
-        let known = known.and_then(|entry| {
+        let existing = self.entries.at(&id);
+        let is_shared = existing.is_some();
+        let replayed_arrival = existing.and_then(|entry| {
             entry
                 .writes()
                 .find(|known| known.dot == dot)
                 .map(|known| known.time)
         });
-        match known {
+        match replayed_arrival {
+            // A replay of an entry that arrived in order.
             Some(0) => return,
+            // A replay of a late entry, whose arrival may not be recorded yet.
             Some(_) => {}
             None => {
                 self.authors.add(id, &write(number), is_shared);
@@ -336,7 +345,8 @@ impl Stream {
         self.late.put(&position, write, |_| false);
     }
 
-    /// Removes the entries in a range for which `is_removed` is true.
+    /// Removes the entries for whose dot `is_removed` is true, in an inclusive range of ids or, without one, in
+    /// the whole stream.
     fn cut(&mut self, range: Option<(&Id, &Id)>, is_removed: impl Fn(Dot) -> bool) {
         let mut late = Vec::new();
         self.entries.retain(range, &mut |_, write| {
@@ -417,13 +427,13 @@ impl Part for Stream {
         change: &StreamChange<'_>,
         cx: &ApplyContext<'_>,
     ) {
-        let (here, other) = if is_old(cx.author.dot) {
+        let (target, other) = if is_old(cx.author.dot) {
             (older, self)
         } else {
             (self, older)
         };
 
-        here.apply(change, cx);
+        target.apply(change, cx);
         if !Self::adds(change) {
             other.apply(change, cx);
         } else if !matches!(change, StreamChange::Group { .. }) {

@@ -15,7 +15,7 @@ const MAX_LENGTH: usize = 1024;
 pub(super) struct Names(Vec<Box<[u8]>>);
 
 impl Names {
-    /// Encodes alternating names and values.
+    /// Encodes alternating names and values. Stores the list of names if it is new and there is room.
     pub(super) fn pack(&mut self, texts: &[&(impl AsRef<[u8]> + ?Sized)]) -> Vec<u8> {
         let names = || texts.iter().step_by(2).map(|name| (*name).as_ref());
         let known = self
@@ -24,7 +24,7 @@ impl Names {
             .position(|known| self::texts(known).eq(names()))
             .or_else(|| self.add(names()));
 
-        // The number of the list, or 0 if the names follow among the values.
+        // The index of the list plus 1, or 0 if the names follow among the values.
         let mut content =
             Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());
         write(&mut content, known.map_or(0, |known| known as u64 + 1));
@@ -35,7 +35,7 @@ impl Names {
         content
     }
 
-    /// Adds a list of names if there is room, and returns its number.
+    /// Adds a list of names if there is room, and returns its index.
     fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<usize> {
         let mut list = Vec::new();
         for name in names {
@@ -86,7 +86,7 @@ fn write_text(bytes: &mut Vec<u8>, text: &[u8]) {
     bytes.extend_from_slice(text);
 }
 
-/// Returns the texts up to invalid bytes.
+/// Decodes length-prefixed strings, and stops at the first invalid one.
 fn texts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = usize::try_from(read(&mut bytes)?).ok()?;

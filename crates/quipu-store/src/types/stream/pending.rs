@@ -1,7 +1,7 @@
 //! The pending entries of a consumer group, by id and by consumer.
 //!
-//! A delivery or a claim adds a pending entry, and an acknowledgement removes it. An entry that somebody
-//! claims while another site acknowledges it stays pending.
+//! A delivery or a claim adds a pending entry, and an acknowledgement removes it. An entry that one site claims
+//! while another acknowledges it stays pending.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,6 +47,7 @@ impl PendingList {
         self.entries.len()
     }
 
+    /// Returns the pending entries from `id` on, in the order of ids.
     pub(crate) fn from(&self, id: Id) -> impl Iterator<Item = Pending<'_>> {
         self.entries.from(&id).map(|entry| pending(&entry))
     }
@@ -79,7 +80,7 @@ impl PendingList {
         self.by_consumer.get(consumer).map_or(0, IdSet::len)
     }
 
-    /// Returns the consumers that have entries, each with their number.
+    /// Returns each consumer that has pending entries, with the number of these.
     pub(crate) fn counts(&self) -> impl ExactSizeIterator<Item = (&[u8], usize)> {
         self.by_consumer
             .iter()
@@ -94,7 +95,8 @@ impl PendingList {
 
 /// Changes.
 impl PendingList {
-    /// Gives entries to a consumer, each with the number of its deliveries.
+    /// Makes entries pending for a consumer, each with its delivery count. Replaces the deliveries of these entries
+    /// that the author had seen.
     pub(super) fn assign(
         &mut self,
         consumer: &[u8],
@@ -173,7 +175,7 @@ impl PendingList {
         self.entries.compact();
     }
 
-    /// Removes some deliveries of an entry. Most often none is left, and one search is enough.
+    /// Removes the deliveries of an entry for which `is_removed` is true, and updates the indexes.
     fn remove(&mut self, id: Id, is_removed: &dyn Fn(Write<'_>) -> bool) {
         let mut consumer = None;
         let mut has_remaining = false;
@@ -234,6 +236,7 @@ impl PendingList {
         }
     }
 
+    /// Returns the index data of the entries in `first..=last`.
     fn owners(&self, first: Id, last: Id) -> SmallVec<[Owner; 1]> {
         let entries = self
             .entries
@@ -261,6 +264,7 @@ struct Owner {
     is_contested: bool,
 }
 
+/// Decodes a stored entry. Of concurrent deliveries, the latest wins.
 fn pending<'a>(entry: &Element<'a, Added>) -> Pending<'a> {
     // The first value is that of the latest delivery.
     let (time, value) = entry.values().next().unwrap_or_default();
@@ -280,6 +284,7 @@ fn unpack_delivery(mut value: &[u8]) -> (u64, &[u8]) {
 
 #[cfg(test)]
 impl PendingList {
+    /// Panics unless the indexes agree with the entries.
     pub(super) fn assert_indexes(&self) {
         let mut by_consumer = BTreeMap::<_, Vec<_>>::new();
         let all = self.owners(Id::MIN, Id::MAX);

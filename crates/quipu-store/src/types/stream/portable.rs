@@ -1,4 +1,5 @@
-//! A stream without anything that depends on its site, for `COPY`, `RENAME`, `DUMP` and `RESTORE`.
+//! A view of a stream without dots and arrival numbers, from which `COPY`, `RENAME` and `RESTORE` write a new one,
+//! and the conversion to RDB for `DUMP`.
 
 use super::groups::Group;
 use super::id::{Arrival, Id};
@@ -88,10 +89,10 @@ impl Stream {
         dump
     }
 
-    /// In a dump, the cursor of a group is an id. If undelivered late entries lie before it, it is
-    /// set back, so that nothing is lost and some entries are delivered again.
+    /// Converts a group for a dump, in which the cursor is an id. If undelivered late entries lie before that id,
+    /// it is moved back, so that nothing is lost and some entries are delivered again.
     fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
-        // Without late entries, the first one has the lowest id.
+        // Without late entries, the first undelivered entry has the lowest id.
         let undelivered =
             self.undelivered(group)
                 .take(if self.late.is_empty() { 1 } else { usize::MAX });

@@ -89,6 +89,7 @@ impl Group {
         }
     }
 
+    /// Merges this group with the same group of another store.
     fn merged(&self, other: &Self, sides: &Sides) -> Self {
         // Take the cursor from the group that is further ahead.
         let (later, earlier) = if (other.turn, other.last) > (self.turn, self.last) {
@@ -288,7 +289,7 @@ impl Container for Stream {
             if let Some(head) = head {
                 self.groups.put(head.into_group(group, birth, name));
             }
-            // All changes of a newer group come after the snapshot.
+            // A group that was created after the first chunk is skipped here. Its changes follow in frames.
             self.groups
                 .change(group, birth, |group| group.pending.restore(pending, name));
         }

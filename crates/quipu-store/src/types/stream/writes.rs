@@ -18,12 +18,13 @@ pub(crate) fn add_entry(store: &mut Store, key: &[u8], id: Id, texts: &[&[u8]]) 
     change_stream(store, key, StreamChange::Add { id, texts });
 }
 
-/// Removes the entries in ranges of ids, both ends included.
+/// Removes the entries in inclusive ranges of ids. A range without an end is a single id.
 pub(crate) fn cut_entries(store: &mut Store, key: &[u8], ranges: Vec<(Id, Option<Id>)>) {
     change_stream(store, key, StreamChange::Cut(ranges));
 }
 
-/// Sets the last id of a stream, maybe new, and optionally the count of entries and top removed id.
+/// Sets the last id of a stream, and creates the stream if it is missing. Optionally also sets the number of entries
+/// ever added, and the highest removed id.
 pub(crate) fn set_last_id(
     store: &mut Store,
     key: &[u8],
@@ -34,7 +35,8 @@ pub(crate) fn set_last_id(
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }
 
-/// Changes the consumer group with a name and a [birth](super::groups::Group::birth).
+/// Changes the consumer group with a name and a [birth](super::groups::Group::birth). `End`, `Acknowledge` and
+/// `Leave` ignore the birth, so their callers pass 0.
 pub(crate) fn change_group(
     store: &mut Store,
     key: &[u8],
@@ -54,7 +56,7 @@ pub(crate) fn change_group(
     );
 }
 
-/// Returns a creation id for a group, which no other site chooses.
+/// Returns the [birth](super::groups::Group::birth) of a group that this site creates now.
 pub(crate) fn new_birth(store: &Store) -> u64 {
     store.now() << 16 | site_suffix(store.id().node)
 }
@@ -66,7 +68,7 @@ fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
     });
 }
 
-/// Returns the mark of this site in the ids that it chooses, or 0 if it knows no other site.
+/// Returns this site's suffix for the ids that it generates, or 0 if it knows no other site.
 pub(crate) fn id_suffix(store: &Store) -> u64 {
     let me = store.id().node;
     let is_alone =
@@ -76,6 +78,7 @@ pub(crate) fn id_suffix(store: &Store) -> u64 {
 
 /// Writes a whole stream under a key without content.
 fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
+    // `numbers[n]` is the cursor of a group to which the first `n` entries were delivered.
     let mut numbers = vec![store.last_number()];
     for (id, texts) in &stream.entries {
         add_entry(store, key, *id, texts);
@@ -108,7 +111,7 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
             .consumers
             .iter()
             .map(|(consumer, time)| (*consumer, *time, Vec::new()));
-        // What was delivered together is one change.
+        // Adjacent entries with the same consumer and delivery time share one change.
         let pending = group
             .pending
             .chunk_by(|one, next| (one.0, one.1) == (next.0, next.1));

@@ -1,4 +1,4 @@
-//! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both must do the same.
+//! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both encodings must behave the same.
 
 use crate::collections::{MAX_PACKED_BYTES, MAX_PACKED_ENTRIES};
 use crate::testing::{id, say};
@@ -6,11 +6,11 @@ use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
 
 const SITES: usize = 3;
 
-/// Sites that receive the same commands as those of another cluster.
+/// Three sites. The test runs the same steps on two clusters, one of which is forced to use tables.
 struct Cluster {
     stores: Vec<Store>,
     logs: Vec<Vec<Frame>>,
-    /// Number of frames of each site that a site has read.
+    /// `read[to][from]` is the number of frames of the site `from` that the site `to` has applied.
     read: [[usize; SITES]; SITES],
     has_tables: bool,
 }
@@ -39,6 +39,7 @@ impl Cluster {
         sorted(reply)
     }
 
+    /// Appends a site's new frames to its log. First converts its blocks to tables, if the cluster uses those.
     fn collect_frames(&mut self, site: usize) {
         let store = &mut self.stores[site];
         if self.has_tables {
@@ -47,6 +48,7 @@ impl Cluster {
         self.logs[site].extend(store.take_frames());
     }
 
+    /// Delivers the next frame of `from` to `to`. Returns false if there is none, or if its dependencies are missing.
     fn deliver(&mut self, from: usize, to: usize) -> bool {
         let Some(frame) = self.logs[from].get(self.read[to][from]) else {
             return false;
@@ -57,7 +59,7 @@ impl Cluster {
         receipt != Receipt::Early
     }
 
-    /// Starts a site again from the frames of all sites that it knows.
+    /// Restarts a site as a new incarnation, by replaying all frames that it had.
     fn restart(&mut self, site: usize, incarnation: u64) {
         let old = &self.stores[site];
         let mut new = store(site, incarnation, old.format());
@@ -83,7 +85,7 @@ impl Cluster {
     }
 }
 
-/// Sorts lists. A table puts new entries in place of removed ones, and a block puts them to the end.
+/// Sorts arrays recursively. A table puts new entries in place of removed ones, and a block appends them.
 fn sorted(reply: Reply) -> Reply {
     let Reply::Array(parts) = reply else {
         return reply;
@@ -165,7 +167,7 @@ fn command(rng: &mut fastrand::Rng) -> String {
 }
 
 #[test]
-fn blocks_do_what_tables_do() {
+fn blocks_behave_like_tables() {
     let mut blocks = [0; 3];
     for seed in 0..150 {
         let mut rng = fastrand::Rng::with_seed(seed);

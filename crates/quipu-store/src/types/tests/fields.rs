@@ -56,14 +56,14 @@ struct Cluster {
     sites: Vec<Store>,
     /// The frames that each site has.
     logs: [Vec<Frame>; 3],
-    /// The times by which the clocks are ahead.
-    leads: [u64; 3],
+    /// The time by which each site's clock is ahead of `now`, in milliseconds.
+    skews: [u64; 3],
     now: u64,
     is_field: bool,
 }
 
 impl Cluster {
-    fn new(is_field: bool, format: u8, leads: [u64; 3]) -> Self {
+    fn new(is_field: bool, format: u8, skews: [u64; 3]) -> Self {
         let mut sites: Vec<_> = SITES
             .iter()
             .map(|name| Store::new(id(name, 1), 7))
@@ -75,7 +75,7 @@ impl Cluster {
         let mut cluster = Self {
             sites,
             logs: Default::default(),
-            leads,
+            skews,
             now: START,
             is_field,
         };
@@ -119,7 +119,7 @@ impl Cluster {
 
         for (site, store) in self.sites.iter_mut().enumerate() {
             self.logs[site].extend(frames_of(store));
-            store.set_time(self.now + self.leads[site]);
+            store.set_time(self.now + self.skews[site]);
         }
     }
 
@@ -146,7 +146,7 @@ impl Cluster {
     }
 
     /// Returns the value and the expiry that each site shows.
-    fn shown(&mut self) -> Vec<(Reply, Reply)> {
+    fn read_all(&mut self) -> Vec<(Reply, Reply)> {
         let is_field = self.is_field;
         let read = |site: &mut Store| {
             if !is_field {
@@ -169,12 +169,12 @@ impl Cluster {
     }
 }
 
-/// Returns a history, and the leads of the clocks. Its TTLs are as short as its pauses, so that many pass.
+/// Returns a random history, and each site's clock skew. TTLs and waits are of the same scale, so that many TTLs pass.
 fn history(seed: u64) -> (Vec<Step>, [u64; 3]) {
     let mut rng = Rng::with_seed(seed);
     let scale = [60, 300, 3000][rng.usize(..3)];
-    let skew = if rng.bool() { 1 } else { scale };
-    let leads = [(); 3].map(|()| rng.u64(..skew));
+    let max_skew = if rng.bool() { 1 } else { scale };
+    let skews = [(); 3].map(|()| rng.u64(..max_skew));
 
     let step = |number: u64| {
         let site = rng.usize(..3);
@@ -198,7 +198,7 @@ fn history(seed: u64) -> (Vec<Step>, [u64; 3]) {
             _ => Step::Wait(rng.u64(..scale)),
         }
     };
-    ((0..10 + seed % 60).map(step).collect(), leads)
+    ((0..10 + seed % 60).map(step).collect(), skews)
 }
 
 /// Returns the seeds to run. `QUIPU_HISTORIES=41..42` chooses others.
@@ -209,9 +209,9 @@ fn seeds() -> Range<u64> {
 }
 
 /// Runs a history on the key and on the field. Describes the first difference, if there is one.
-fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
+fn difference(steps: &[Step], skews: [u64; 3]) -> Option<String> {
     let [mut keys, mut fields] =
-        [false, true].map(|is_field| Cluster::new(is_field, FORMAT, leads));
+        [false, true].map(|is_field| Cluster::new(is_field, FORMAT, skews));
     let end = [
         Step::Collect(0),
         Step::Wait(20_000),
@@ -223,8 +223,8 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
         keys.run(step);
         fields.run(step);
 
-        let key = keys.shown();
-        let field = fields.shown();
+        let key = keys.read_all();
+        let field = fields.read_all();
         if let Some(site) = (0..3).find(|site| key[*site] != field[*site]) {
             let [key, field] = [(&key, &keys), (&field, &fields)].map(|(shown, cluster)| {
                 format!(
@@ -239,45 +239,46 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
         }
     }
 
-    let is_left = fields.shown()[0].0 == Reply::Null && fields.sites[0].keys.stored_len() > 0;
-    is_left.then(|| format!("the field has left {:?}", fields.sites[0].dump()))
+    let has_leftovers =
+        fields.read_all()[0].0 == Reply::Null && fields.sites[0].keys.stored_len() > 0;
+    has_leftovers.then(|| format!("the field has left {:?}", fields.sites[0].dump()))
 }
 
 #[test]
 fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
     for seed in seeds() {
-        let (mut steps, leads) = history(seed);
-        let Some(mut mismatch) = difference(&steps, leads) else {
+        let (mut steps, skews) = history(seed);
+        let Some(mut mismatch) = difference(&steps, skews) else {
             continue;
         };
 
         // Shrink the history: drop every step that the mismatch does not need.
         for at in (0..steps.len()).rev() {
             let step = steps.remove(at);
-            match difference(&steps, leads) {
+            match difference(&steps, skews) {
                 Some(same) => mismatch = same,
                 None => steps.insert(at, step),
             }
         }
-        panic!("seed {seed}, leads {leads:?}: {steps:?}\n{mismatch}");
+        panic!("seed {seed}, skews {skews:?}: {steps:?}\n{mismatch}");
     }
 }
 
 #[test]
 fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
     for (seed, is_field) in seeds().flat_map(|seed| [(seed, false), (seed, true)]) {
-        let (mut steps, leads) = history(seed);
+        let (mut steps, skews) = history(seed);
         let mut rng = Rng::with_seed(seed);
         for site in 0..3 {
             steps.insert(rng.usize(..steps.len()), Step::Upgrade(site));
         }
 
-        let mut cluster = Cluster::new(is_field, FIELD_EXPIRIES, leads);
+        let mut cluster = Cluster::new(is_field, FIELD_EXPIRIES, skews);
         for step in &steps {
-            let before = cluster.shown();
+            let before = cluster.read_all();
             cluster.run(step);
-            let is_kept =
-                !matches!(step, Step::Upgrade(_) | Step::Restart(_)) || cluster.shown() == before;
+            let is_kept = !matches!(step, Step::Upgrade(_) | Step::Restart(_))
+                || cluster.read_all() == before;
             assert!(is_kept, "seed {seed}: {step:?} has changed a value");
         }
 
@@ -293,14 +294,14 @@ fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
         );
 
         cluster.heal();
-        cluster.now += leads.iter().max().unwrap();
-        cluster.leads = [0; 3];
+        cluster.now += skews.iter().max().unwrap();
+        cluster.skews = [0; 3];
         cluster.run(&Step::Wait(0));
         for _ in 0..4 {
-            let shown = cluster.shown();
+            let shown = cluster.read_all();
             assert!(
                 shown.iter().all(|one| *one == shown[0]),
-                "seed {seed}, leads {leads:?}: {shown:?}\n{steps:?}"
+                "seed {seed}, skews {skews:?}: {shown:?}\n{steps:?}"
             );
             cluster.run(&Step::Wait(rng.u64(..1000)));
         }
@@ -310,8 +311,8 @@ fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
 #[test]
 fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
     for seed in seeds() {
-        let (steps, leads) = history(seed);
-        let mut cluster = Cluster::new(true, FORMAT, leads);
+        let (steps, skews) = history(seed);
+        let mut cluster = Cluster::new(true, FORMAT, skews);
         let (first, rest) = steps.split_at(steps.len() / 2);
         for step in first {
             cluster.run(step);
@@ -328,10 +329,10 @@ fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
         copy.set_time(cluster.sites[0].now());
 
         cluster.sites[1] = copy;
-        let shown = cluster.shown();
+        let shown = cluster.read_all();
         assert_eq!(
             shown[1], shown[0],
-            "seed {seed}, leads {leads:?}: {steps:?}"
+            "seed {seed}, skews {skews:?}: {steps:?}"
         );
     }
 }

@@ -1,14 +1,14 @@
-//! Random commands on a list do what they do with a `Vec`, here and at a site that receives the changes.
+//! Checks random list commands against a `Vec` as the model, and that a site which receives the changes converges.
 
 use crate::testing::{call, pass, store};
 use crate::{Receipt, Reply, Store};
 
-/// A list, and the same as a `Vec`.
+/// A store with the list `l`, and the model of that list.
 struct Pair {
     store: Store,
     list: Vec<Vec<u8>>,
     rng: fastrand::Rng,
-    /// The number of values that commands choose from, and their greatest length.
+    /// The number of distinct values that commands choose from, and how often a value repeats its digits at most.
     values: (u16, usize),
 }
 
@@ -194,7 +194,7 @@ impl Pair {
 }
 
 #[test]
-fn a_list_does_what_a_vec_does() {
+fn a_list_behaves_like_a_vec() {
     for (seed, values) in (0..45).zip([(5, 1), (500, 3), (900, 200)].into_iter().cycle()) {
         let rng = fastrand::Rng::with_seed(seed);
         let mut pair = Pair {

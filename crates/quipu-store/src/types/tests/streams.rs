@@ -1,4 +1,4 @@
-//! Streams of several sites, with readers.
+//! Streams at several sites: readers and groups get every entry once, across restarts and moves of the home.
 
 use std::collections::BTreeSet;
 
@@ -45,11 +45,12 @@ struct Site {
     store: Store,
     /// The frames in the order in which they were applied.
     log: Vec<Vec<u8>>,
-    /// The frames of each site that this one has.
+    /// The number of frames of each site that this one has applied.
     received: [usize; 3],
     /// The ids that a reader at this site has read.
     read: Vec<String>,
-    /// A snapshot in progress, the position in the log of its beginning, and the position of its next chunk.
+    /// A snapshot in progress: its head and chunks so far, the length of the log at its start, and the cursor of
+    /// its next chunk, which is `None` once it is complete.
     snapshot: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
     incarnations: u64,
 }
@@ -66,10 +67,11 @@ struct Cluster {
     sites: Vec<Site>,
     /// The frames that each site has made.
     made: [Vec<Vec<u8>>; 3],
-    /// The site that hands out entries to the consumers of the group, and what it has handed out.
+    /// The site that delivers entries to the consumers of the group.
     home: usize,
+    /// The ids that the homes have delivered.
     delivered: Vec<String>,
-    /// True if the home moved before the new one had everything that the old one had done.
+    /// True if the home ever moved before the new one had all frames of the old one.
     is_forced: bool,
     rng: fastrand::Rng,
 }
@@ -115,7 +117,7 @@ impl Cluster {
         self.delivered.extend(ids_read(reply));
     }
 
-    /// Makes another site the home.
+    /// Makes `to` the home if it can catch up with the old one, or regardless of that if `is_forced`.
     fn move_home(&mut self, to: usize, is_forced: bool) {
         // A move is a change of the old home, so it arrives after everything that this one knew.
         say(&mut self.sites[self.home].store, "INCR moves");
@@ -144,6 +146,7 @@ impl Cluster {
         say(store, &command);
     }
 
+    /// Moves a site's new frames into its log.
     fn seal(&mut self, at: usize) {
         let site = &mut self.sites[at];
         for frame in site.store.take_frames() {
@@ -190,7 +193,8 @@ impl Cluster {
         }
     }
 
-    /// Starts a site again, from its complete snapshot and the log after its head.
+    /// Restarts a site from its snapshot and the log after the snapshot's head. If the snapshot is incomplete, only
+    /// discards it.
     fn restart(&mut self, at: usize) {
         self.seal(at);
         let site = &mut self.sites[at];
@@ -380,7 +384,7 @@ fn a_waiting_reader_begins_after_what_is_there() {
 }
 
 #[test]
-fn a_group_that_has_read_late_entries_lacks_nothing() {
+fn late_entries_count_in_entries_read_and_lag() {
     let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store(name, 1));
     paris.set_time(1000);
     tokyo.set_time(500);
@@ -403,6 +407,7 @@ fn a_group_that_has_read_late_entries_lacks_nothing() {
     }
 }
 
+/// Returns two sites that share the empty stream `x` with the group `g`.
 fn pair() -> [Store; 2] {
     let mut stores = ["paris", "tokyo"].map(|name| store(name, 1));
     say(&mut stores[0], "XGROUP CREATE x g 0 MKSTREAM");
@@ -431,7 +436,7 @@ fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
     assert_eq!(stores[0].dump(), stores[1].dump());
 }
 
-/// A dump compares the lag and the pending entries of each consumer with a walk.
+/// `Store::dump` asserts that the indexed lag and pending entries equal those found by a scan.
 #[test]
 fn indexes_agree_with_the_entries_of_a_long_stream() {
     for seed in 0..8 {

@@ -1,4 +1,6 @@
-//! Sorted sets: members and their scores. [`ranges`] has the commands for several members in order.
+//! `ZADD` and the other commands on single members of a sorted set, and the pops.
+//!
+//! [`ranges`] has `ZRANGE` and its relatives, [`unions`] the set operations, and [`geo`] the geospatial commands.
 
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
 
@@ -62,7 +64,7 @@ struct ZaddOptions {
 }
 
 impl ZaddOptions {
-    /// Parses the options. Returns them and the number of arguments.
+    /// Parses the options at the start of `args`. Returns them, and the number of arguments that they occupy.
     fn parse(args: &[&[u8]]) -> (Self, usize) {
         let mut options = Self::default();
         for (at, arg) in args.iter().enumerate() {
@@ -80,6 +82,7 @@ impl ZaddOptions {
         (options, args.len())
     }
 
+    /// Fails if the options conflict with each other, or with the number of score-member `pairs`.
     fn check(&self, pairs: usize) -> Result {
         if self.only_new && self.only_existing {
             return Err("ERR XX and NX options at the same time are not compatible".into());
@@ -93,9 +96,9 @@ impl ZaddOptions {
         Ok(())
     }
 
-    /// Returns the new score of a member, or `None` if it keeps what it has.
-    fn apply(&self, known: Option<f64>, score: f64) -> Result<Option<f64>> {
-        let Some(known) = known else {
+    /// Returns the new score of a member whose score is `current`, or `None` if the options reject the update.
+    fn new_score(&self, current: Option<f64>, score: f64) -> Result<Option<f64>> {
+        let Some(current) = current else {
             return Ok(if self.only_existing {
                 None
             } else {
@@ -107,14 +110,14 @@ impl ZaddOptions {
         }
 
         let new = if self.increments {
-            known + score
+            current + score
         } else {
             score
         };
         if new.is_nan() {
             return Err(NOT_A_NUMBER);
         }
-        let is_rejected = self.greater && new <= known || self.less && new >= known;
+        let is_rejected = self.greater && new <= current || self.less && new >= current;
         Ok((!is_rejected).then_some(new))
     }
 
@@ -153,7 +156,7 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     reply(out, count)
 }
 
-/// Writes scores, and returns how many members are new and how many have another score.
+/// Runs a `ZADD` without `INCR`, and raises its event. Returns the numbers of added members and of changed scores.
 fn add(
     store: &mut Store,
     key: &[u8],
@@ -163,18 +166,18 @@ fn add(
     let set = store.part::<SortedSet>(key)?;
     let mut added = Few::<&[u8]>::new();
     let mut changed = 0;
-    // The members that this command names several times.
+    // The scores that this command has set so far, because it can name a member several times.
     let mut latest = BTreeMap::new();
     let mut written = Few::with_capacity(scores.len());
     for (member, score) in scores {
-        let known = latest.get(member).copied().or_else(|| set?.score(member));
-        let Some(new) = options.apply(known, *score)? else {
+        let current = latest.get(member).copied().or_else(|| set?.score(member));
+        let Some(new) = options.new_score(current, *score)? else {
             continue;
         };
-        if known.is_none() {
+        if current.is_none() {
             added.push(member);
         }
-        changed += usize::from(known.is_some_and(|known| known != new));
+        changed += usize::from(current.is_some_and(|current| current != new));
         written.push((*member, new));
         if scores.len() > 1 {
             latest.insert(*member, new);
@@ -202,7 +205,10 @@ pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     increment(store, args[0], (args[2], by), &options, out)
 }
 
-/// Adds to a score. All sites' increments add up, unless the result is infinite or one is too precise.
+/// Adds to a score, and replies with the result, or with null if the options reject it.
+///
+/// Concurrent increments add up. If the result is infinite, or [`Number`] cannot represent the amount, the result is
+/// written as a plain score instead.
 fn increment(
     store: &mut Store,
     key: &[u8],
@@ -210,16 +216,16 @@ fn increment(
     options: &ZaddOptions,
     out: &mut dyn Output,
 ) -> Result {
-    let known = store
+    let current = store
         .part::<SortedSet>(key)?
         .and_then(|set| set.score(member));
-    let new = options.apply(known, by)?;
+    let new = options.new_score(current, by)?;
     store.require(SCORES, "sorted sets")?;
     let Some(new) = new else {
         return reply(out, Null);
     };
 
-    if by != 0.0 || known.is_none() {
+    if by != 0.0 || current.is_none() {
         store.open_for_write(key);
         match Number::of_float(by) {
             Some(by) if new.is_finite() => increment_score(store, key, member, by),
@@ -230,7 +236,7 @@ fn increment(
     // The stored sum is exact, so it can differ from `new` in the last digit.
     let set = store.part::<SortedSet>(key)?;
     let result = set.and_then(|set| set.score(member)).unwrap_or(new);
-    if known != Some(result) {
+    if current != Some(result) {
         store.raise(SORTED_SET, "zincr", key);
     }
     reply(out, result)
@@ -345,20 +351,15 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 /// `ZPOPMIN` and `ZPOPMAX`.
-pub(crate) fn pop(
-    store: &mut Store,
-    args: Args<'_>,
-    is_last: bool,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_max: bool, out: &mut dyn Output) -> Result {
     let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
-    let taken = pop_members(store, args[0], count.unwrap_or(1), is_last);
-    match (count, &taken[..]) {
+    let popped = pop_members(store, args[0], count.unwrap_or(1), is_max);
+    match (count, &popped[..]) {
         (None, [member]) => member.write_to(out),
         _ => write_entries(
-            taken.len(),
-            taken.iter().map(|(member, score)| (&member[..], *score)),
+            popped.len(),
+            popped.iter().map(|(member, score)| (&member[..], *score)),
             true,
             out,
         ),
@@ -366,38 +367,39 @@ pub(crate) fn pop(
     Ok(())
 }
 
-/// Pops the first or last members of a sorted set, raises the event, and returns them in this order.
+/// Pops up to `count` members with the lowest scores, or the highest if `is_max`, and raises the event. Returns them
+/// in the order of popping. A missing key or another type yields none.
 pub(crate) fn pop_members(
     store: &mut Store,
     key: &[u8],
     count: usize,
-    is_last: bool,
+    is_max: bool,
 ) -> Vec<(Vec<u8>, f64)> {
     let Ok(Some(set)) = store.part::<SortedSet>(key) else {
         return Vec::new();
     };
 
     let count = count.min(set.len());
-    let ranks = if is_last {
+    let ranks = if is_max {
         set.len() - count..set.len()
     } else {
         0..count
     };
-    let mut taken = owned(set.range(ranks));
-    if is_last {
-        taken.reverse();
+    let mut popped = owned(set.range(ranks));
+    if is_max {
+        popped.reverse();
     }
 
-    remove(store, key, &taken);
-    races::record_removed(store, key, taken.iter().map(|(member, _)| &member[..]));
-    if !taken.is_empty() {
-        let event = if is_last { "zpopmax" } else { "zpopmin" };
+    remove(store, key, &popped);
+    races::record_removed(store, key, popped.iter().map(|(member, _)| &member[..]));
+    if !popped.is_empty() {
+        let event = if is_max { "zpopmax" } else { "zpopmin" };
         store.raise_removal(SORTED_SET, event, key);
     }
-    taken
+    popped
 }
 
-/// Copies members, so that the store can change.
+/// Copies members, which ends the borrow of the store.
 fn owned<'a>(members: impl IntoIterator<Item = (&'a [u8], f64)>) -> Vec<(Vec<u8>, f64)> {
     members
         .into_iter()
@@ -414,10 +416,10 @@ fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
 pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (keys, end, options) = keys_and_end(args)?;
     let count = pop_count(options)?;
-    let is_last = choice(end, &[("min", false), ("max", true)]).ok_or(ErrorReply::SYNTAX)?;
+    let is_max = choice(end, &[("min", false), ("max", true)]).ok_or(ErrorReply::SYNTAX)?;
     for key in keys {
         if store.part::<SortedSet>(key)?.is_some() {
-            return reply(out, (key_at(key), pop_members(store, key, count, is_last)));
+            return reply(out, (key_at(key), pop_members(store, key, count, is_max)));
         }
     }
     reply(out, NullArray)
@@ -427,12 +429,12 @@ pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 pub(crate) fn blocking_pop(
     store: &mut Store,
     args: Args<'_>,
-    is_last: bool,
+    is_max: bool,
     out: &mut dyn Output,
 ) -> Result {
     for key in keys_before_timeout(args)? {
         store.part::<SortedSet>(key)?;
-        if let Some((member, score)) = pop_members(store, key, 1, is_last).pop() {
+        if let Some((member, score)) = pop_members(store, key, 1, is_max).pop() {
             return reply(out, (key_at(key), member, score));
         }
     }

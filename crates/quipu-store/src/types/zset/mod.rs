@@ -1,5 +1,5 @@
 //! The members of a sorted set, each with a score. A score is a written number and the increments of a
-//! counter on top of it, as the value of a [field](super::hash).
+//! counter on top of it, like the value of a [hash field](super::hash).
 //!
 //! - `table.rs`: the members of a large sorted set, and their order.
 //! - `writes.rs`, `commands.rs`, `commands/`: `ZADD`, ranges, unions and geospatial commands.
@@ -39,9 +39,11 @@ const MAX_LISTPACK_VALUE: usize = 64;
 /// The members of a sorted set. A member without a score is kept while its increments are needed.
 pub(crate) type SortedSet = ScalarMap<ScoreTable>;
 
+/// A change of a sorted set.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ScoreChange<'a> {
-    /// Writes scores in place of all that the author had seen, except others' increments.
+    /// Writes scores. They replace the content that the author had seen, except the increments of other
+    /// incarnations, which need a preceding [`Self::Free`].
     Write {
         /// The author's wall clock in milliseconds.
         time: u64,
@@ -49,7 +51,7 @@ pub(crate) enum ScoreChange<'a> {
         #[serde(borrow, deserialize_with = "super::small_vec")]
         scores: Few<(&'a Bytes, f64)>,
     },
-    /// Removes what the author had seen, except the increments of other incarnations.
+    /// Removes the content of members that the author had seen, except the increments of other incarnations.
     Remove(#[serde(borrow, deserialize_with = "super::small_vec")] Few<&'a Bytes>),
     /// Increments a score. `total` is the new sum of the author's increments, and `by` is the difference
     /// from the author's previous sum.
@@ -58,9 +60,10 @@ pub(crate) enum ScoreChange<'a> {
         total: Number,
         by: Number,
     },
-    /// Removes increments of other incarnations. Each has the last of these increments, and their sum.
+    /// Removes increments of other incarnations. Each item has a member, its last removed increment, and the
+    /// removed sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
-    /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
+    /// Folds the increments of the earlier incarnations of the author's site, like [`super::Change::Fold`].
     Fold {
         member: &'a Bytes,
         last: (ReplicaId, u64),
@@ -70,7 +73,7 @@ pub(crate) enum ScoreChange<'a> {
 }
 
 impl ScoreChange<'_> {
-    /// Returns the first member of the usual changes.
+    /// Returns the first member of a write, a removal or an increment.
     pub(crate) fn member(&self) -> Option<&[u8]> {
         match self {
             Self::Write { scores, .. } => scores.first().map(|(member, _)| &member[..]),
@@ -101,7 +104,7 @@ impl SortedSet {
         }
     }
 
-    /// Returns the number of members before one, if it has a score.
+    /// Returns the rank of a member, counted from 0 at the lowest score. Returns `None` if it has no score.
     pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
         if let Self::Large(large) = self {
             return large.rank(member);
@@ -143,7 +146,7 @@ impl SortedSet {
         }
     }
 
-    /// Returns the whole content of a member.
+    /// Returns the written scores and the increments of a member.
     pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Small(block) => block
@@ -166,7 +169,7 @@ impl SortedSet {
         }
     }
 
-    /// Returns false if no member has increments. Looks at no member of a large set.
+    /// Returns false only if no member has increments. Takes constant time, and is always true for a block.
     pub(crate) fn may_have_increments(&self) -> bool {
         matches!(self, Self::Small(_)) || self.has_increments()
     }
@@ -179,7 +182,7 @@ impl SortedSet {
         }
     }
 
-    /// The members with increments, and others that have no compact encoding.
+    /// Returns the members that are more than one written score, or none if no member has increments.
     pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         let members = self
             .has_increments()
@@ -189,7 +192,8 @@ impl SortedSet {
         members.filter(|(_, scalar)| scalar.one_score().is_none())
     }
 
-    /// Returns a member if it has increments, or no compact encoding.
+    /// Returns a member that may have increments. Returns `None` if it is missing or one written score, or if no
+    /// member of a table has increments.
     pub(crate) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         match self {
             Self::Small(block) => {
@@ -237,7 +241,7 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
 
 /// Changes.
 impl SortedSet {
-    /// Writes a score. Returns false and changes nothing if that needs the member's whole content.
+    /// Writes a score on the fast path. Returns false and changes nothing if that needs the decoded [`Scalar`].
     fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) -> bool {
         match self {
             Self::Small(block) => {
@@ -250,7 +254,8 @@ impl SortedSet {
         }
     }
 
-    /// Sets a sum of increments. Returns false and changes nothing if that needs the member's whole content.
+    /// Applies an increment on the fast path. Returns false and changes nothing if that needs the decoded
+    /// [`Scalar`].
     fn increment(&mut self, member: &[u8], total: &Number, by: &Number, dot: Dot) -> bool {
         match self {
             Self::Small(block) => packed::increment(block, member, total, by, dot).is_some(),
@@ -258,7 +263,7 @@ impl SortedSet {
         }
     }
 
-    /// Applies a change. Old content can be kept apart in `older`.
+    /// Applies a change. `older` holds the hidden content, if any was split off.
     fn apply_to(
         &mut self,
         mut older: Option<Older<'_, Self>>,
@@ -272,8 +277,8 @@ impl SortedSet {
             seed,
         } = *cx;
 
-        let is_whole = older.is_none();
-        // The slow path: joins the member's two parts, changes it, and splits it again.
+        let is_unsplit = older.is_none();
+        // The slow path: joins the member's hidden and visible content, changes it, and splits it again.
         let mut edit = |set: &mut Self, member: &[u8], change: &dyn Fn(&mut Scalar)| {
             let Some((older, is_old)) = &mut older else {
                 return set.change(member, seed, change);
@@ -300,7 +305,7 @@ impl SortedSet {
                         rule: *rule,
                         score: *score,
                     };
-                    let is_written = is_whole && self.write(author, *time, written, member);
+                    let is_written = is_unsplit && self.write(author, *time, written, member);
                     if !is_written {
                         edit(self, member, &|scalar| {
                             scalar.write(author, *time, &written.to_bytes(), &[]);
@@ -311,14 +316,14 @@ impl SortedSet {
             ScoreChange::Remove(members) => {
                 for member in members {
                     match self {
-                        Self::Large(large) if is_whole => large.remove(author, member),
+                        Self::Large(large) if is_unsplit => large.remove(author, member),
                         _ => edit(self, member, &|scalar| scalar.clear(author, &[])),
                     }
                 }
             }
             ScoreChange::Increment { member, total, by } => {
                 let is_done =
-                    is_whole && mark == 0 && self.increment(member, total, by, author.dot);
+                    is_unsplit && mark == 0 && self.increment(member, total, by, author.dot);
                 if !is_done {
                     edit(self, member, &|scalar| {
                         scalar.increment(author.dot, total.clone(), by, mark);

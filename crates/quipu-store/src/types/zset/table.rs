@@ -1,6 +1,7 @@
 //! The members of a sorted set that is too large for a [block](crate::collections::Block).
 //!
-//! Most members have one written score, or one site's increments. [`Scalar`] holds the others.
+//! Most members have one written score, or one incarnation's increments, and fit into a compact [`ScoreEntry`].
+//! Each other member also has a [`Scalar`].
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -31,22 +32,23 @@ pub(crate) struct ScoreTable {
 /// A member in 21 bytes.
 #[derive(Clone, Copy)]
 pub(crate) enum ScoreEntry {
-    /// One written score, and the change that wrote it.
-    Written(Rule, Stamp, [u8; 8]),
+    /// One written score: its rule, the change that wrote it, and the score's little-endian bytes.
+    Written(Rule, DotAndTime, [u8; 8]),
     /// The increments of one incarnation.
     Increments(PackedSum),
-    /// The score of a member whose content is elsewhere, if it has one.
+    /// A member whose content is in [`ScoreTable::others`], with its cached score if it has one.
     Other(Option<[u8; 8]>),
 }
 
-/// A change and its time. The incarnation has 14 bits, the number 40, and the time 42, enough until 2109.
+/// The dot and the time of a write, in 12 bytes. The incarnation has 14 bits, the change number 40, and the time 42,
+/// which is enough until 2109.
 #[derive(Clone, Copy)]
-pub(crate) struct Stamp([u8; 12]);
+pub(crate) struct DotAndTime([u8; 12]);
 
 const NUMBER_BITS: u32 = 40;
 const TIME_BITS: u32 = 42;
 
-impl Stamp {
+impl DotAndTime {
     /// Returns `None` if a part does not fit.
     fn new(dot: Dot, time: u64) -> Option<Self> {
         let incarnation = u128::from(dot.incarnation()) << (NUMBER_BITS + TIME_BITS);
@@ -79,7 +81,7 @@ impl Stamp {
 }
 
 impl ScoreEntry {
-    /// Returns the compact encoding of a member's content, if it has one.
+    /// Returns the compact encoding of a member's content, or [`Self::Other`] if it has none.
     fn of(scalar: &Scalar) -> Self {
         if let Some((dot, at, written)) = scalar.one_score()
             && let Some(entry) = Self::of_score(dot, at, written)
@@ -96,7 +98,7 @@ impl ScoreEntry {
     fn of_score(dot: Dot, at: u64, Written { rule, score }: Written) -> Option<Self> {
         Some(Self::Written(
             rule,
-            Stamp::new(dot, at)?,
+            DotAndTime::new(dot, at)?,
             score.to_le_bytes(),
         ))
     }
@@ -104,8 +106,8 @@ impl ScoreEntry {
     /// Returns the content of a member that has a compact encoding.
     fn to_scalar(self) -> Option<Scalar> {
         match self {
-            Self::Written(rule, stamp, score) => {
-                let (dot, at) = stamp.parts();
+            Self::Written(rule, write, score) => {
+                let (dot, at) = write.parts();
                 let score = f64::from_le_bytes(score);
                 Some(Scalar::of_score(dot, at, Written { rule, score }))
             }
@@ -154,7 +156,7 @@ impl ScoreTable {
         self.order.count(&self.table, is_before)
     }
 
-    /// Returns the number of members before one, if it has a score.
+    /// Returns the rank of a member, counted from 0 at the lowest score. Returns `None` if it has no score.
     pub(super) fn rank(&self, member: &[u8]) -> Option<usize> {
         let cell = self.table.find(member)?;
         self.table
@@ -182,7 +184,8 @@ impl ScoreTable {
             .or_else(|| self.others.get(&cell).map(Cow::Borrowed))
     }
 
-    /// Returns a member that has something else than one written score.
+    /// Returns a member that may have increments. Returns `None` if it is missing or one written score, or if no
+    /// member has increments.
     pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         if self.incremented == 0 {
             return None;
@@ -240,8 +243,8 @@ impl ScoreTable {
         }
     }
 
-    /// Sets the author's sum of increments, if the member is new or has nothing else, and the sum is a small
-    /// integer. Otherwise returns `None` and changes nothing.
+    /// Applies an increment on the fast path: the member is new or has only the author's sum, and the total is a
+    /// small integer. Otherwise returns `None` and changes nothing.
     pub(super) fn increment(
         &mut self,
         member: &[u8],
@@ -255,7 +258,7 @@ impl ScoreTable {
         let cell = self.table.find(member);
         let first = match cell.and_then(|cell| self.table.value_at(cell)) {
             None if total == by => dot.number(),
-            // Otherwise the author has begun a new sum, or the change comes again after a restart.
+            // The guard fails if the author has begun a new sum, or if the change is replayed after a restart.
             Some(ScoreEntry::Increments(sum))
                 if sum.incarnation() == dot.incarnation()
                     && sum.last() < dot
@@ -289,7 +292,7 @@ impl ScoreTable {
             .table
             .find_or_insert(member, || ScoreEntry::Other(None));
         let is_simple = match self.table.value_at(cell) {
-            Some(ScoreEntry::Written(_, stamp, _)) => is_seen(author, stamp.dot()),
+            Some(ScoreEntry::Written(_, write, _)) => is_seen(author, write.dot()),
             Some(ScoreEntry::Other(None)) => !self.others.contains_key(&cell),
             _ => false,
         };
@@ -302,13 +305,13 @@ impl ScoreTable {
         }
     }
 
-    /// Removes what the author had seen of a member. Usually that is its only written score.
+    /// Removes the content of a member that the author had seen. Usually that is its only written score.
     pub(super) fn remove(&mut self, author: &Author<'_>, member: &[u8]) {
         let Some(cell) = self.table.find(member) else {
             return;
         };
         match self.table.value_at(cell) {
-            Some(ScoreEntry::Written(_, stamp, _)) if is_seen(author, stamp.dot()) => {
+            Some(ScoreEntry::Written(_, write, _)) if is_seen(author, write.dot()) => {
                 self.set(cell, ScoreEntry::Other(None));
                 self.table.remove(cell);
             }
@@ -366,7 +369,7 @@ impl ScalarTable for ScoreTable {
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         let has = |entry: &ScoreEntry| match entry {
-            ScoreEntry::Written(_, stamp, _) => test(stamp.dot()),
+            ScoreEntry::Written(_, write, _) => test(write.dot()),
             ScoreEntry::Increments(increments) => test(increments.last()),
             ScoreEntry::Other(_) => false,
         };

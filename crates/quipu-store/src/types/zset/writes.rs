@@ -1,7 +1,7 @@
 //! Writing sorted sets.
 //!
-//! A change that replaces or removes members does not list the increments of other incarnations in them. A
-//! change before it removes these increments, if there are any.
+//! A change that replaces or removes members does not list the increments of other incarnations in them. If there
+//! are any, a preceding [`ScoreChange::Free`] removes them.
 
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
@@ -24,21 +24,21 @@ pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[
         None
     };
     let set = set.and_then(Content::part::<SortedSet>);
-    let are_known = set.is_some_and(|set| {
+    let is_unchanged = set.is_some_and(|set| {
         scores
             .iter()
             .all(|(member, score)| set.score(member) == Some(*score))
     });
 
     remove_foreign_increments(store, key, scores.iter().map(|(member, _)| *member));
-    // Redis does not show the sign of a zero in small sets.
+    // Adding 0.0 turns -0.0 into 0.0. Redis does not show the sign of a zero in small sets.
     let scores = scores
         .iter()
         .map(|(member, score)| (Bytes::new(member), *score + 0.0))
         .collect();
     let time = store.now();
     store.change_silently(&part(key, ScoreChange::Write { time, rule, scores }));
-    if !are_known {
+    if !is_unchanged {
         store.notify(key);
     }
 }
@@ -51,6 +51,7 @@ pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     store.change(&part(key, ScoreChange::Remove(as_bytes(members))));
 }
 
+/// Adds `by` to a member's score. May first write a change that folds the sums of the site's earlier incarnations.
 pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: Number) {
     fold_score(store, key, member);
 

@@ -19,7 +19,7 @@ use crate::types::{Fields, Target};
 /// The latest expiry that Redis accepts for a field, in milliseconds since 1970.
 pub(super) const MAX_EXPIRY: u64 = (1 << 46) - 1;
 
-/// The replies for one field.
+// The integer replies for one field, as in Redis.
 const NO_FIELD: i64 = -2;
 const NO_EXPIRY: i64 = -1;
 const CONDITION_FAILED: i64 = 0;
@@ -171,12 +171,12 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, true)
 }
 
-/// Fails unless all sites know expiries of fields.
+/// Fails unless the store's format has expiries of fields.
 pub(super) fn require_format(store: &Store) -> Result {
     store.require(FIELD_EXPIRIES, "TTLs of hash fields")
 }
 
-/// Returns the expiry of a field that readers see, which can be [`NEVER`].
+/// Returns the expiry of a field, or [`NEVER`] if it has none. Returns `None` if readers do not see the field.
 fn expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
     // Removing the last field can reveal another type under the key, and then reading a field fails.
     store.field(key, field).ok()??;
@@ -188,7 +188,8 @@ fn value<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, [u8]>
     store.field(key, field).ok()??.to_bytes()
 }
 
-/// Sets the expiry of a field, or removes it if `until` is [`NEVER`]. Returns the reply for the field.
+/// Sets the expiry of a field, or removes it if `until` is [`NEVER`]. A time in the past deletes the field. Returns
+/// the reply for the field.
 fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> i64 {
     match expiry(store, key, field) {
         None => NO_FIELD,
@@ -198,7 +199,8 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> i64 {
     }
 }
 
-/// Raises the keyspace events for new expiries of fields, from the replies for them.
+/// Raises `hexpire`, `hpersist` or `hdel` after fields were given the expiry `until`. `results` are the replies for
+/// these fields.
 fn raise_events(store: &mut Store, key: &[u8], until: u64, results: &[i64]) {
     if results.contains(&CHANGED) {
         let event = if until == NEVER {
@@ -219,7 +221,7 @@ struct FieldOptions<'a> {
     lifetime: Option<Lifetime>,
     /// True for `FXX`, and false for `FNX`.
     must_exist: Option<bool>,
-    /// The fields, for `HSETEX` each before its value.
+    /// The fields. For `HSETEX`, each is followed by its value.
     list: Args<'a>,
 }
 
@@ -259,7 +261,7 @@ impl<'a> FieldOptions<'a> {
                     return Err("ERR Only one of FXX or FNX arguments can be specified".into());
                 }
             } else if unit.is_none() && !is(option, last_option) {
-                return Err(unknown(option));
+                return Err(unknown_argument(option));
             } else if parsed.lifetime.is_some() {
                 return Err(format!(
                     "ERR Only one of EX, PX, EXAT, PXAT or {last_option} arguments can be specified"
@@ -317,7 +319,7 @@ fn parse_condition(mut args: Args<'_>) -> Result<(Condition, Args<'_>)> {
             return Err(if fields.is_some() {
                 WRONG_COUNT
             } else {
-                unknown(option)
+                unknown_argument(option)
             });
         }
     }
@@ -359,7 +361,7 @@ fn parse_time(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     }
 }
 
-fn unknown(option: &[u8]) -> ErrorReply {
+fn unknown_argument(option: &[u8]) -> ErrorReply {
     format!(
         "ERR unknown argument: {}",
         option[..option.len().min(128)].escape_ascii()

@@ -22,24 +22,26 @@ const MAX_COUNT: u64 = i64::MAX.cast_unsigned() / 16;
 /// The entries that a consumer takes over, and those that were removed from the stream.
 #[derive(Default)]
 struct Claimed {
-    /// Each with the number of its deliveries.
-    taken: Vec<(Id, u64)>,
+    /// The claimed entries, each with its new delivery count.
+    entries: Vec<(Id, u64)>,
+    /// The pending entries that no longer exist in the stream. They leave the pending list.
     removed: Vec<Id>,
 }
 
 impl Claimed {
-    /// Writes the taken entries, or only their ids.
+    /// Replies with the claimed entries, or only their ids.
     fn write(&self, stream: &Stream, only_ids: bool, out: &mut dyn Output) {
         if !only_ids {
-            return write_delivered(stream, &self.taken, out);
+            return write_delivered(stream, &self.entries, out);
         }
-        out.array(self.taken.len());
-        for (id, _) in &self.taken {
+        out.array(self.entries.len());
+        for (id, _) in &self.entries {
             id.write_to(out);
         }
     }
 
-    /// Makes the changes. `args` begins with the key, the group and the consumer.
+    /// Acknowledges the removed entries, and assigns the claimed ones to the consumer. `args` begins with the key,
+    /// the group and the consumer.
     fn apply(
         self,
         store: &mut Store,
@@ -58,12 +60,12 @@ impl Claimed {
             );
         }
 
-        if !self.taken.is_empty() || progress.is_some() {
+        if !self.entries.is_empty() || progress.is_some() {
             raise_if_new_consumer(store, args[0], args[1], args[2]);
             let take = GroupChange::Take {
                 consumer: Bytes::new(args[2]),
                 time,
-                entries: self.taken,
+                entries: self.entries,
                 progress,
             };
             change_group(store, args[0], args[1], birth, take);
@@ -81,10 +83,13 @@ fn parse_min_idle(text: &[u8], command: &str) -> Result<u64> {
 /// The options of `XCLAIM`.
 #[derive(Default)]
 struct XclaimOptions {
+    /// The new delivery time, from `IDLE` or `TIME`, in milliseconds since 1970.
     time: Option<i64>,
+    /// `RETRYCOUNT`: the new delivery count.
     count: Option<u64>,
     forces: bool,
     only_ids: bool,
+    /// `LASTID`: the id up to which the group's cursor advances.
     last: Id,
 }
 
@@ -144,7 +149,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             let count = options
                 .count
                 .unwrap_or(before + u64::from(!options.only_ids));
-            claimed.taken.push((id, count));
+            claimed.entries.push((id, count));
         }
     }
 
@@ -201,7 +206,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         let Some(pending) = pending.next() else {
             break Id::MIN;
         };
-        if attempts == 0 || claimed.taken.len() + claimed.removed.len() == count {
+        if attempts == 0 || claimed.entries.len() + claimed.removed.len() == count {
             break pending.id;
         }
         attempts -= 1;
@@ -209,7 +214,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             claimed.removed.push(pending.id);
         } else if now.saturating_sub(pending.time) >= idle {
             claimed
-                .taken
+                .entries
                 .push((pending.id, pending.count + u64::from(!only_ids)));
         }
     };

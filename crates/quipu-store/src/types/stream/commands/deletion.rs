@@ -9,7 +9,7 @@ use crate::types::stream::groups::GroupChange;
 use crate::types::stream::id::Id;
 use crate::types::stream::writes::{change_group, cut_entries};
 
-/// The replies for one id.
+// The integer replies for one id, as in Redis.
 const NOT_FOUND: i64 = -1;
 const REMOVED: i64 = 1;
 const STILL_REFERENCED: i64 = 2;
@@ -17,12 +17,12 @@ const STILL_REFERENCED: i64 = 2;
 /// The effect of a removal on entries that consumer groups refer to.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum References {
-    /// The entries stay pending.
+    /// `KEEPREF`: removed entries stay in the pending lists.
     #[default]
     Keep,
-    /// The entries are no longer pending.
+    /// `DELREF`: removed entries also leave the pending lists of all groups.
     Delete,
-    /// The entries are not removed.
+    /// `ACKED`: only entries that all groups have read and acknowledged are removed.
     Acked,
 }
 
@@ -78,7 +78,8 @@ fn delete(
     reply(out, results)
 }
 
-/// Returns the reply for one id. Sets `has_removed` if the entry existed and was removed.
+/// Acknowledges one entry for `group`, if there is one, and removes it as `references` allows. Returns the reply
+/// for the id. Sets `has_removed` if the entry existed and was removed.
 fn delete_one(
     store: &mut Store,
     key: &[u8],

@@ -1,4 +1,4 @@
-//! Consumer groups. The home hands entries out, and acknowledgements are accepted at every site.
+//! `XGROUP`, `XREADGROUP`, `XACK` and `XPENDING`. The home delivers entries, and every site accepts acknowledgements.
 
 use std::collections::BTreeMap;
 
@@ -76,6 +76,7 @@ fn with_ids(store: &Store, numbers: BTreeMap<Incarnation, u64>) -> Vec<(ReplicaI
         .collect()
 }
 
+/// Converts a stored name to text for an error message, without its database prefix.
 pub(crate) fn text(name: &[u8]) -> String {
     String::from_utf8_lossy(key_at(name)).into_owned()
 }
@@ -83,12 +84,12 @@ pub(crate) fn text(name: &[u8]) -> String {
 /// `XGROUP DESTROY key group`.
 pub(crate) fn destroy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
-    let is_there = stream.group(args[1]).is_some();
-    if is_there {
+    let exists = stream.group(args[1]).is_some();
+    if exists {
         change_group(store, args[0], args[1], 0, GroupChange::End);
         store.raise(STREAM, "xgroup-destroy", args[0]);
     }
-    reply(out, is_there)
+    reply(out, exists)
 }
 
 /// `XGROUP CREATECONSUMER key group consumer`.
@@ -126,7 +127,7 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
     reply(out, pending)
 }
 
-/// Returns the group that a subcommand needs.
+/// Returns the group `args[1]` of the stream `args[0]`. Fails with the errors of `XGROUP` if either is missing.
 fn existing_group<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
     let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
     stream
@@ -141,7 +142,8 @@ pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> ErrorReply {
     ))
 }
 
-/// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
+/// Parses the options of the subcommand `name`: `XGROUP CREATE` if `creates`, and otherwise `SETID`. Returns
+/// whether `MKSTREAM` is given, and the value of `ENTRIESREAD`.
 fn parse_group_options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
     let mut makes_stream = false;
     let mut read = None;
@@ -202,7 +204,7 @@ pub(crate) fn set_id(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     reply(out, OK)
 }
 
-/// Returns the id after which a group begins, or `None` after everything that is there.
+/// Parses the id after which a group starts reading. Returns `None` for the end of the stream: `$`, or its last id.
 fn parse_start(stream: Option<&Stream>, text: &[u8]) -> Result<Option<Id>> {
     if text == b"$" {
         return Ok(None);
@@ -212,7 +214,8 @@ fn parse_start(stream: Option<&Stream>, text: &[u8]) -> Result<Option<Id>> {
     Ok(if is_last { None } else { Some(id) })
 }
 
-/// Sets the position of a group, which can be new.
+/// Sets a group's cursor to an id, or to the end of the stream if `position` is `None`. A `turn` of 0 creates the
+/// group. `read` is its new `entries-read`.
 fn set_position(
     store: &mut Store,
     key: &[u8],
@@ -254,7 +257,7 @@ fn set_position(
     );
 }
 
-/// The entries of a stream for a consumer.
+/// The entries that `XREADGROUP` asks for in one stream.
 #[derive(Clone, Copy)]
 enum ReadKind {
     /// New entries.
@@ -303,23 +306,24 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     Ok(())
 }
 
-/// Replies with at most `max` entries, and records that the consumer has them.
+/// Replies with at most `max` entries of one stream, and records their delivery to the consumer, which is created
+/// if it is missing. New entries become pending only if `needs_ack`.
 fn deliver_entries(
     store: &mut Store,
     key: &[u8],
     (name, consumer): (&[u8], &[u8]),
-    (found, max): (ReadKind, usize),
-    keeps: bool,
+    (kind, max): (ReadKind, usize),
+    needs_ack: bool,
     out: &mut dyn Output,
 ) -> Result {
     let (stream, group) = find_group(store, key, name, "")?;
 
-    let (entries, progress) = match found {
+    let (entries, progress) = match kind {
         ReadKind::New => {
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
             write_delivered(stream, &new, out);
             let progress = progress_with(store, stream, group, &new);
-            let entries = if keeps {
+            let entries = if needs_ack {
                 new.into_iter().map(|(id, _)| (id, 1)).collect()
             } else {
                 Vec::new()
@@ -327,18 +331,22 @@ fn deliver_entries(
             (entries, Some(progress))
         }
         ReadKind::Pending(after) => {
-            let known = after
+            let own_pending = after
                 .next()
                 .into_iter()
                 .flat_map(|from| group.pending.of(consumer, from));
-            let known: Vec<_> = known
+            let own_pending: Vec<_> = own_pending
                 .take(max)
                 .map(|pending| (pending.id, pending.count))
                 .collect();
-            write_delivered(stream, &known, out);
-            let left = known.into_iter().filter(|(id, _)| stream.has_entry(*id));
+            write_delivered(stream, &own_pending, out);
+            let existing = own_pending
+                .into_iter()
+                .filter(|(id, _)| stream.has_entry(*id));
             (
-                left.map(|(id, count)| (id, count + 1)).collect::<Vec<_>>(),
+                existing
+                    .map(|(id, count)| (id, count + 1))
+                    .collect::<Vec<_>>(),
                 None,
             )
         }
@@ -358,7 +366,7 @@ fn deliver_entries(
     Ok(())
 }
 
-/// Raises `xgroup-createconsumer` unless a group has the consumer. Call it before entries are given to it.
+/// Raises `xgroup-createconsumer` if the group lacks the consumer. Call it before the change that creates it.
 pub(super) fn raise_if_new_consumer(store: &mut Store, key: &[u8], name: &[u8], consumer: &[u8]) {
     if store.events.is_on()
         && find_group(store, key, name, "").is_ok_and(|(_, group)| !group.has_consumer(consumer))
@@ -367,7 +375,7 @@ pub(super) fn raise_if_new_consumer(store: &mut Store, key: &[u8], name: &[u8], 
     }
 }
 
-/// Writes the entries with some ids. One that was removed has a null instead of its content.
+/// Replies with the entries that have these ids. A removed entry has a null in place of its fields.
 pub(super) fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
     out.array(ids.len());
     for (id, _) in ids {
@@ -434,7 +442,8 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     reply(out, rows.take(count).collect::<Vec<_>>())
 }
 
-/// Replies with the number of pending entries, their ends, and the number of each consumer.
+/// Replies with the summary form of `XPENDING`: the number of pending entries, their lowest and highest id, and
+/// the count for each consumer.
 fn summarize(group: &Group, out: &mut dyn Output) -> Result {
     let len = group.pending.len();
     let Some((first, last)) = group.pending.ends() else {

@@ -1,4 +1,4 @@
-//! `XINFO`.
+//! `XINFO STREAM`, `XINFO GROUPS` and `XINFO CONSUMERS`.
 
 use super::groups::no_such_group;
 use crate::protocol::{
@@ -79,6 +79,7 @@ pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn O
 
 /// Writes the seven fields with which both forms of `XINFO STREAM` begin.
 fn write_head(stream: &Stream, out: &mut dyn Output) {
+    // There is no radix tree here, so its sizes are estimated from the length.
     let nodes = stream.len().div_ceil(STREAM_NODE);
     let fields: [(_, &dyn ToReply); _] = [
         ("length", &stream.len()),
@@ -95,6 +96,7 @@ fn write_head(stream: &Stream, out: &mut dyn Output) {
     write_fields(out, &fields);
 }
 
+/// Writes the reply of `XINFO STREAM` without `FULL`.
 fn describe(stream: &Stream, out: &mut dyn Output) {
     out.map(10);
     write_head(stream, out);
@@ -163,7 +165,7 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
     }
 }
 
-/// Writes three fields: the position of a group, how much of the stream it has read, and how much is left.
+/// Writes a group's fields `last-delivered-id`, `entries-read` and `lag`.
 fn write_progress(stream: &Stream, group: &Group, out: &mut dyn Output) {
     let [read, lag] = stream.read_and_lag(group);
     write_fields(

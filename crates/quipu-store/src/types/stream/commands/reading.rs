@@ -27,9 +27,9 @@ const UNBALANCED: ErrorReply = ErrorReply::new(
 pub(crate) struct ReadOptions<'a> {
     /// The names of the group and the consumer.
     pub(crate) group: Option<(&'a [u8], &'a [u8])>,
-    /// Maximum number of entries of each stream, or 0.
+    /// Maximum number of entries of each stream, or 0 for no limit.
     pub(crate) count: usize,
-    /// The time for which the command waits, if it does.
+    /// The argument of `BLOCK`: the timeout in milliseconds, as validated text.
     pub(crate) block: Option<&'a [u8]>,
     /// True for `NOACK`: delivered entries do not become pending.
     pub(crate) no_ack: bool,
@@ -38,6 +38,7 @@ pub(crate) struct ReadOptions<'a> {
 }
 
 impl<'a> ReadOptions<'a> {
+    /// Parses the arguments of `XREAD`, or those of `XREADGROUP` if `of_group`.
     pub(crate) fn parse(args: Args<'a>, of_group: bool) -> Result<Self> {
         let needs_group = |option| {
             if of_group {
@@ -83,6 +84,7 @@ fn only_for_groups(option: &str) -> ErrorReply {
         .into()
 }
 
+/// Returns the entry with the highest id, or `None` if there is none or the key is not a stream.
 pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry<'a>> {
     store
         .part::<Stream>(key)
@@ -91,8 +93,8 @@ pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry
         .next()
 }
 
-/// Returns the position after which `XREAD` reads: the arrival of the given id, or the latest arrival for
-/// `$`.
+/// Returns the position after which `XREAD` reads: the arrival of the given id, the latest arrival for `$` and `+`,
+/// or the position that a retry has encoded with [`SEPARATOR`].
 pub(crate) fn position_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arrival> {
     let stream = store.part::<Stream>(key)?;
     if text == b"$" || text == b"+" {

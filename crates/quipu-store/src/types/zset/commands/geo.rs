@@ -1,4 +1,4 @@
-//! Points on Earth: members of sorted sets whose scores stand for [cells](area) of a map.
+//! The geospatial commands. A location is a member of a sorted set whose score is a 52-bit [geohash](area).
 
 mod area;
 
@@ -83,7 +83,7 @@ pub(crate) fn geohash(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     Ok(())
 }
 
-/// Returns a unit of length in metres.
+/// Parses a unit of length, and returns its size in metres.
 fn parse_unit(arg: &[u8]) -> Result<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
     choice(arg, &units).ok_or(ErrorReply::new(
@@ -129,7 +129,7 @@ pub(crate) enum SearchCommand {
     SearchStore,
 }
 
-/// A search in a set, which can be missing.
+/// A parsed geospatial search. `set` is `None` if the key is missing.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 struct Search<'a, 'b> {
@@ -142,9 +142,10 @@ struct Search<'a, 'b> {
     with_distance: bool,
     with_hash: bool,
     with_point: bool,
-    /// True for the furthest first, if there is an order.
-    order: Option<bool>,
+    /// True for `DESC`, false for `ASC`, and `None` without either.
+    is_descending: Option<bool>,
     count: Option<usize>,
+    /// True for `ANY`: the search stops after `count` matches, which need not be the closest.
     is_any: bool,
     /// The key for the result.
     target: Option<&'b [u8]>,
@@ -160,6 +161,7 @@ struct GeoMatch<'a> {
 }
 
 impl<'a, 'b> Search<'a, 'b> {
+    /// Parses the arguments of a search. `can_store` allows the options `STORE` and `STOREDIST` of `GEORADIUS`.
     fn parse(
         store: &'a Store,
         command: SearchCommand,
@@ -283,8 +285,8 @@ impl<'a, 'b> Search<'a, 'b> {
             () if is(option, "withhash") => self.with_hash = true,
             () if is(option, "withcoord") => self.with_point = true,
             () if is(option, "any") => self.is_any = true,
-            () if is(option, "asc") => self.order = Some(false),
-            () if is(option, "desc") => self.order = Some(true),
+            () if is(option, "asc") => self.is_descending = Some(false),
+            () if is(option, "desc") => self.is_descending = Some(true),
             () if is(option, "count") && !rest.is_empty() => {
                 let count = saturating_usize(rest[0])?;
                 if count == 0 {
@@ -326,7 +328,7 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok(())
     }
 
-    /// Returns the found members.
+    /// Returns the members in the area, sorted and limited as the options ask.
     fn run(&self) -> Vec<GeoMatch<'a>> {
         let (Some(set), Some(centre), Some(shape)) = (self.set, self.centre, self.shape) else {
             return Vec::new();
@@ -352,7 +354,7 @@ impl<'a, 'b> Search<'a, 'b> {
 
         // `COUNT` without `ANY` returns the closest members.
         let order = self
-            .order
+            .is_descending
             .or((self.count.is_some() && !self.is_any).then_some(false));
         if let Some(is_descending) = order {
             found.sort_by(|one, other| {
@@ -368,6 +370,7 @@ impl<'a, 'b> Search<'a, 'b> {
         found
     }
 
+    /// Runs the search, and writes the reply.
     fn write(&self, out: &mut dyn Output) {
         let found = self.run();
         let parts = [self.with_distance, self.with_hash, self.with_point];
@@ -393,7 +396,8 @@ impl<'a, 'b> Search<'a, 'b> {
     }
 }
 
-/// Returns the position of the key after the last `STORE` or `STOREDIST` of `GEORADIUS` and its relative.
+/// Returns the index in `args` of the destination key of `GEORADIUS` or `GEORADIUSBYMEMBER`: the argument after the
+/// last `STORE` or `STOREDIST`.
 pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
     let mut args = args.iter().enumerate().skip(4);
     let mut target = None;
@@ -435,6 +439,7 @@ pub(crate) fn search(
     store_scores(store, target, &members, event, out)
 }
 
+/// Replies with the members in an area, for the read-only commands, which reject `STORE`.
 pub(crate) fn search_only(
     store: &Store,
     args: Args<'_>,

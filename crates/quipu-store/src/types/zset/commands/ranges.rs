@@ -1,4 +1,6 @@
-//! Ranges of sorted sets: by rank, score or name. Changes name members: ranks and scores differ by site.
+//! `ZRANGE`, `ZCOUNT`, `ZREMRANGEBYSCORE` and the other commands on a range of ranks, scores or names.
+//!
+//! A removal replicates the names of the members, because the same range can hold other members at another site.
 
 use std::ops::Range;
 
@@ -95,7 +97,7 @@ impl<'a> Ends<'a> {
 }
 
 impl NameBound<'_> {
-    /// Returns true if a name comes before this end. `is_last` says whether the end is the upper one.
+    /// Returns true if this end lies after `name` in the order. `is_last` is true for the upper end of a range.
     fn is_after(&self, name: &[u8], is_last: bool) -> bool {
         match *self {
             Self::First => false,
@@ -133,12 +135,14 @@ fn parse_name_bound(text: &[u8]) -> Option<NameBound<'_>> {
 struct Query<'a> {
     ends: Ends<'a>,
     is_reversed: bool,
+    /// The offset and the count of `LIMIT`.
     limit: (i64, i64),
     with_scores: bool,
 }
 
 impl<'a> Query<'a> {
-    /// Parses the ends and the options. `implied` is the order and direction that the command's name implies.
+    /// Parses the ends and the options. `implied` is the order that the command's name implies, with true if it is
+    /// reversed. `is_stored` rejects `WITHSCORES`.
     fn parse(args: Args<'a>, implied: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
         let (mut by, mut is_reversed) = implied.unwrap_or((By::Rank, false));
         let mut limit = (0, -1);
@@ -185,7 +189,7 @@ impl<'a> Query<'a> {
         })
     }
 
-    /// Returns the ranks of the members that the reply has.
+    /// Returns the ranks of the selected members, after `LIMIT`.
     fn ranks(&self, set: &SortedSet) -> Range<usize> {
         let Range { start, end } = self.ends.ranks(set, self.is_reversed);
         // A negative offset skips everything, and a negative count means no limit.

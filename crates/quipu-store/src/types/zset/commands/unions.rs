@@ -75,7 +75,7 @@ struct UnionOptions {
     limit: usize,
 }
 
-/// The use of a result.
+/// The kind of command, which decides the allowed options: `ZUNION`, `ZUNIONSTORE` or `ZINTERCARD`, for example.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Reply,
@@ -84,7 +84,7 @@ enum Purpose {
 }
 
 impl UnionOptions {
-    /// Parses the arguments after `keys` keys.
+    /// Parses the options that follow the keys. `keys` is the number of keys.
     fn parse(args: Args<'_>, keys: usize, operation: Operation, purpose: Purpose) -> Result<Self> {
         let mut parsed = Self {
             weights: vec![1.0; keys],
@@ -160,7 +160,7 @@ fn combine<'a>(
         .zip(options.weights.iter().copied())
         .collect();
     if operation != Operation::Difference {
-        // The smallest first, as in Redis: the order of additions can change the last digit.
+        // Start with the smallest set, as Redis does: the order of floating-point additions affects the result.
         sources.sort_by_key(|(source, _)| source.len());
     }
 

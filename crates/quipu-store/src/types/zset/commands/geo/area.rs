@@ -1,4 +1,4 @@
-//! Points on Earth, and areas around them.
+//! Geohashes, distances, and the score ranges that cover a search area. A *cell* here is a rectangle on the map.
 //!
 //! A grid divides the map. The score of a point is the number of its cell in the finest grid: the bits of the
 //! column and the row, alternating. So the points in a cell of a coarser grid have consecutive scores.
@@ -29,7 +29,7 @@ const HALF_EQUATOR: f64 = 20_037_726.37;
 /// A degree in radians.
 const DEGREE: f64 = PI / 180.0;
 
-/// The steps from a cell to itself and to its neighbours, in the order in which Redis searches them.
+/// The offsets of a cell and of its eight neighbours, as column and row, in the order in which Redis searches them.
 const AROUND: [[i64; 2]; 9] = [
     [0, 0],
     [0, 1],
@@ -65,11 +65,12 @@ impl Point {
         Self([0, 1].map(|at| middle(cell[at], MAX_COORDINATES[at])))
     }
 
+    /// Returns the point's score: the number of its cell in the finest grid.
     pub(crate) fn score(self) -> f64 {
         self.cell(MAX_COORDINATES) as f64
     }
 
-    /// Returns the point's geohash. It has the bits of a cell, but in a map that ends at the poles.
+    /// Returns the standard base-32 geohash, for `GEOHASH`. Unlike the score, it covers latitudes up to the poles.
     pub(crate) fn geohash(self) -> [u8; 11] {
         let bits = self.cell([180.0, 90.0]);
         let char_at =
@@ -118,21 +119,22 @@ pub(crate) enum Shape {
 }
 
 impl Shape {
-    /// Returns the distance from the centre to a point in the area.
+    /// Returns the distance from the centre to a point, in metres, or `None` if the point lies outside the area.
     pub(crate) fn distance(self, centre: Point, point: Point) -> Option<f64> {
         let [longitude, latitude] = centre.0;
-        let [_, own] = point.0;
+        let [_, point_latitude] = point.0;
         let is_inside = match self {
             Self::Circle { radius } => centre.distance(point) <= radius,
             Self::Box { width, height } => {
-                RADIUS * (latitude * DEGREE - own * DEGREE).abs() <= height / 2.0
-                    && point.distance(Point([longitude, own])) <= width / 2.0
+                RADIUS * (latitude * DEGREE - point_latitude * DEGREE).abs() <= height / 2.0
+                    && point.distance(Point([longitude, point_latitude])) <= width / 2.0
             }
         };
         is_inside.then(|| centre.distance(point))
     }
 
-    /// Returns the area's score ranges: those of a cell that is about as large, and of its neighbours.
+    /// Returns half-open score ranges that cover the area: those of the centre's cell in a grid whose cells are about
+    /// as large as the area, and of its neighbours.
     ///
     /// Their order is that of Redis, because `ANY` takes the first members.
     pub(crate) fn scores(self, centre: Point) -> Vec<[f64; 2]> {
@@ -168,7 +170,7 @@ impl Shape {
         [widest.max(width / cos(edge)) / DEGREE, height / DEGREE]
     }
 
-    /// Returns the bits of a column or row in the grid with which Redis begins.
+    /// Returns the precision of the first grid to try, in bits of a column or row. This is Redis's estimate.
     fn bits(self, latitude: f64) -> u32 {
         let mut radius = match self {
             Self::Circle { radius } => radius,
@@ -184,10 +186,13 @@ impl Shape {
     }
 }
 
-/// A grid, and the cell with the centre of an area. The first of two values belongs to the longitude.
+/// A grid, and the cell that contains the centre of an area. In each pair, index 0 is the longitude.
 struct Grid {
+    /// The number of bits of a column or row.
     bits: u32,
+    /// The column and row of the centre's cell.
     cell: [i64; 2],
+    /// The width and height of a cell, in degrees.
     size: [f64; 2],
     /// Degrees from the centre to both edges of its cell.
     edges: [[f64; 2]; 2],
@@ -210,10 +215,12 @@ impl Grid {
         }
     }
 
+    /// Returns the index of the last column or row.
     const fn last(&self) -> i64 {
         (1 << self.bits) - 1
     }
 
+    /// Returns true if the centre's cell is at the edge of the map. Always false for the coarsest grid.
     fn is_at_end(&self) -> bool {
         self.bits > 1
             && self
@@ -222,12 +229,12 @@ impl Grid {
                 .any(|cell| *cell == 0 || *cell == self.last())
     }
 
-    /// Returns true if the cell and its neighbours contain everything up to this distance, in degrees. `ends`
-    /// says whether the map ends in the north and south.
-    fn covers(&self, reach: [f64; 2], ends: bool) -> bool {
+    /// Returns true if the cell and its neighbours contain everything within `reach` degrees of the centre, or if
+    /// the grid is the coarsest. With `clips`, reaching the northern or southern edge of the map is enough.
+    fn covers(&self, reach: [f64; 2], clips: bool) -> bool {
         let reaches = |at: usize, side: usize| self.edges[at][side] + self.size[at] >= reach[at];
-        let first = ends && self.cell[1] <= 1;
-        let last = ends && self.cell[1] >= self.last() - 1;
+        let first = clips && self.cell[1] <= 1;
+        let last = clips && self.cell[1] >= self.last() - 1;
         let all = [
             reaches(0, 0),
             reaches(0, 1),
@@ -248,7 +255,7 @@ impl Grid {
             });
             let row = self.cell[1] + step[1];
             if is_reached && (0..=self.last()).contains(&row) {
-                // The last column is beside the first.
+                // Longitudes wrap around.
                 let column = (self.cell[0] + step[0]).rem_euclid(1 << self.bits);
                 let cell = interleave([column as u64, row as u64]);
                 if !found.contains(&cell) {
