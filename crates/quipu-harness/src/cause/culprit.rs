@@ -22,7 +22,7 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
     let mut counted = checked
         .reads
         .iter()
-        .filter(|check| options.strict || checked.requires(check.name));
+        .filter(|check| options.strict || checked.has_goal(check.name));
     of_finding.or_else(|| counted.find_map(|check| Some(check.examples.first()?.operation)))
 }
 

@@ -36,7 +36,7 @@ pub(super) fn of_failed_check(
         });
     }
 
-    let is_counted = options.strict || checked.requires(FINAL_READS_PRESENT);
+    let is_counted = options.strict || checked.has_goal(FINAL_READS_PRESENT);
     if is_counted || checked.workload().validity == Validity::Unknown {
         suspects.extend(all(&|op| op.is_final && !op.is_ok()));
     }

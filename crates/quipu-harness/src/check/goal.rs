@@ -83,7 +83,7 @@ impl Checked {
     pub(crate) const CHALLENGE: &str = "challenge";
 
     /// Includes the goals of a challenge in the verdict. Maelstrom's verdict stays as it is.
-    pub(crate) fn require(&mut self, goals: Vec<Goal>) {
+    pub(crate) fn apply_goals(&mut self, goals: Vec<Goal>) {
         let validity = goals
             .iter()
             .filter_map(|goal| goal.validity)
@@ -123,7 +123,7 @@ impl Checked {
     }
 
     /// True if the additional check with this name is a goal, so that it counts without `--strict`.
-    pub(crate) fn requires(&self, check: &str) -> bool {
+    pub(crate) fn has_goal(&self, check: &str) -> bool {
         self.goals.iter().any(|goal| goal.name == check)
     }
 }

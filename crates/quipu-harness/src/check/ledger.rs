@@ -25,7 +25,7 @@ pub(crate) struct Ledger<'a, K> {
     history: &'a [Operation],
     keys: BTreeMap<K, Vec<Contribution>>,
     /// The contributions that each operation removed, as far as they are named.
-    pub(crate) taken: BTreeMap<usize, Removed>,
+    pub(crate) removals: BTreeMap<usize, Removed>,
     /// Replies that cannot be true.
     pub(crate) anomalies: Vec<Anomaly>,
 }
@@ -83,13 +83,14 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         let anomalies = std::mem::take(&mut names.anomalies);
         let removals = asked
             .iter()
-            .filter(|(_, asked)| !matches!(asked.removes, Removes::Merged(_)));
-        let taken = removals.map(|(op, _)| (*op, names.taken(*op))).collect();
+            .filter(|(_, intent)| !matches!(intent.removes, Removes::Merged(_)))
+            .map(|(op, _)| (*op, names.removed_by(*op)))
+            .collect();
 
         let mut ledger = Self {
             history,
-            keys: keys(incarnations, history, &asked, &taken),
-            taken,
+            keys: keys(incarnations, history, &asked, &removals),
+            removals,
             anomalies,
         };
         let left = ledger.left_behind(incarnations, &asked, shows);
@@ -134,12 +135,12 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     }
 
     /// True if something was contributed under the key, or may have been.
-    pub(crate) fn knows(&self, key: &K) -> bool {
+    pub(crate) fn contains_key(&self, key: &K) -> bool {
         self.keys.contains_key(key)
     }
 
     /// The contributions under a key, in the order of the history.
-    pub(crate) fn under(&self, key: &K) -> &[Contribution] {
+    pub(crate) fn contributions(&self, key: &K) -> &[Contribution] {
         self.keys.get(key).map_or(&[], Vec::as_slice)
     }
 
@@ -174,11 +175,11 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
     /// True if no operation invoked until `by` can have removed the contribution.
     fn is_untouched(&self, made: &Contribution, by: Time) -> bool {
-        self.is_left_to(usize::MAX, made, by)
+        self.is_untouched_by_others(usize::MAX, made, by)
     }
 
     /// True if no operation invoked until `by`, other than `op`, can have removed the contribution.
-    pub(crate) fn is_left_to(&self, op: usize, made: &Contribution, by: Time) -> bool {
+    pub(crate) fn is_untouched_by_others(&self, op: usize, made: &Contribution, by: Time) -> bool {
         let others = made.removed_by.iter().filter(|remover| **remover != op);
         others
             .map(|remover| self.history[*remover].invoked)
@@ -195,7 +196,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Vec<Anomaly> {
         let reads = incarnations.last_reads(self.history);
-        let mut standing = Standing::new(self);
+        let mut standing = SurvivorCursor::new(self);
         let mut anomalies = Vec::new();
         for (index, asked) in asked
             .iter()
@@ -252,7 +253,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     /// True if `read` may have shown contributions under the key, and none of them can have been removed before `op`
     /// ended.
     fn is_unchanged_since_read(&self, key: &K, read: &Operation, op: &Operation) -> bool {
-        let made = self.under(key).iter();
+        let made = self.contributions(key).iter();
         let mut shown = made
             .filter(|made| self.presence(made, View::At(read)) != Presence::Forbidden)
             .peekable();
@@ -261,14 +262,14 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 }
 
 /// A cursor over the history. At each operation, it holds the contributions that cannot have been removed yet.
-pub(crate) struct Standing<'l, 'a, K> {
+pub(crate) struct SurvivorCursor<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// The contributions of later operations, in descending order.
     coming: Vec<(&'l K, &'l Contribution)>,
     keys: BTreeMap<&'l K, Vec<&'l Contribution>>,
 }
 
-impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
+impl<'l, 'a, K: Ord + Clone> SurvivorCursor<'l, 'a, K> {
     pub(crate) fn new(ledger: &'l Ledger<'a, K>) -> Self {
         let all = ledger
             .keys
@@ -305,13 +306,13 @@ impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
 
 /// A cursor over one node's reads. At each read, it holds the contributions that the node may show. Contributions that
 /// the node itself has removed are dropped, so later reads need not check them again.
-pub(crate) struct Present<'l, 'a, K> {
+pub(crate) struct VisibilityCursor<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// For each key, the contributions made so far and not removed, and the later ones.
     keys: Vec<(&'l K, Vec<&'l Contribution>, &'l [Contribution])>,
 }
 
-impl<'l, 'a, K: Ord + Clone> Present<'l, 'a, K> {
+impl<'l, 'a, K: Ord + Clone> VisibilityCursor<'l, 'a, K> {
     pub(crate) fn new(ledger: &'l Ledger<'a, K>) -> Self {
         Self {
             ledger,
@@ -359,7 +360,7 @@ fn keys<K: Ord + Clone>(
     incarnations: &Incarnations,
     history: &[Operation],
     asked: &BTreeMap<usize, Intent<K>>,
-    taken: &BTreeMap<usize, Removed>,
+    removals: &BTreeMap<usize, Removed>,
 ) -> BTreeMap<K, Vec<Contribution>> {
     let mut removed_by: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     // Both maps hold the time spans of removals whose effect is unknown. A span in `effects` ends at the last time at
@@ -375,13 +376,13 @@ fn keys<K: Ord + Clone>(
             Removes::Under(key) => Some(key),
             Removes::Everything | Removes::These(_) => None,
         };
-        let taken = &taken[index];
+        let removed = &removals[index];
         if op.is_ok() {
-            taken
+            removed
                 .ops
                 .iter()
                 .for_each(|part| removed_by.entry(*part).or_default().push(*index));
-            if taken.unknown {
+            if removed.unknown {
                 effects
                     .entry(key)
                     .or_default()
@@ -392,7 +393,7 @@ fn keys<K: Ord + Clone>(
                     .push((op.invoked, op.completed));
             }
         } else if let Removes::These(_) = removes {
-            for part in &taken.ops {
+            for part in &removed.ops {
                 maybe_removed_by_name.entry(*part).or_insert(op.invoked);
             }
         } else if let Some(last) = incarnations.last_effect(op) {

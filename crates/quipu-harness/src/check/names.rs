@@ -97,7 +97,7 @@ impl<'a, K: Ord> Names<'a, K> {
     }
 
     /// The contributions that an operation removed, including those that had been merged into them.
-    pub(crate) fn taken(&self, op: usize) -> Removed {
+    pub(crate) fn removed_by(&self, op: usize) -> Removed {
         let mut taken = Removed::default();
         let mut seen = BTreeSet::new();
         let mut open = vec![op];

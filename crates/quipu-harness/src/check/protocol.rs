@@ -13,7 +13,7 @@ impl Checked {
     /// changes the verdict, so a late reply is only reported.
     ///
     /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
-    pub fn count_mistakes(&mut self, mistakes: &[Mistake]) {
+    pub fn apply_mistakes(&mut self, mistakes: &[Mistake]) {
         self.count_flood(mistakes);
 
         let ignored: Vec<_> = mistakes
@@ -68,7 +68,7 @@ impl Checked {
         self.kinds.insert(0, "a node sends messages without end");
     }
 
-    /// The sentence about the mistakes that [`Checked::count_mistakes`] found, if any.
+    /// The sentence about the mistakes that [`Checked::apply_mistakes`] found, if any.
     pub fn broken_protocol(&self) -> Option<&str> {
         self.findings
             .iter()

@@ -45,7 +45,7 @@ const TASK: &str = "analyze";
 
 /// Options that the caller gives, because the history lacks them or to check it differently.
 #[derive(Clone, Debug, Default)]
-pub struct Given {
+pub struct OptionOverrides {
     /// The workload.
     pub workload: Option<Workload>,
     /// The models that transactions must satisfy.
@@ -102,13 +102,13 @@ struct Results {
 impl Recorded {
     /// Reads a history from its file, from the directory of a run, from a store, whose latest run is meant, from an archive, or
     /// from stdin (`-`).
-    pub fn load(path: &Path, given: &Given) -> Result<Self, FileError> {
+    pub fn load(path: &Path, given: &OptionOverrides) -> Result<Self, FileError> {
         let mut source = Source::find(path)?;
         Self::from_source(&mut source, given)
             .map_err(|error| FileError::new(TASK, &source.file, error))
     }
 
-    fn from_source(source: &mut Source, given: &Given) -> Result<Self, HistoryError> {
+    fn from_source(source: &mut Source, given: &OptionOverrides) -> Result<Self, HistoryError> {
         let mut events = event::read(&source.text)?;
         if source.is_cut_off {
             events.cut_off.get_or_insert(source.text.lines().count());
@@ -147,7 +147,7 @@ impl Recorded {
     pub fn check(&self) -> Checked {
         let mut checked = check_run(&self.options, &self.run);
         if self.counts_mistakes {
-            checked.count_mistakes(&self.run.mistakes);
+            checked.apply_mistakes(&self.run.mistakes);
         }
 
         for check in checked
@@ -183,7 +183,7 @@ impl Results {
     }
 }
 
-impl Given {
+impl OptionOverrides {
     /// The names of the options that are known: those `stored` with the run, those that every history shows, and those
     /// that the caller gives.
     fn known_options<'a>(&self, stored: impl IntoIterator<Item = &'a str>) -> Vec<String> {
@@ -224,7 +224,7 @@ impl Given {
 fn from_quipu(
     Events { list: events, .. }: Events,
     source: &mut Source,
-    given: &Given,
+    given: &OptionOverrides,
 ) -> Result<Recorded, HistoryError> {
     // Without valid results, the options are guessed.
     let results = source.beside("results.json");
@@ -248,9 +248,9 @@ fn from_quipu(
     let saved = match stored {
         Some(stored) if run.knows_option("node_count") => stored,
         Some(stored) => {
-            let given = Given {
+            let given = OptionOverrides {
                 workload: Some(stored.workload),
-                ..Given::default()
+                ..OptionOverrides::default()
             };
             Options {
                 node_count: guess_options(source, &events, &given)?.node_count,
@@ -287,7 +287,7 @@ fn from_quipu(
 fn from_maelstrom(
     read: Events,
     source: &mut Source,
-    given: &Given,
+    given: &OptionOverrides,
 ) -> Result<Recorded, HistoryError> {
     let Events {
         list: mut events,
@@ -348,7 +348,7 @@ fn options_of(json: &Json) -> Option<Options> {
 fn guess_options(
     source: &Source,
     events: &[Event],
-    given: &Given,
+    given: &OptionOverrides,
 ) -> Result<Options, HistoryError> {
     let guess =
         || maelstrom::workload_of_path(source.run()).or_else(|| maelstrom::workload_of(events));

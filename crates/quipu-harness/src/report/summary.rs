@@ -315,7 +315,7 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
         if check.violations == 0 {
             continue;
         }
-        let counts = options.strict || checked.requires(check.name);
+        let counts = options.strict || checked.has_goal(check.name);
         let effect = if counts {
             "this fails the run"
         } else {

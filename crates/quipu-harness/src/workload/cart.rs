@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::{ClientView, Generator, Rules};
 use crate::check::finals::{self, Anomaly};
-use crate::check::ledger::{Contribution, Ledger, Presence, Present, View};
+use crate::check::ledger::{Contribution, Ledger, Presence, View, VisibilityCursor};
 use crate::check::names::{Intent, Removes};
 use crate::check::{AcceptableSums, Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation, Outcome};
@@ -101,12 +101,12 @@ impl Rules for Cart {
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(incarnations, history);
         let mut check = ReadCheck::new("own-changes");
-        let mut nodes: BTreeMap<u16, Present<'_, '_, &str>> = BTreeMap::new();
+        let mut nodes: BTreeMap<u16, VisibilityCursor<'_, '_, &str>> = BTreeMap::new();
         for (index, read) in history.iter().enumerate() {
             if let Some(lines) = read_lines(read) {
                 let present = nodes
                     .entry(read.node)
-                    .or_insert_with(|| Present::new(&ledger));
+                    .or_insert_with(|| VisibilityCursor::new(&ledger));
                 let keys = present.advance(read);
                 let anomaly = anomalies(history, &ledger, keys, &lines, View::At(read))
                     .into_iter()
@@ -277,7 +277,10 @@ fn anomalies<'l, 'k: 'l>(
         anomalies.push(Anomaly { kind, text });
     }
 
-    if let Some(unknown) = lines.keys().find(|product| !ledger.knows(&&***product)) {
+    if let Some(unknown) = lines
+        .keys()
+        .find(|product| !ledger.contains_key(&&***product))
+    {
         anomalies.push(Anomaly {
             kind: NEVER_ADDED,
             text: format!("shows {unknown}, which was never added"),

@@ -40,7 +40,7 @@ pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
     };
     goals.extend(meter.workload_goals());
     goals.extend(meter.challenge_goals(challenge));
-    checked.require(goals);
+    checked.apply_goals(goals);
 }
 
 /// Measures goals on a run that has been checked.

@@ -216,14 +216,15 @@ impl<'a> Writes<'a> {
         }
         for value in shown
             .iter()
-            .filter(|value| self.ledger.knows(value) && !self.ledger.may_show(value, view))
+            .filter(|value| self.ledger.contains_key(value) && !self.ledger.may_show(value, view))
         {
             anomaly(
                 RESURRECTED,
                 format!("shows {value}, which a later write had replaced"),
             );
         }
-        if shown.len() < values.len() || shown.iter().any(|value| !self.ledger.knows(value)) {
+        if shown.len() < values.len() || shown.iter().any(|value| !self.ledger.contains_key(value))
+        {
             anomaly(
                 NEVER_WRITTEN,
                 "shows a value twice, or one that was never written".into(),
@@ -246,7 +247,7 @@ impl<'a> Writes<'a> {
             }
 
             let shown = reads[write].and_then(|read| shown(&self.history[read]))?;
-            let made = self.ledger.under(&value).first()?;
+            let made = self.ledger.contributions(&value).first()?;
             let had = shown.iter().any(|shown| element_of(shown) == Some(value));
             let text = || {
                 format!(
@@ -254,14 +255,17 @@ impl<'a> Writes<'a> {
                     op.node, op.action
                 )
             };
-            (had && self.ledger.is_left_to(write, made, op.completed)).then(|| Anomaly {
+            (had && self
+                .ledger
+                .is_untouched_by_others(write, made, op.completed))
+            .then(|| Anomaly {
                 kind: INCOMPLETE_REMOVAL,
                 text: text(),
             })
         };
 
         let parts = |write: usize| {
-            self.ledger.taken[&write]
+            self.ledger.removals[&write]
                 .ops
                 .iter()
                 .map(move |earlier| (write, *earlier))
@@ -280,7 +284,7 @@ impl<'a> Writes<'a> {
     /// Removes from `missing` the values that are `shown`, and transitively the values that their writes replaced or
     /// may have replaced.
     fn remove_explained(&self, shown: &BTreeSet<u64>, missing: &mut BTreeSet<u64>) {
-        let write_of = |value: &u64| self.ledger.under(value).first().map(|made| made.op);
+        let write_of = |value: &u64| self.ledger.contributions(value).first().map(|made| made.op);
         // Latest first, because most missing values were replaced recently.
         let mut open: BTreeSet<usize> = shown.iter().filter_map(write_of).collect();
         let mut seen = BTreeSet::new();
@@ -295,7 +299,7 @@ impl<'a> Writes<'a> {
 
             let by = &self.history[write];
             missing.remove(&written(by).unwrap_or_default());
-            let taken = &self.ledger.taken[&write];
+            let taken = &self.ledger.removals[&write];
             open.extend(&taken.ops);
             let writes = self.all.iter().map(|(op, _)| *op);
             if taken.unknown {

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::{ClientView, Generator, Rules, element_of};
 use crate::check::finals::{self, Anomaly};
-use crate::check::ledger::{Ledger, Standing, View};
+use crate::check::ledger::{Ledger, SurvivorCursor, View};
 use crate::check::names::{Intent, Removes};
 use crate::check::{Finding, Incarnations, ReadCheck};
 use crate::history::{Action, Operation};
@@ -70,7 +70,7 @@ impl Rules for OrSet {
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(incarnations, history);
-        let mut standing = Standing::new(&ledger);
+        let mut standing = SurvivorCursor::new(&ledger);
         let mut check = ReadCheck::new("own-changes");
         for (index, read) in history.iter().enumerate() {
             if let Some(elements) = shown(read) {
@@ -157,7 +157,7 @@ fn anomalies(
         }
     }
 
-    if let Some(unknown) = shown.iter().find(|element| !ledger.knows(element)) {
+    if let Some(unknown) = shown.iter().find(|element| !ledger.contains_key(element)) {
         let what = if *unknown == NOT_A_NUMBER {
             "a value that is not a number".into()
         } else {

@@ -779,7 +779,7 @@ fn a_node_that_exceeds_the_limit_on_messages_fails_the_run() {
         as_final(op(0, Action::Read, 8, 9, counter(4))),
     ];
     let mut checked = check(&options(Workload::GCounter, false), &history, &[]);
-    checked.count_mistakes(&[Mistake {
+    checked.apply_mistakes(&[Mistake {
         node: "n1".into(),
         kind: MistakeKind::Flood,
         count: 1,

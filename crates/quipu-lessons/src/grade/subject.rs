@@ -139,7 +139,7 @@ impl Subject {
         let mut checked = check_run(options, &run);
         // The simulator's only mistake is a late reply, which does not change a verdict.
         if self.make().is_none() {
-            checked.count_mistakes(&run.mistakes);
+            checked.apply_mistakes(&run.mistakes);
         }
         Ok((run, checked))
     }

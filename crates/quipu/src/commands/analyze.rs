@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quipu_harness::history::{ConsistencyModels, Workload};
-use quipu_harness::recorded::{Given, Recorded};
+use quipu_harness::recorded::{OptionOverrides, Recorded};
 
 use super::report::{Finished, Labels, Style, create_run_dir};
 use crate::exit::Exit;
@@ -58,7 +58,7 @@ Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage error or unreadable history
 
 impl AnalyzeCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
-        let given = Given {
+        let given = OptionOverrides {
             workload: self.workload,
             consistency_models: self.consistency_models.clone(),
             node_count: self.node_count,

@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use quipu_harness::cause::check_run;
 use quipu_harness::check::Validity;
-use quipu_harness::recorded::{Given, Recorded};
+use quipu_harness::recorded::{OptionOverrides, Recorded};
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::{results, summary};
 use quipu_harness::text_file;
@@ -56,14 +56,14 @@ impl Drop for TempDir {
 
 fn load_and_check(path: &Path) -> (Recorded, Validity) {
     let recorded =
-        Recorded::load(path, &Given::default()).unwrap_or_else(|error| panic!("{error}"));
+        Recorded::load(path, &OptionOverrides::default()).unwrap_or_else(|error| panic!("{error}"));
     let verdict = recorded.check().verdict;
     (recorded, verdict)
 }
 
 /// The error of reading a history, without the name of its file.
 fn load_error(path: &Path) -> String {
-    let error = Recorded::load(path, &Given::default())
+    let error = Recorded::load(path, &OptionOverrides::default())
         .unwrap_err()
         .to_string();
     error

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::Workload;
-use quipu_harness::recorded::{Given, Recorded};
+use quipu_harness::recorded::{OptionOverrides, Recorded};
 use quipu_harness::report::results;
 use quipu_harness::report::summary::lines;
 use quipu_harness::text_file::FileError;
@@ -20,7 +20,7 @@ fn fixture(name: &str) -> PathBuf {
         .join(name)
 }
 
-fn load_and_check(name: &str, given: &Given) -> (Recorded, Checked) {
+fn load_and_check(name: &str, given: &OptionOverrides) -> (Recorded, Checked) {
     let recorded = Recorded::load(&fixture(name), given).unwrap();
     let checked = recorded.check();
     (recorded, checked)
@@ -39,7 +39,7 @@ fn samples_of_every_workload_get_their_verdict() {
     for sample in samples {
         let name = sample.file_stem().unwrap().to_str().unwrap();
         let (workload, verdict) = name.rsplit_once('-').unwrap();
-        let recorded = Recorded::load(&sample, &Given::default()).unwrap();
+        let recorded = Recorded::load(&sample, &OptionOverrides::default()).unwrap();
         let checked = recorded.check();
 
         assert_eq!(recorded.options.workload.to_string(), workload, "{name}");
@@ -56,7 +56,7 @@ fn samples_of_every_workload_get_their_verdict() {
 #[test]
 fn the_options_are_read_from_the_directory_and_its_log() {
     let run = "store/txn-rw-register/20260102T030405.000Z";
-    let (recorded, checked) = load_and_check(run, &Given::default());
+    let (recorded, checked) = load_and_check(run, &OptionOverrides::default());
     let options = &recorded.options;
     assert_eq!(
         (options.workload, options.node_count, options.concurrency),
@@ -73,9 +73,9 @@ fn the_options_are_read_from_the_directory_and_its_log() {
     let models = Some("strict-serializable".parse().unwrap());
     let (_, checked) = load_and_check(
         run,
-        &Given {
+        &OptionOverrides {
             consistency_models: models,
-            ..Given::default()
+            ..OptionOverrides::default()
         },
     );
     assert_eq!(checked.verdict, Validity::Invalid);
@@ -84,7 +84,7 @@ fn the_options_are_read_from_the_directory_and_its_log() {
 #[test]
 fn results_leave_out_what_the_files_do_not_record() {
     let results = |name: &str| {
-        let (recorded, checked) = load_and_check(name, &Given::default());
+        let (recorded, checked) = load_and_check(name, &OptionOverrides::default());
         results::to_json(&recorded.options, "", &recorded.run, &checked)
     };
 
@@ -107,7 +107,8 @@ fn results_leave_out_what_the_files_do_not_record() {
 
 #[test]
 fn a_check_of_what_maelstrom_does_not_record_has_not_passed() {
-    let (recorded, checked) = load_and_check("samples/kafka-valid.edn", &Given::default());
+    let (recorded, checked) =
+        load_and_check("samples/kafka-valid.edn", &OptionOverrides::default());
     let offsets = checked
         .reads
         .iter()
@@ -130,7 +131,7 @@ fn a_check_of_what_maelstrom_does_not_record_has_not_passed() {
 
 #[test]
 fn partitions_are_those_of_the_nemesis() {
-    let (recorded, _) = load_and_check("samples/broadcast-valid.edn", &Given::default());
+    let (recorded, _) = load_and_check("samples/broadcast-valid.edn", &OptionOverrides::default());
     let faults: Vec<_> = recorded
         .run
         .faults
@@ -212,7 +213,7 @@ fn read(name: &str, text: &str) -> Result<Recorded, FileError> {
     fs::create_dir_all(&dir).unwrap();
     let file = dir.join(name);
     fs::write(&file, text).unwrap();
-    let recorded = Recorded::load(&file, &Given::default());
+    let recorded = Recorded::load(&file, &OptionOverrides::default());
     fs::remove_file(&file).unwrap();
     recorded
 }
@@ -254,9 +255,9 @@ fn strange_histories_get_some_verdict() {
         fs::write(&file, &text).unwrap();
         match Recorded::load(
             &file,
-            &Given {
+            &OptionOverrides {
                 strict: true,
-                ..Given::default()
+                ..OptionOverrides::default()
             },
         ) {
             Ok(recorded) => assert_ne!(recorded.check().verdict, Validity::Valid, "{text}"),

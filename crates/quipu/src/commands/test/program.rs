@@ -238,7 +238,7 @@ impl ProgramFlags {
     pub(super) fn check_run(&self, options: &Options, run: &Run) -> Checked {
         let mut checked = check_run(options, run);
         if !self.like_maelstrom {
-            checked.count_mistakes(&run.mistakes);
+            checked.apply_mistakes(&run.mistakes);
         }
         checked
     }
