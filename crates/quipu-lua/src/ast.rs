@@ -1,4 +1,6 @@
-//! The abstract syntax tree.
+//! The abstract syntax tree, which the parser builds and the compiler reads. Names are already resolved.
+//!
+//! A trailing `u32` in a variant of [`Expr`] is the source line, for error messages.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,8 +14,9 @@ pub(crate) enum Expr {
     Varargs,
     Local(Rc<Local>),
     /// An upvalue: a variable of an enclosing function, by its index among the captures.
-    Outer(u8, Rc<str>),
+    Upvalue(u8, Rc<str>),
     Global(Rc<str>),
+    /// `table[key]` or `table.key`.
     Index(Box<(Expr, Expr)>, u32),
     Call(Box<Call>),
     Function(Box<Function>),
@@ -54,12 +57,15 @@ pub(crate) enum Binary {
 
 /// A part of a table constructor.
 pub(crate) enum Field {
+    /// A value without a key, which gets the next array index.
     Item(Expr),
+    /// A key and its value.
     Entry(Expr, Expr),
 }
 
 /// A call of a function, or of a method.
 pub(crate) struct Call {
+    /// The callee, or the receiver if this is a method call.
     pub(crate) function: Expr,
     pub(crate) method: Option<Rc<str>>,
     pub(crate) arguments: Vec<Expr>,
@@ -73,6 +79,7 @@ pub(crate) struct Local {
     pub(crate) is_captured: Cell<bool>,
     /// True if the variable is assigned after its declaration.
     pub(crate) is_assigned: Cell<bool>,
+    /// The variable's register, which the compiler sets.
     pub(crate) register: Cell<u8>,
 }
 
@@ -96,7 +103,7 @@ impl Local {
 #[derive(Clone)]
 pub(crate) enum Source {
     Local(Rc<Local>),
-    Outer(u8),
+    Upvalue(u8),
 }
 
 /// A function.
@@ -105,7 +112,7 @@ pub(crate) struct Function {
     pub(crate) has_varargs: bool,
     /// The implicit variable `arg` of a variadic function, and whether it is a table of the extra arguments.
     /// It is `nil` in functions that use `...`.
-    pub(crate) rest: Option<(Rc<Local>, bool)>,
+    pub(crate) arg_local: Option<(Rc<Local>, bool)>,
     pub(crate) body: Block,
     pub(crate) captures: Vec<Source>,
     pub(crate) line: u32,
@@ -120,12 +127,15 @@ pub(crate) type Block = Vec<(u32, Statement)>;
 pub(crate) enum Statement {
     Local(Vec<Rc<Local>>, Vec<Expr>),
     LocalFunction(Rc<Local>, Box<Function>),
+    /// The targets and the values.
     Assign(Vec<Expr>, Vec<Expr>),
     Call(Call),
     Do(Block),
     While(Expr, Block),
     Repeat(Block, Expr),
+    /// The `if` and `elseif` branches, and the `else` block.
     If(Vec<(Expr, Block)>, Option<Block>),
+    /// A numeric `for`, with its initial value, limit and step.
     For(Rc<Local>, Box<[Expr; 3]>, Block),
     ForIn(Vec<Rc<Local>>, Vec<Expr>, Block),
     Return(Vec<Expr>),

@@ -5,13 +5,17 @@ use std::rc::Rc;
 use crate::memory::{Charge, Meter};
 use crate::value::Value;
 
-/// The number of results or arguments that stands for all of them, up to the top of the stack.
+/// A count of arguments or results that means "all values up to the top of the stack".
 pub(crate) const ALL: u8 = 255;
 
-/// Operands from this number on are constants. Lower ones are registers.
+/// The first operand that refers to a constant, namely to constant 0. Lower operands are registers.
 pub(crate) const FIRST_CONSTANT: u16 = 256;
 
-/// An instruction. `to`, `from`, `at` and `cell` are registers; `x`, `y` and `z` are operands: registers or constants.
+/// An instruction of the register machine.
+///
+/// Fields of type `u8` named `to`, `from`, `at` and `cell` are registers. A `to` of type `u32` is the index of the
+/// instruction to jump to. `x`, `y` and `z` are operands: registers or constants. `index` selects a constant, an
+/// upvalue or a nested function.
 #[derive(Clone, Copy, Debug)]
 #[repr(align(8))]
 pub(crate) enum Op {
@@ -31,23 +35,25 @@ pub(crate) enum Op {
         to: u8,
         value: bool,
     },
-    /// Puts the value of a register into the cell of a new captured variable.
+    /// Replaces the value in a register by a new cell that holds it, so that closures can share the variable.
     Capture {
         at: u8,
     },
+    /// Reads a local variable through its cell.
     GetCaptured {
         to: u8,
         cell: u8,
     },
+    /// Writes a local variable through its cell.
     SetCaptured {
         cell: u8,
         x: u16,
     },
-    GetOuter {
+    GetUpvalue {
         to: u8,
         index: u8,
     },
-    SetOuter {
+    SetUpvalue {
         index: u8,
         x: u16,
     },
@@ -59,11 +65,13 @@ pub(crate) enum Op {
         x: u16,
         index: u32,
     },
+    /// `to = x[y]`.
     Get {
         to: u8,
         x: u16,
         y: u16,
     },
+    /// `x[y] = z`.
     Set {
         x: u16,
         y: u16,
@@ -126,27 +134,27 @@ pub(crate) enum Op {
     Jump {
         to: u32,
     },
-    /// Jumps if the register's truth is `is`.
+    /// Jumps if the register's truthiness equals `expected`.
     If {
         at: u8,
-        is: bool,
+        expected: bool,
         to: u32,
     },
-    /// The comparisons skip the next instruction, a jump, unless the result is `is`.
+    /// Like all comparisons, skips the next instruction, which is a jump, unless the result equals `expected`.
     Equal {
         x: u16,
         y: u16,
-        is: bool,
+        expected: bool,
     },
     Less {
         x: u16,
         y: u16,
-        is: bool,
+        expected: bool,
     },
     LessEqual {
         x: u16,
         y: u16,
-        is: bool,
+        expected: bool,
     },
     /// Calls the function at `at` with the arguments after it. The results begin at `at`.
     Call {
@@ -167,30 +175,34 @@ pub(crate) enum Op {
         to: u8,
         count: u8,
     },
-    /// Creates the table `arg`.
-    Rest {
+    /// Creates `arg`, the table of the extra arguments that Lua 5.1 gives to a variadic function.
+    ArgTable {
         to: u8,
     },
-    /// Checks the bounds at `at` and the next two registers, and jumps to the loop's end.
+    /// Starts a numeric `for`: converts the initial value, limit and step at `at` to numbers, and jumps to the loop's
+    /// `ForNext`.
     ForBegin {
         at: u8,
         to: u32,
     },
-    /// Steps the counter, copies it into the fourth register, and jumps to the loop's body until it is over.
+    /// Adds the step to the counter. Unless it has passed the limit, copies it into the loop variable at `at + 3` and
+    /// jumps to the loop's body.
     ForNext {
         at: u8,
         to: u32,
     },
-    /// Calls the iterator. Its results begin at the fourth register.
+    /// Calls the iterator of a generic `for`. The iterator, its state and the control value are at `at`; the results
+    /// begin at `at + 3`.
     ForCall {
         at: u8,
         results: u8,
     },
-    /// Jumps to the loop's body if the iterator has returned a value.
+    /// Unless the iterator has returned `nil`, makes its first result the control value and jumps to the loop's body.
     ForTest {
         at: u8,
         to: u32,
     },
+    /// Creates a table, sized for a constructor with `list` array items and `entries` other fields.
     Table {
         to: u8,
         list: u16,
@@ -198,12 +210,13 @@ pub(crate) enum Op {
         /// True if the last listed value, which `list` does not count, is a call or `...`.
         is_open: bool,
     },
-    /// Puts the values after a table into its list.
+    /// Moves the `count` values after the table at `at` into its array, from the index `first` on.
     Extend {
         at: u8,
         count: u8,
         first: u32,
     },
+    /// Creates a closure of a nested function.
     Function {
         to: u8,
         index: u32,
@@ -216,7 +229,7 @@ pub(crate) enum Capture {
     /// A register of the enclosing function.
     Register(u8),
     /// A captured variable of the enclosing function.
-    Outer(u8),
+    Upvalue(u8),
 }
 
 /// The variable that an operand comes from, for error messages.
@@ -230,12 +243,13 @@ pub(crate) struct OperandName {
     pub(crate) description: String,
 }
 
-/// A compiled function.
+/// A function prototype: the compiled code that all closures of one function share.
 pub(crate) struct Proto {
     pub(crate) code: Box<[Op]>,
     /// The line of each instruction.
     pub(crate) lines: Box<[u32]>,
     pub(crate) constants: Box<[Value]>,
+    /// The nested functions.
     pub(crate) protos: Box<[Rc<Self>]>,
     pub(crate) captures: Box<[Capture]>,
     pub(crate) parameters: u8,
@@ -245,7 +259,7 @@ pub(crate) struct Proto {
     pub(crate) is_bound: bool,
     /// Number of registers.
     pub(crate) registers: u8,
-    /// Sorted by `pc`.
+    /// The names of operands, sorted by `pc`.
     pub(crate) names: Box<[OperandName]>,
     /// The name of the program. Empty for functions that this crate defines in Lua.
     pub(crate) source: Rc<str>,
@@ -253,7 +267,7 @@ pub(crate) struct Proto {
 }
 
 impl Proto {
-    /// Creates a [bound](Self::is_bound) function.
+    /// Creates the prototype without instructions that all [bound](Self::is_bound) functions share.
     pub(crate) fn empty(meter: &Rc<Meter>) -> Self {
         Self {
             code: Box::default(),

@@ -40,8 +40,9 @@ struct Compiler<'a> {
     line: u32,
     /// The first free register.
     free: u8,
+    /// The number of registers that the function needs so far.
     registers: u8,
-    /// The jumps out of each open loop.
+    /// The `break` jumps of each enclosing loop, innermost last. They are patched when the loop ends.
     breaks: Vec<Vec<usize>>,
 }
 
@@ -82,10 +83,10 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, S
         compiler.allocate(1)?;
         compiler.bind(local, compiler.free - 1);
     }
-    if let Some((local, is_table)) = &function.rest {
+    if let Some((local, is_table)) = &function.arg_local {
         let at = compiler.allocate(1)?;
         compiler.emit(if *is_table {
-            Op::Rest { to: at }
+            Op::ArgTable { to: at }
         } else {
             Op::Nil { to: at, count: 1 }
         });
@@ -98,7 +99,7 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, S
 
     let capture = |source: &Source| match source {
         Source::Local(local) => Capture::Register(local.register.get()),
-        Source::Outer(index) => Capture::Outer(*index),
+        Source::Upvalue(index) => Capture::Upvalue(*index),
     };
     let size = size_of::<Proto>()
         + size_of_val(&*compiler.code)
@@ -127,6 +128,7 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, S
 }
 
 impl Compiler<'_> {
+    /// Appends an instruction, and returns its index.
     #[inline(never)]
     fn emit(&mut self, op: Op) -> usize {
         self.code.push(op);
@@ -153,7 +155,7 @@ impl Compiler<'_> {
         Ok(first)
     }
 
-    /// Binds a variable to the register that holds its initial value.
+    /// Binds a variable to the register that holds its initial value, and moves the value into a cell if needed.
     fn bind(&mut self, local: &Rc<Local>, register: u8) {
         local.register.set(register);
         if local.needs_cell() {
@@ -245,7 +247,7 @@ impl Compiler<'_> {
         self.patch_to_here(&[entry]);
         self.line = line;
         let mut back_jumps = Vec::new();
-        self.jump(condition, true, &mut back_jumps)?;
+        self.jump_if(condition, true, &mut back_jumps)?;
         self.patch_all(&back_jumps, entry + 1);
         self.end_loop();
         Ok(())
@@ -258,7 +260,7 @@ impl Compiler<'_> {
         self.statements(body)?;
 
         let mut back_jumps = Vec::new();
-        self.jump(condition, false, &mut back_jumps)?;
+        self.jump_if(condition, false, &mut back_jumps)?;
         self.patch_all(&back_jumps, start);
         self.end_loop();
         Ok(())
@@ -270,6 +272,7 @@ impl Compiler<'_> {
         self.patch_to_here(&jumps);
     }
 
+    /// Compiles a `local` statement. The registers of its variables stay allocated.
     fn locals(&mut self, locals: &[Rc<Local>], values: &[Expr]) -> Result<(), SyntaxError> {
         let first = self.free;
         self.push_exactly(values, locals.len())?;
@@ -296,7 +299,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Puts a value into a variable.
+    /// Emits an assignment to a local variable. `x` must be a register unless the variable has a cell.
     fn store(&mut self, local: &Local, x: u16) {
         let register = local.register.get();
         if local.needs_cell() {
@@ -309,6 +312,7 @@ impl Compiler<'_> {
         }
     }
 
+    /// Compiles an `if` statement.
     fn branches(
         &mut self,
         branches: &[(Expr, Block)],
@@ -317,7 +321,7 @@ impl Compiler<'_> {
         let mut ends = Vec::new();
         for (number, (condition, body)) in branches.iter().enumerate() {
             let mut next = Vec::new();
-            self.jump(condition, false, &mut next)?;
+            self.jump_if(condition, false, &mut next)?;
             self.block(body)?;
             if otherwise.is_some() || number + 1 < branches.len() {
                 ends.push(self.emit(Op::Jump { to: 0 }));
@@ -342,12 +346,12 @@ impl Compiler<'_> {
         for bound in bounds {
             self.push(bound)?;
         }
-        let visible = self.allocate(1)?;
+        let loop_variable = self.allocate(1)?;
         let begin = self.emit(Op::ForBegin { at, to: 0 });
 
         self.breaks.push(Vec::new());
         let first = self.here();
-        self.bind(local, visible);
+        self.bind(local, loop_variable);
         let line = self.line;
         self.block(body)?;
 
@@ -370,6 +374,7 @@ impl Compiler<'_> {
     ) -> Result<(), SyntaxError> {
         let at = self.free;
         self.push_exactly(values, 3)?;
+        // `ForCall` copies the iterator and its two arguments into these registers, so it needs at least three.
         let first = self.allocate(locals.len().max(3))?;
         let begin = self.emit(Op::Jump { to: 0 });
 
@@ -426,6 +431,7 @@ impl Compiler<'_> {
 }
 
 impl Unit<'_> {
+    /// Returns the interned string with these bytes: the machine's if it has one, otherwise the program's.
     fn text(&self, bytes: &[u8]) -> Value {
         let name = self.names.get_text(bytes);
         if name.is_nil() {

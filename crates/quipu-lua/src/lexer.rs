@@ -30,6 +30,7 @@ const SYMBOLS: [&str; 26] = [
 /// Reads one token at a time.
 pub(crate) struct Lexer<'a> {
     source: &'a [u8],
+    /// The offset of the next unread byte.
     at: usize,
     /// The offset of the latest token.
     begin: usize,
@@ -62,7 +63,7 @@ impl<'a> Lexer<'a> {
             [b'a'..=b'z' | b'A'..=b'Z' | b'_', ..] => Ok(self.name_or_keyword()),
             [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => self.number(),
             [b'"' | b'\'', ..] => self.quoted(),
-            [b'[', b'[' | b'=', ..] if self.level().is_some() => {
+            [b'[', b'[' | b'=', ..] if self.bracket_level().is_some() => {
                 self.long_string().map(Token::Text)
             }
             _ => {
@@ -96,22 +97,23 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Steps over one byte, and counts lines.
-    fn step(&mut self) {
+    /// Skips one byte, and counts it if it is a newline.
+    fn skip_byte(&mut self) {
         if self.peek() == Some(b'\n') {
             self.line += 1;
         }
         self.at += 1;
     }
 
+    /// Skips whitespace and comments.
     fn skip_space(&mut self) -> Result<(), SyntaxError> {
         loop {
             match &self.source[self.at..] {
-                [b' ' | b'\t' | b'\n' | b'\r' | 11 | 12, ..] => self.step(),
+                [b' ' | b'\t' | b'\n' | b'\r' | 11 | 12, ..] => self.skip_byte(),
                 [b'-', b'-', ..] => {
                     self.begin = self.at;
                     self.at += 2;
-                    if self.peek() == Some(b'[') && self.level().is_some() {
+                    if self.peek() == Some(b'[') && self.bracket_level().is_some() {
                         self.long_string()?;
                     } else {
                         self.skip_line();
@@ -130,10 +132,10 @@ impl<'a> Lexer<'a> {
             .count();
         self.at += length;
 
-        let name_or_keyword = String::from_utf8_lossy(&rest[..length]);
-        match KEYWORDS.iter().find(|keyword| **keyword == name_or_keyword) {
+        let word = String::from_utf8_lossy(&rest[..length]);
+        match KEYWORDS.iter().find(|keyword| **keyword == word) {
             Some(keyword) => Token::Symbol(keyword),
-            None => Token::Name(name_or_keyword.into()),
+            None => Token::Name(word.into()),
         }
     }
 
@@ -157,7 +159,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// Returns the number of `=` in the bracket that begins here, if it opens a long string.
-    fn level(&self) -> Option<usize> {
+    fn bracket_level(&self) -> Option<usize> {
         let equals = self.source[self.at + 1..]
             .iter()
             .take_while(|byte| **byte == b'=')
@@ -167,16 +169,16 @@ impl<'a> Lexer<'a> {
 
     /// Reads a string between long brackets.
     fn long_string(&mut self) -> Result<Vec<u8>, SyntaxError> {
-        let level = self.level().unwrap_or(0);
-        let end = [b"]".as_slice(), &vec![b'='; level], b"]"].concat();
-        self.at += level + 2;
+        let bracket_level = self.bracket_level().unwrap_or(0);
+        let end = [b"]".as_slice(), &vec![b'='; bracket_level], b"]"].concat();
+        self.at += bracket_level + 2;
 
         // A newline right after the opening bracket is not part of the string.
         if self.source[self.at..].starts_with(b"\r\n") {
             self.at += 1;
         }
         if self.peek() == Some(b'\n') {
-            self.step();
+            self.skip_byte();
         }
 
         let begin = self.at;
@@ -185,13 +187,14 @@ impl<'a> Lexer<'a> {
                 self.begin = self.at;
                 return Err(self.error(Reason::UnfinishedLongString));
             }
-            self.step();
+            self.skip_byte();
         }
 
         self.at += end.len();
         Ok(self.source[begin..self.at - end.len()].to_vec())
     }
 
+    /// Reads a string in single or double quotes.
     fn quoted(&mut self) -> Result<Token, SyntaxError> {
         let quote = self.source[self.at];
         self.at += 1;
@@ -219,6 +222,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
+    /// Reads the escape sequence after a backslash, and appends its byte to `text`.
     fn escape(&mut self, text: &mut Vec<u8>) -> Result<(), SyntaxError> {
         let Some(byte) = self.peek() else {
             return Ok(());
@@ -237,7 +241,7 @@ impl<'a> Lexer<'a> {
             return Ok(());
         }
 
-        self.step();
+        self.skip_byte();
         text.push(match byte {
             b'a' => 7,
             b'b' => 8,

@@ -31,14 +31,16 @@
 //!
 //! # Limits
 //!
-//! A program runs for a number of steps, and can then be continued or dropped. Large operations cost more steps. Library
-//! calls that can take long, such as pattern matching and the encoders, pause too. No error that stops a program can be caught
-//! by `pcall`. A program that nests calls without end fails, without using the native stack. [`Machine::stop`] frees all that a
-//! program has created and no global variable holds.
+//! Time is counted in *steps*: a step is one instruction, or other work that takes about as long.
+//!
+//! A program runs for a number of steps, and can then be continued or dropped. Large operations cost more steps.
+//! Library calls that can take long, such as pattern matching and the encoders, pause too. `pcall` cannot catch a
+//! [fatal](Error::fatal) error, such as running out of memory. Infinite recursion raises an error and does not use
+//! the native stack. [`Machine::stop`] frees the objects that neither a global variable nor the host holds.
 //!
 //! # Differences from Lua 5.1
 //!
-//! There are no files, no processes, no `debug` and no environments of functions. Metatables have no `__gc` and `__mode`.
+//! There are no files, no processes, no `debug` and no function environments. Metatables have no `__gc` and `__mode`.
 //! Tables can be [read-only](Table::set_readonly), so that programs cannot change them.
 //!
 //! # Code map
@@ -46,8 +48,8 @@
 //! - `compiler.rs`, `code.rs`: syntax tree to bytecode.
 //! - `machine.rs`, `machine/`, `thread.rs`: its execution. `machine/fast.rs` is the inner loop.
 //! - `native.rs`: native functions. `task.rs`: those that pause.
-//! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
-//! - `library/`: one file for each library. `library/prelude.lua`: functions that call others.
+//! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the cycle collector.
+//! - `library/`: one file for each library. `library/prelude.lua`: the library functions that are written in Lua.
 
 #![allow(
     clippy::cast_possible_truncation,

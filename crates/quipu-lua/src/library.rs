@@ -20,10 +20,11 @@ use crate::native::{Call, Native};
 use crate::table::Table;
 use crate::value::Value;
 
-/// The functions that call back into the program. They are written in Lua, so that they can be paused too.
+/// The prelude: the library functions that are written in Lua. They call back into the program, and can be paused like
+/// any Lua code.
 const PRELUDE: &[u8] = include_bytes!("library/prelude.lua");
 
-/// Settings that a program can change for itself.
+/// The state of the libraries that a program can change.
 #[derive(Default)]
 pub(crate) struct Settings {
     pub(crate) json: json::Instances,
@@ -39,6 +40,7 @@ static PRELUDE_NATIVES: [Native; 4] = [
     Native::new("choose", json::choose_instance),
 ];
 
+/// The host for running the prelude, which calls no host functions.
 struct NoHost;
 
 impl Host for NoHost {
@@ -93,14 +95,14 @@ pub(crate) fn install(machine: &mut Machine) {
         library("string").get_text(b"gmatch"),
     );
     set(
-        &machine.shared.strings,
+        &machine.shared.string_metatable,
         "__index",
         Value::Table(library("string")),
     );
 
     let program = machine.compile(PRELUDE, "").expect("the prelude is valid");
-    let hidden: Vec<_> = PRELUDE_NATIVES.iter().map(Value::Native).collect();
-    machine.begin_with(&program, &hidden, usize::MAX, 0);
+    let prelude_args: Vec<_> = PRELUDE_NATIVES.iter().map(Value::Native).collect();
+    machine.begin_with(&program, &prelude_args, usize::MAX, 0);
     let progress = machine.run(&mut NoHost, u64::MAX);
     debug_assert!(matches!(progress, Ok(Progress::Done)), "{progress:?}");
     machine.stop();

@@ -36,25 +36,28 @@ const BATCH_SIZE: i64 = 1024;
 )]
 pub struct Machine {
     pub(crate) shared: Shared,
+    /// The running thread.
     pub(crate) thread: Thread,
     /// The threads that wait for a coroutine, innermost last.
     parents: Vec<Parent>,
-    /// The library call that has paused.
+    /// The library call to poll in place of the next instruction.
     paused: Option<Box<Paused>>,
-    /// The function of threads that have not begun. Bound functions share its prototype.
+    /// The function of every thread's sentinel frame. Bound functions share its prototype.
     idle: Rc<Closure>,
     /// The values that the host keeps between programs.
     kept: Vec<Value>,
-    /// The bytes in use after the latest program was stopped.
+    /// The bytes in use after the last collection in [`stop`](Self::stop). More than that can mean cycles.
     baseline: usize,
+    /// True if [`stop`](Self::stop) has cleaned up after the latest program.
     is_stopped: bool,
     /// True if the programs [share state](Self::keep_state).
     keeps_state: bool,
     /// The end of a variable-length list of values on the stack.
     top: usize,
     results: Vec<Value>,
+    /// True if the program has returned, failed or been stopped.
     is_finished: bool,
-    /// True while `pcall` calls a native function, whose errors then have no position.
+    /// True while `pcall` directly calls a native function, whose error messages then have no source location.
     hides_location: bool,
     /// The steps since the program began.
     steps: u64,
@@ -66,7 +69,7 @@ pub(crate) struct Shared {
     pub(crate) meter: Rc<Meter>,
     pub(crate) globals: Table,
     /// The metatable of strings.
-    pub(crate) strings: Table,
+    pub(crate) string_metatable: Table,
     pub(crate) names: Names,
 }
 
@@ -97,7 +100,7 @@ impl Program {
 pub enum Progress {
     /// It has ended.
     Done,
-    /// It has used all steps. Run it again to continue.
+    /// It has used its steps, or the host [wants a pause](Host::wants_pause). Run it again to continue.
     Paused,
 }
 
@@ -118,14 +121,14 @@ impl Machine {
         let meter = Meter::new(seed);
         meter.allow(usize::MAX);
         let globals = Table::new(0, 64, &meter);
-        let strings = Table::new(0, 1, &meter);
+        let string_metatable = Table::new(0, 1, &meter);
         let idle = Closure::new(Rc::new(Proto::empty(&meter)), Box::default());
 
         let mut machine = Self {
             thread: Thread::new(&idle, &meter),
             shared: Shared {
                 globals,
-                strings,
+                string_metatable,
                 names: Names::new(&meter),
                 meter,
             },
@@ -154,8 +157,8 @@ impl Machine {
     }
 
     /// Returns the metatable of all strings.
-    pub const fn strings(&self) -> &Table {
-        &self.shared.strings
+    pub const fn string_metatable(&self) -> &Table {
+        &self.shared.string_metatable
     }
 
     /// Returns a factory of strings and tables.
@@ -198,12 +201,14 @@ impl Machine {
         Ok(Program(Closure::new(proto, Box::default())))
     }
 
-    /// Begins a program that may use this many bytes. `seed` decides what `math.random` returns.
+    /// Stops the previous program, and prepares this one for [`run`](Self::run).
+    ///
+    /// The program may allocate `bytes` more than is in use now. `seed` is the initial state of `math.random`.
     pub fn begin(&mut self, program: &Program, bytes: usize, seed: u64) {
         self.begin_with(program, &[], bytes, seed);
     }
 
-    /// Begins a program with arguments, which it finds in `...`.
+    /// Like [`begin`](Self::begin), but passes arguments, which the program receives as `...`.
     pub fn begin_with(&mut self, program: &Program, arguments: &[Value], bytes: usize, seed: u64) {
         self.stop();
         self.shared.meter.take_work();
@@ -219,7 +224,8 @@ impl Machine {
         debug_assert!(entered.is_ok(), "there is room for the first call");
     }
 
-    /// Ends the program, and frees what it has left. Its results and the value of its error become invalid.
+    /// Ends the program, and frees its stack and its unreachable cycles. Tables in its results or its error value may
+    /// be emptied, so read them first.
     pub fn stop(&mut self) {
         if std::mem::replace(&mut self.is_stopped, true) {
             return;
@@ -252,18 +258,20 @@ impl Machine {
         }
     }
 
-    /// Runs the program until its total number of steps reaches `steps`. A step is one instruction, or work that takes
-    /// as long.
+    /// Runs the program until it ends, or until its [total steps](Self::steps) reach `steps`. The limit is checked
+    /// between batches of instructions, so it can be exceeded.
+    ///
+    /// An error that the program does not catch ends the program.
     pub fn run(&mut self, host: &mut dyn Host, steps: u64) -> Result<Progress, Error> {
         while !self.is_finished {
             if self.steps >= steps {
                 return Ok(Progress::Paused);
             }
 
-            if let Err(error) = self.execute(host) {
-                self.recover(host, error)?;
+            if let Err(error) = self.run_batch(host) {
+                self.unwind(host, error)?;
             }
-            self.thread.measure();
+            self.thread.report_size();
 
             // A paused call holds values that a collection does not see. It checks the memory limit itself.
             if self.shared.meter.is_collection_due() && self.paused.is_none() && !self.collect() {
@@ -280,7 +288,8 @@ impl Machine {
         Ok(Progress::Done)
     }
 
-    /// Returns the name of the program and the line that runs, as errors show them.
+    /// Returns the current source location as a suffix for an error message, such as `, on @name:3.`, or an empty
+    /// string if no function is running.
     pub fn location_suffix(&self) -> String {
         self.thread
             .location(0)
@@ -298,10 +307,10 @@ impl Machine {
         &self.results
     }
 
-    /// Frees unreachable cycles. Returns false if too much memory is still in use.
+    /// Frees unreachable cycles. Returns false if memory use is still above the limit.
     fn collect(&mut self) -> bool {
-        // Values above the registers are left from earlier calls.
-        let end = self.thread.frame().end().max(self.top);
+        // Values above the registers are stale, and must not keep objects alive.
+        let end = self.thread.frame().registers_end().max(self.top);
         self.thread
             .stack
             .iter_mut()
@@ -310,12 +319,13 @@ impl Machine {
 
         let Shared {
             globals,
-            strings,
+            string_metatable,
             names,
             ..
         } = &self.shared;
-        let mut roots =
-            Vec::from([globals, strings, names.all()].map(|table| Value::Table(table.clone())));
+        let mut roots = Vec::from(
+            [globals, string_metatable, names.all()].map(|table| Value::Table(table.clone())),
+        );
         self.thread.add_roots(&mut roots);
         for parent in &self.parents {
             parent.thread.add_roots(&mut roots);
@@ -327,8 +337,9 @@ impl Machine {
         self.shared.meter.collect(roots)
     }
 
-    /// Executes one batch of instructions.
-    fn execute(&mut self, host: &mut dyn Host) -> Result<(), Error> {
+    /// Executes up to [`BATCH_SIZE`] instructions. Stops early at an error, at the end of the program, or when the
+    /// meter is out of fuel.
+    fn run_batch(&mut self, host: &mut dyn Host) -> Result<(), Error> {
         let mut fuel = BATCH_SIZE;
         let mut result = Ok(());
         while result.is_ok() && !self.is_finished && !self.shared.meter.is_out_of_fuel() {
@@ -345,7 +356,7 @@ impl Machine {
                 }) => self.call_at(host, at, arguments, results),
                 Some(Op::ForCall { at, results }) => self.for_call(host, at, results),
                 Some(Op::Return { at, count }) => self.return_from_call(host, at, count),
-                Some(other) => self.step(host, other),
+                Some(other) => self.execute_slow(host, other),
             };
         }
 
@@ -355,7 +366,7 @@ impl Machine {
 
     /// Executes an instruction that the [inner loop](fast) cannot handle.
     #[inline(never)]
-    fn step(&mut self, host: &mut dyn Host, op: Op) -> Result<(), Error> {
+    fn execute_slow(&mut self, host: &mut dyn Host, op: Op) -> Result<(), Error> {
         match op {
             Op::Capture { at } => self.capture(at),
             Op::GetGlobal { to, index } => self.get_global(host, to, index)?,
@@ -384,12 +395,12 @@ impl Machine {
                 return Err(self.wrong_operand("get length of", 0, self.operand(x)));
             }
             Op::Concat { to, from, count } => self.concat(host, to, from, count)?,
-            Op::Equal { x, y, is } => self.equal(host, x, y, is)?,
-            Op::Less { x, y, is } => self.compare(host, x, y, Event::Lt, is)?,
-            Op::LessEqual { x, y, is } => self.compare(host, x, y, Event::Le, is)?,
+            Op::Equal { x, y, expected } => self.equal(host, x, y, expected)?,
+            Op::Less { x, y, expected } => self.compare(host, x, y, Event::Lt, expected)?,
+            Op::LessEqual { x, y, expected } => self.compare(host, x, y, Event::Le, expected)?,
             Op::TailCall { at, arguments } => self.tail_call(host, at, arguments)?,
             Op::Varargs { to, count } => self.varargs(to, count),
-            Op::Rest { to } => self.rest(to),
+            Op::ArgTable { to } => self.new_arg_table(to),
             Op::ForBegin { at, to } => self.for_begin(at, to)?,
             Op::Table {
                 to,
@@ -416,6 +427,7 @@ impl Machine {
         self.thread.stack[at].take()
     }
 
+    /// Writes a register of the innermost call.
     fn put(&mut self, to: u8, value: Value) {
         let at = self.thread.frame().base + usize::from(to);
         self.thread.stack[at].set(value);
@@ -438,7 +450,7 @@ impl Machine {
 }
 
 impl Drop for Machine {
-    /// Frees the global variables too, which refer to themselves.
+    /// Also frees the global variables, which form a cycle through `_G`.
     fn drop(&mut self) {
         self.stop();
         self.shared.meter.collect(Vec::new());

@@ -1,7 +1,11 @@
-//! Memory accounting, and the cycle collector.
+//! Accounting of memory and steps, and the cycle collector.
 //!
 //! Values are reference-counted, so most memory is freed at once. Cycles of tables, captured variables and coroutines
 //! are not: a collection marks the objects that the machine can reach, and empties all others.
+//!
+//! The machine counts one step for each instruction. All other work reports its steps to the [`Meter`]. The meter is
+//! *out of fuel* when [`FUEL_PER_SLICE`] such steps have accumulated. Long operations then return to the machine, which
+//! checks its limits and resets the count.
 
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, Hasher};
@@ -12,24 +16,24 @@ use foldhash::fast::FixedState;
 use crate::table::{Table, TableBody};
 use crate::value::{Coroutine, Value};
 
-/// Growth after which the next collection begins, in bytes.
+/// Minimum growth of memory between two collections, in bytes. A collection runs earlier at the memory limit.
 const MIN_GC_GROWTH: usize = 8 << 20;
 
 /// Minimum length of an object list at which dead entries are pruned.
 const MIN_PRUNE_LEN: usize = 1 << 10;
 
-/// Bytes of memory that cost as much time as one step.
+/// The number of bytes whose reading or writing counts as one step.
 const BYTES_PER_STEP: usize = 16;
 
-/// The bytes that a plain copy within the CPU cache moves in one step, and the maximum size of a copy that
-/// is charged at this rate.
+/// The number of bytes whose plain copy within the CPU cache counts as one step.
 const COPIED_PER_STEP: usize = 256;
+/// The number of bytes of one copy that are assumed to fit into the CPU cache.
 const MAX_CACHED: usize = 1 << 20;
 
 /// The steps that long operations may take before the machine checks its limits.
 const FUEL_PER_SLICE: u64 = 1 << 16;
 
-/// Maximum number of steps of a library call that cannot pause. They take some tenths of a second.
+/// Maximum number of steps of a library call that cannot pause. This many take a few tenths of a second.
 const MAX_CALL_STEPS: u64 = 1 << 25;
 
 /// Maximum nesting depth of destructors.
@@ -39,45 +43,52 @@ const MAX_DROP_DEPTH: u32 = 16;
 const MIN_BUFFER: usize = 256;
 const MAX_BUFFER: usize = 4096;
 
-/// Measures the memory of one machine, and the time that its large operations take.
+/// Counts the memory of one machine, and its steps outside instructions.
+///
+/// Every object refers to the meter, so it also holds their other shared state: the collector's lists, the hasher and a
+/// reusable buffer.
 #[derive(Default)]
 pub(crate) struct Meter {
+    /// The bytes in use.
     used: Cell<usize>,
-    /// The next collection begins when this much is used.
+    /// A collection is due when `used` exceeds this.
     gc_threshold: Cell<usize>,
+    /// The maximum of `used`.
     limit: Cell<usize>,
-    /// Steps for work that is not an instruction.
+    /// The steps outside instructions since the last [`take_work`](Self::take_work).
     work: Cell<u64>,
     is_interrupted: Cell<bool>,
     tables: RefCell<WeakList<TableBody>>,
     variables: RefCell<WeakList<Variable>>,
     coroutines: RefCell<WeakList<Coroutine>>,
-    /// Deeply nested values, which are dropped after the outermost one.
+    /// Values nested deeper than [`MAX_DROP_DEPTH`]. The outermost destructor drops them in a loop.
     dropped: RefCell<Vec<Value>>,
     drop_depth: Cell<u32>,
     /// An empty buffer, so that building a short string allocates only the text.
     buffer: Cell<Vec<u8>>,
-    /// The function that a [task](crate::task) calls with its arguments, or the result of that call.
+    /// The channel between a [task](crate::task) and the machine. The task leaves a function and its arguments here,
+    /// and the machine replaces them with the first result of the call.
     pub(crate) mailbox: RefCell<Vec<Value>>,
-    /// The number of the latest collection.
-    round: Cell<u32>,
+    /// The number of the latest collection. An object is marked by storing this number in it.
+    mark_epoch: Cell<u32>,
     /// The secretly seeded hasher, so that clients cannot choose colliding keys.
     pub(crate) hasher: FixedState,
 }
 
-/// Bytes that count as used until this is dropped.
+/// A guard that counts some bytes as used until it is dropped.
 pub(crate) struct Charge {
     bytes: usize,
     pub(crate) meter: Rc<Meter>,
 }
 
 impl Charge {
+    /// Counts the bytes as used, and the steps for writing them.
     pub(crate) fn new(bytes: usize, meter: &Rc<Meter>) -> Self {
         meter.spend(bytes);
         Self::without_work(bytes, meter)
     }
 
-    /// Counts bytes whose time was counted when they were written.
+    /// Counts the bytes as used, but no steps: those were counted when the bytes were written.
     pub(crate) fn without_work(bytes: usize, meter: &Rc<Meter>) -> Self {
         meter.occupy(bytes);
         Self {
@@ -86,6 +97,7 @@ impl Charge {
         }
     }
 
+    /// Changes the number of bytes, and reports the difference to the meter.
     #[inline]
     pub(crate) fn set(&mut self, bytes: usize) {
         if bytes > self.bytes {
@@ -103,10 +115,10 @@ impl Drop for Charge {
     }
 }
 
-/// A local variable that functions have captured.
+/// The cell of a local variable that is both captured by a closure and assigned.
 pub struct Variable {
     pub(crate) value: RefCell<Value>,
-    pub(crate) round: Cell<u32>,
+    pub(crate) mark_epoch: Cell<u32>,
     meter: Rc<Meter>,
 }
 
@@ -144,7 +156,7 @@ impl<T> WeakList<T> {
         self.all.shrink_to(self.prune_at);
     }
 
-    /// Calls a function for each object, which may empty it. Returns the number of objects.
+    /// Calls `visit` for each live object. Returns the length of the list, including dead entries.
     fn sweep(&self, visit: impl Fn(&T)) -> usize {
         self.all
             .iter()
@@ -178,13 +190,13 @@ impl Meter {
         self.limit.get()
     }
 
-    /// Counts new bytes, and the time for writing them.
+    /// Counts `bytes` more as used, and the steps for writing them.
     pub(crate) fn grow(&self, bytes: usize) {
         self.occupy(bytes);
         self.spend(bytes);
     }
 
-    /// Counts new bytes.
+    /// Counts `bytes` more as used, but no steps. It does not check the limit.
     pub(crate) fn occupy(&self, bytes: usize) {
         self.used.set(self.used.get() + bytes);
     }
@@ -196,7 +208,7 @@ impl Meter {
         buffer
     }
 
-    /// Keeps a buffer for the next string.
+    /// Keeps a buffer for the next string, unless its capacity is too small or too large.
     pub(crate) fn recycle(&self, mut buffer: Vec<u8>) {
         if (MIN_BUFFER..=MAX_BUFFER).contains(&buffer.capacity()) {
             buffer.clear();
@@ -212,28 +224,29 @@ impl Meter {
         (hasher.finish() as u32).max(1)
     }
 
-    /// Counts the time for a plain copy of bytes.
+    /// Counts the steps for a plain copy of this many bytes.
     pub(crate) fn spend_on_copy(&self, bytes: usize) {
         let cached = bytes.min(MAX_CACHED);
-        self.count(cached / COPIED_PER_STEP + (bytes - cached) / BYTES_PER_STEP);
+        self.add_steps(cached / COPIED_PER_STEP + (bytes - cached) / BYTES_PER_STEP);
     }
 
+    /// Counts `bytes` as freed.
     pub(crate) fn shrink(&self, bytes: usize) {
         self.used.set(self.used.get().saturating_sub(bytes));
     }
 
-    /// Counts the time for reading or writing bytes.
+    /// Counts the steps for reading or writing this many bytes.
     pub(crate) fn spend(&self, bytes: usize) {
-        self.count(bytes / BYTES_PER_STEP);
+        self.add_steps(bytes / BYTES_PER_STEP);
     }
 
     /// Counts steps for work that is not an instruction.
     #[inline]
-    pub(crate) fn count(&self, steps: usize) {
+    pub(crate) fn add_steps(&self, steps: usize) {
         self.work.set(self.work.get().saturating_add(steps as u64));
     }
 
-    /// Makes the machine check its limits before the next instruction.
+    /// Makes the machine check its limits before the next instruction, by using up the fuel.
     pub(crate) fn interrupt(&self) {
         if !self.is_interrupted.replace(true) {
             self.work
@@ -262,6 +275,8 @@ impl Meter {
         self.work.get() > FUEL_PER_SLICE
     }
 
+    /// Returns the steps counted since the last call and resets them, which refills the fuel. Also clears the
+    /// interrupt.
     pub(crate) fn take_work(&self) -> u64 {
         // The steps that `interrupt` has added are not real work.
         let artificial = if self.is_interrupted.take() {
@@ -272,7 +287,7 @@ impl Meter {
         self.work.take().saturating_sub(artificial)
     }
 
-    /// Returns true if this many more bytes are allowed.
+    /// Returns true if `bytes` more would fit within the memory limit.
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         self.used.get().saturating_add(bytes) <= self.limit.get()
     }
@@ -282,42 +297,44 @@ impl Meter {
         self.used.get() > self.gc_threshold.get()
     }
 
+    /// Registers a new table with the cycle collector.
     #[inline(always)]
     pub(crate) fn add_table(&self, table: &Rc<TableBody>) {
         self.tables.borrow_mut().push(table);
     }
 
+    /// Registers a new coroutine with the cycle collector.
     pub(crate) fn add_coroutine(&self, coroutine: &Rc<Coroutine>) {
         self.coroutines.borrow_mut().push(coroutine);
     }
 
-    /// Empties the objects that cannot be reached from these values. Returns false if more memory than allowed is still in
-    /// use.
+    /// Empties every object that is unreachable from `roots`, which breaks its cycles, and sets the threshold of the
+    /// next collection. Returns false if memory use is still above the limit.
     pub(crate) fn collect(&self, roots: Vec<Value>) -> bool {
-        self.round.set(self.round.get().wrapping_add(1));
-        let round = self.round.get();
+        self.mark_epoch.set(self.mark_epoch.get().wrapping_add(1));
+        let mark_epoch = self.mark_epoch.get();
         let mut worklist = roots;
         while let Some(value) = worklist.pop() {
-            value.mark(round, &mut worklist);
-            self.count(1);
+            value.mark(mark_epoch, &mut worklist);
+            self.add_steps(1);
         }
 
         let tables = self.tables.borrow().sweep(|table| {
-            if table.round.get() != round {
+            if table.mark_epoch.get() != mark_epoch {
                 table.clear();
             }
         });
         let variables = self.variables.borrow().sweep(|variable| {
-            if variable.round.get() != round {
+            if variable.mark_epoch.get() != mark_epoch {
                 variable.value.take();
             }
         });
         let coroutines = self.coroutines.borrow().sweep(|coroutine| {
-            if coroutine.round.get() != round {
+            if coroutine.mark_epoch.get() != mark_epoch {
                 coroutine.clear();
             }
         });
-        self.count(tables + variables + coroutines);
+        self.add_steps(tables + variables + coroutines);
 
         self.tables.borrow_mut().prune();
         self.variables.borrow_mut().prune();
@@ -332,7 +349,7 @@ impl Meter {
     /// Drops a value that was nested in another value, without deep recursion.
     #[inline]
     pub(crate) fn release(&self, value: Value) {
-        if value.is_nested() {
+        if value.is_container() {
             self.release_nested(value);
         } else {
             value.discard();
@@ -357,10 +374,10 @@ impl Meter {
 
 impl Variable {
     pub(crate) fn new(value: Value, meter: &Rc<Meter>) -> Rc<Self> {
-        let round = Cell::new(0);
+        let mark_epoch = Cell::new(0);
         let variable = Rc::new(Self {
             value: RefCell::new(value),
-            round,
+            mark_epoch,
             meter: Rc::clone(meter),
         });
         meter.grow(size_of::<Self>());
@@ -368,8 +385,8 @@ impl Variable {
         variable
     }
 
-    fn mark(&self, round: u32, worklist: &mut Vec<Value>) {
-        if self.round.replace(round) != round {
+    fn mark(&self, mark_epoch: u32, worklist: &mut Vec<Value>) {
+        if self.mark_epoch.replace(mark_epoch) != mark_epoch {
             worklist.push(self.value.borrow().clone());
         }
     }
@@ -384,30 +401,30 @@ impl Drop for Variable {
 
 impl Value {
     /// Marks the value's object, and adds its children to the `worklist`.
-    fn mark(&self, round: u32, worklist: &mut Vec<Self>) {
+    fn mark(&self, mark_epoch: u32, worklist: &mut Vec<Self>) {
         match self {
-            Self::Table(table) => table.mark(round, worklist),
-            Self::Function(closure) if closure.round.replace(round) != round => {
+            Self::Table(table) => table.mark(mark_epoch, worklist),
+            Self::Function(closure) if closure.mark_epoch.replace(mark_epoch) != mark_epoch => {
                 worklist.extend(
                     closure
                         .captures
                         .iter()
-                        .filter(|value| value.is_nested())
+                        .filter(|value| value.is_container())
                         .cloned(),
                 );
             }
-            Self::Variable(variable) => variable.mark(round, worklist),
-            Self::Thread(thread) => thread.mark(round, worklist),
+            Self::Variable(variable) => variable.mark(mark_epoch, worklist),
+            Self::Thread(thread) => thread.mark(mark_epoch, worklist),
             _ => {}
         }
     }
 }
 
 impl Table {
-    fn mark(&self, round: u32, worklist: &mut Vec<Value>) {
-        if self.0.round.replace(round) != round {
+    fn mark(&self, mark_epoch: u32, worklist: &mut Vec<Value>) {
+        if self.0.mark_epoch.replace(mark_epoch) != mark_epoch {
             self.0.for_each(|value| {
-                if value.is_nested() {
+                if value.is_container() {
                     worklist.push(value.clone());
                 }
             });
@@ -416,8 +433,8 @@ impl Table {
 }
 
 impl Coroutine {
-    fn mark(&self, round: u32, worklist: &mut Vec<Value>) {
-        if self.round.replace(round) != round
+    fn mark(&self, mark_epoch: u32, worklist: &mut Vec<Value>) {
+        if self.mark_epoch.replace(mark_epoch) != mark_epoch
             && let Some(thread) = &*self.thread.borrow()
         {
             thread.add_roots(worklist);

@@ -24,15 +24,18 @@ pub struct Native {
 /// The implementation of a function that needs only its arguments.
 pub type Run = fn(&mut Call<'_>) -> Result<(), Error>;
 
+/// The way in which a native function is implemented.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
+    /// An ordinary Rust function.
     Plain(Run),
-    /// The iterators of `pairs` and `ipairs`, which loops step without a call.
+    /// `next`, the iterator of `pairs`. The inner loop recognizes it, and advances a `for` loop without a call.
     Next(Run),
+    /// The iterator of `ipairs`, which the inner loop recognizes too.
     NextIndex(Run),
     /// The host implements the function under this number.
     Host(u8),
-    /// Functions that call others.
+    /// `pcall`. This and the following functions transfer control to Lua code, so the machine implements them.
     Pcall,
     Xpcall,
     ToString,
@@ -40,6 +43,7 @@ pub(crate) enum Kind {
     Resume,
     /// The function that `coroutine.wrap` returns, with the coroutine as first argument.
     Wrapped,
+    /// `coroutine.yield`.
     Yield,
 }
 
@@ -64,7 +68,7 @@ impl Native {
         Self { name, kind }
     }
 
-    /// Runs the function, unless it is one that calls others. The machine implements those.
+    /// Runs a Rust function or a host function. Does nothing for the kinds that the machine implements.
     #[inline]
     pub(crate) fn run(&self, host: &mut dyn Host, call: &mut Call<'_>) -> Result<(), Error> {
         match self.kind {
@@ -79,14 +83,17 @@ impl Native {
 pub struct Call<'a> {
     pub(crate) machine: &'a mut Machine,
     pub(crate) name: &'static str,
+    /// The stack position of the first argument.
     pub(crate) first: usize,
+    /// The number of arguments.
     pub(crate) count: usize,
+    /// The number of results so far. They follow the arguments on the stack.
     pub(crate) results: usize,
     /// The rest of the call, if it has paused.
     pub(crate) paused: Option<Task>,
 }
 
-/// Makes strings and tables.
+/// A handle that creates strings and tables, and counts them against one machine's memory limit.
 #[derive(Clone)]
 pub struct Factory(pub(crate) Rc<Meter>);
 
@@ -96,12 +103,12 @@ impl Factory {
         Value::Text(Text::new(bytes, &self.0))
     }
 
-    /// Creates a table with room for elements and other entries.
+    /// Creates an empty table with capacity for this many array elements and other entries.
     pub fn table(&self, elements: usize, entries: usize) -> Table {
         Table::new(elements, entries, &self.0)
     }
 
-    /// Returns true if this many more bytes are allowed.
+    /// Returns true if `bytes` more would fit within the memory limit.
     pub fn has_room(&self, bytes: usize) -> bool {
         self.0.has_room(bytes)
     }
@@ -123,7 +130,7 @@ impl Call<'_> {
         self.count == 0
     }
 
-    /// Returns an argument, counted from 0, or `nil`.
+    /// Returns the argument at a 0-based index, or `nil` if there is none.
     #[inline]
     pub fn get(&self, index: usize) -> &Value {
         if index < self.count {
@@ -138,7 +145,7 @@ impl Call<'_> {
         self.machine
             .shared
             .meter
-            .count(formatting_steps(self.get(index)));
+            .add_steps(formatting_steps(self.get(index)));
         self.get(index)
             .to_bytes()
             .ok_or_else(|| self.wrong_type(index, "string"))
@@ -153,29 +160,30 @@ impl Call<'_> {
         }
     }
 
-    /// Returns an argument that must be a number.
+    /// Returns an argument that must be a number or a numeric string.
     #[inline(never)]
     pub fn number(&self, index: usize) -> Result<f64, Error> {
         self.get(index)
             .number()
-            .map_or_else(|| self.converted(index), Ok)
+            .map_or_else(|| self.coerce_to_number(index), Ok)
     }
 
+    /// The slow path of [`number`](Self::number): parses a string argument.
     #[cold]
-    fn converted(&self, index: usize) -> Result<f64, Error> {
+    fn coerce_to_number(&self, index: usize) -> Result<f64, Error> {
         self.check_time()?;
         self.get(index)
             .to_number()
             .ok_or_else(|| self.wrong_type(index, "number"))
     }
 
-    /// Returns an argument that must be a number, without its fraction.
+    /// Like [`number`](Self::number), but truncates the fraction.
     #[inline(never)]
     pub fn integer(&self, index: usize) -> Result<i64, Error> {
         self.number(index).map(to_integer)
     }
 
-    /// Returns an argument that is an integer or missing.
+    /// Like [`integer`](Self::integer), but returns `default` if the argument is `nil` or missing.
     #[inline]
     pub fn integer_or(&self, index: usize, default: i64) -> Result<i64, Error> {
         if self.get(index).is_nil() {
@@ -208,17 +216,17 @@ impl Call<'_> {
         self.results += 1;
     }
 
-    /// Adds a string as a result, unless it needs too much memory.
+    /// Adds a string as a result. Fails if it exceeds the memory limit.
     pub fn push_text(&mut self, bytes: Vec<u8>) -> Result<(), Error> {
-        self.reserve(bytes.len())?;
+        self.check_memory(bytes.len())?;
         let text = Text::from_vec(bytes, &self.machine.shared.meter);
         self.push_result(Value::Text(text));
         Ok(())
     }
 
-    /// Adds a copy of some bytes as a result, unless it needs too much memory.
+    /// Adds a copy of some bytes as a result. Fails if it exceeds the memory limit.
     pub(crate) fn push_bytes(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        self.reserve(bytes.len())?;
+        self.check_memory(bytes.len())?;
         self.push_result(match bytes {
             [byte] => self.machine.shared.names.single_byte(*byte),
             _ => Text::new(bytes, &self.machine.shared.meter).into(),
@@ -241,8 +249,8 @@ impl Call<'_> {
         self.machine.shared.meter.interrupt();
     }
 
-    /// Fails if this many more bytes are not allowed.
-    pub fn reserve(&self, bytes: usize) -> Result<(), Error> {
+    /// Fails with a fatal error if `bytes` more would exceed the memory limit.
+    pub fn check_memory(&self, bytes: usize) -> Result<(), Error> {
         if self.machine.shared.meter.has_room(bytes) {
             Ok(())
         } else {
@@ -250,7 +258,7 @@ impl Call<'_> {
         }
     }
 
-    /// Counts the time for reading or writing bytes, or for other work that takes as long.
+    /// Counts the steps for reading or writing this many bytes.
     pub fn spend(&self, bytes: usize) {
         self.machine.shared.meter.spend(bytes);
     }
@@ -260,21 +268,21 @@ impl Call<'_> {
         Factory(Rc::clone(&self.machine.shared.meter))
     }
 
-    /// Returns an error with the position of the call.
+    /// Returns an error whose message starts with the source location of the call.
     pub fn error(&self, text: &str) -> Error {
         self.machine.runtime_error_at(text.as_bytes(), 0)
     }
 
-    /// Returns an error without a position.
+    /// Returns an error whose message has no source location.
     pub(crate) fn bare_error(&self, text: &str) -> Error {
         Error::new(self.factory().text(text.as_bytes()))
     }
 
-    /// Returns the error about an argument.
+    /// Returns Lua's "bad argument" error for the argument at a 0-based index.
     pub fn bad_argument(&self, index: usize, text: &str) -> Error {
         let name = self.name;
         // The object of a method is not counted.
-        let number = if self.machine.is_method() {
+        let number = if self.machine.is_method_call() {
             index
         } else {
             index + 1

@@ -5,8 +5,9 @@ use crate::value::Value;
 /// The number of significant digits with which Lua formats a number.
 pub(crate) const DIGITS: usize = 14;
 
-/// The steps for writing the digits of an integer, and of any other number.
+/// The steps for formatting an integer.
 const INTEGER_STEPS: usize = 4;
+/// The steps for formatting any other number.
 pub(crate) const FRACTION_STEPS: usize = 64;
 
 /// 1.5 * 2^52. Adding this to a number below 2^51 rounds the number to an integer, which then appears in the
@@ -39,7 +40,7 @@ pub(crate) fn formatting_steps(value: &Value) -> usize {
     }
 }
 
-/// Returns true for an integer that Lua shows with all its digits.
+/// Returns true for an integer of at most 14 digits, except -0. Lua formats those without an exponent.
 fn is_short_integer(number: f64) -> bool {
     let integer = number as i64;
     integer as f64 == number
@@ -74,6 +75,7 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
     Some(sign * std::str::from_utf8(digits).ok()?.parse::<f64>().ok()?)
 }
 
+/// Parses a hexadecimal number after its `0x`, with an optional fraction and binary exponent.
 fn parse_hex(text: &[u8]) -> Option<f64> {
     let exponent = text.iter().position(|byte| matches!(byte, b'p' | b'P'));
     let (digits, exponent) = match exponent {
@@ -153,7 +155,7 @@ pub fn to_integer(number: f64) -> i64 {
     }
 }
 
-/// Returns the bits of a number without its fraction, as a cast to an unsigned type does on most CPUs in C.
+/// Truncates a number to a `u64`, as a C cast does on most CPUs: a negative number wraps around.
 pub(crate) fn to_unsigned(number: f64) -> u64 {
     const HALF: u64 = 1 << 63;
     if number >= HALF as f64 {
@@ -163,8 +165,8 @@ pub(crate) fn to_unsigned(number: f64) -> u64 {
     }
 }
 
-/// Writes a number with up to 14 digits, as Lua shows it.
-pub(crate) fn show(number: f64) -> String {
+/// Formats a number with up to 14 significant digits, as `tostring` does.
+pub(crate) fn format_number(number: f64) -> String {
     format_general(number, DIGITS, false)
 }
 
@@ -192,9 +194,9 @@ pub(crate) fn write_digits(mut integer: u64, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a number as `%g` does, with this many digits.
+/// Formats a number as `%g` does, with this many significant digits. `keeps_zeros` keeps trailing zeros.
 pub fn format_general(number: f64, digits: usize, keeps_zeros: bool) -> String {
-    if let Some(name) = not_finite(number) {
+    if let Some(name) = non_finite_name(number) {
         return name.to_owned();
     }
     if digits >= DIGITS && !keeps_zeros && is_short_integer(number) {
@@ -217,7 +219,7 @@ pub fn format_general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     }
 
     if is_scientific {
-        result + &exponent_of(exponent)
+        result + &format_exponent(exponent)
     } else {
         result
     }
@@ -244,25 +246,27 @@ fn move_point(mantissa: &str, exponent: i32) -> String {
 
 /// Writes a number as `%e` does, with this many digits after the point.
 pub(crate) fn scientific(number: f64, digits: usize) -> String {
-    if let Some(name) = not_finite(number) {
+    if let Some(name) = non_finite_name(number) {
         return name.to_owned();
     }
     let text = format!("{number:.digits$e}");
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-    mantissa.to_owned() + &exponent_of(exponent.parse().unwrap_or(0))
+    mantissa.to_owned() + &format_exponent(exponent.parse().unwrap_or(0))
 }
 
 /// Writes a number as `%f` does, with this many digits after the point.
 pub(crate) fn fixed(number: f64, digits: usize) -> String {
-    not_finite(number).map_or_else(|| format!("{number:.digits$}"), str::to_owned)
+    non_finite_name(number).map_or_else(|| format!("{number:.digits$}"), str::to_owned)
 }
 
-fn exponent_of(exponent: i32) -> String {
+/// Formats an exponent as C does, such as `e+05`.
+fn format_exponent(exponent: i32) -> String {
     let sign = if exponent < 0 { '-' } else { '+' };
     format!("e{sign}{:02}", exponent.abs())
 }
 
-fn not_finite(number: f64) -> Option<&'static str> {
+/// Returns C's name for NaN or an infinity, or `None` for a finite number.
+fn non_finite_name(number: f64) -> Option<&'static str> {
     match (
         number.is_nan(),
         number.is_infinite(),
@@ -295,7 +299,7 @@ mod tests {
             (f64::INFINITY, "inf"),
         ];
         for (number, text) in cases {
-            assert_eq!(show(number), text);
+            assert_eq!(format_number(number), text);
         }
         assert_eq!(format_general(0.1 + 0.2, 17, false), "0.30000000000000004");
         assert_eq!(format_general(1e20, 17, false), "1e+20");

@@ -18,7 +18,8 @@ const MAX_UPVALUES: usize = 60;
 /// Maximum number of tokens in a program. Compiling cannot pause, and the tree takes much more memory than the text.
 const MAX_TOKENS: usize = 1 << 20;
 
-/// The cost of compiling a token, in name comparisons.
+/// The cost of compiling a token, measured in name comparisons. Resolving names counts against the same limit as
+/// tokens.
 const NAMES_PER_TOKEN: usize = 128;
 
 /// A function whose body is being parsed.
@@ -26,12 +27,15 @@ const NAMES_PER_TOKEN: usize = 128;
 struct Scope {
     /// The visible variables, inner ones last.
     locals: Vec<Rc<Local>>,
+    /// The upvalues so far, each with its name.
     captures: Vec<(Rc<str>, Source)>,
     has_varargs: bool,
     uses_varargs: bool,
+    /// The number of loops around the current statement.
     loops: usize,
 }
 
+/// A recursive descent parser.
 pub(crate) struct Parser<'a> {
     lexer: Lexer<'a>,
     token: Token,
@@ -39,15 +43,17 @@ pub(crate) struct Parser<'a> {
     line: u32,
     /// The lookahead token, if one was read, with the line before it.
     ahead: Option<(Token, u32)>,
+    /// The functions that are being parsed, innermost last.
     scopes: Vec<Scope>,
+    /// The current recursion depth, up to [`MAX_DEPTH`].
     depth: usize,
-    /// The height, in operators and suffixes, of the tallest part that the current expression has so far.
+    /// The height of the tallest subtree of the current expression so far, in operators and suffixes.
     height: usize,
-    /// The work so far, in comparisons of names.
+    /// The work so far, in [name comparisons](NAMES_PER_TOKEN).
     work: usize,
 }
 
-/// Parses a whole program. It is a function with any number of arguments.
+/// Parses a whole program as the body of a variadic function.
 pub(crate) fn parse(source: &[u8]) -> Result<Function, SyntaxError> {
     let scope = Scope {
         has_varargs: true,
@@ -74,7 +80,7 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, SyntaxError> {
     Ok(Function {
         parameters: Vec::new(),
         has_varargs: true,
-        rest: None,
+        arg_local: None,
         body,
         captures: Vec::new(),
         line: 0,
@@ -83,7 +89,7 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, SyntaxError> {
 }
 
 impl Parser<'_> {
-    /// Steps to the next token, and returns the current one.
+    /// Moves to the next token, and returns the one that was current. Fails if the program is too large.
     fn advance(&mut self) -> Result<Token, SyntaxError> {
         self.work += NAMES_PER_TOKEN;
         if self.work > MAX_TOKENS * NAMES_PER_TOKEN {
@@ -107,13 +113,13 @@ impl Parser<'_> {
         Ok(self.ahead.as_ref().map_or(&Token::End, |(token, _)| token))
     }
 
-    fn is(&self, symbol: &str) -> bool {
+    fn is_at(&self, symbol: &str) -> bool {
         matches!(self.token, Token::Symbol(found) if found == symbol)
     }
 
-    /// Consumes a symbol if it comes next.
+    /// Consumes the current token if it is `symbol`, and returns true if it was.
     fn accept(&mut self, symbol: &str) -> Result<bool, SyntaxError> {
-        let is_next = self.is(symbol);
+        let is_next = self.is_at(symbol);
         if is_next {
             self.advance()?;
         }
@@ -129,7 +135,7 @@ impl Parser<'_> {
     }
 
     /// Expects the symbol that closes a construct, which `open` began on `line`.
-    fn close(
+    fn expect_closing(
         &mut self,
         symbol: &'static str,
         open: &'static str,
@@ -152,6 +158,7 @@ impl Parser<'_> {
         self.lexer.error(Reason::Expected(symbol))
     }
 
+    /// Consumes a name, or fails if the current token is not one.
     fn name(&mut self) -> Result<Rc<str>, SyntaxError> {
         match &self.token {
             Token::Name(name) => {
@@ -190,15 +197,15 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Returns the variable that a name means.
+    /// Resolves a name to a local variable, an upvalue or a global variable.
     fn resolve(&mut self, name: &Rc<str>) -> Result<Expr, SyntaxError> {
-        Ok(match self.find(self.scopes.len() - 1, name) {
+        Ok(match self.find_or_capture(self.scopes.len() - 1, name) {
             None => Expr::Global(Rc::clone(name)),
             Some(Source::Local(local)) => Expr::Local(local),
-            Some(Source::Outer(index)) if usize::from(index) < MAX_UPVALUES => {
-                Expr::Outer(index, Rc::clone(name))
+            Some(Source::Upvalue(index)) if usize::from(index) < MAX_UPVALUES => {
+                Expr::Upvalue(index, Rc::clone(name))
             }
-            Some(Source::Outer(_)) => {
+            Some(Source::Upvalue(_)) => {
                 return Err(self.lexer.error(Reason::TooManyUpvalues {
                     limit: MAX_UPVALUES,
                 }));
@@ -206,25 +213,31 @@ impl Parser<'_> {
         })
     }
 
-    /// Finds a variable from the function at a level. Functions between it and the variable capture it.
-    fn find(&mut self, level: usize, name: &Rc<str>) -> Option<Source> {
+    /// Looks up a name from the function `scopes[level]` outwards. Returns `None` for a global variable.
+    ///
+    /// A variable of an enclosing function is added to the upvalues of this function and of all functions between.
+    fn find_or_capture(&mut self, level: usize, name: &Rc<str>) -> Option<Source> {
         let scope = &self.scopes[level];
         self.work += scope.locals.len() + scope.captures.len();
         if let Some(local) = scope.locals.iter().rev().find(|local| local.name == *name) {
             return Some(Source::Local(Rc::clone(local)));
         }
-        if let Some(at) = scope.captures.iter().position(|(known, _)| known == name) {
-            return Some(Source::Outer(at as u8));
+        if let Some(at) = scope
+            .captures
+            .iter()
+            .position(|(captured, _)| captured == name)
+        {
+            return Some(Source::Upvalue(at as u8));
         }
 
-        let source = self.find(level.checked_sub(1)?, name)?;
+        let source = self.find_or_capture(level.checked_sub(1)?, name)?;
         if let Source::Local(local) = &source {
             local.is_captured.set(true);
         }
 
         let captures = &mut self.scopes[level].captures;
         captures.push((Rc::clone(name), source));
-        Some(Source::Outer(
+        Some(Source::Upvalue(
             (captures.len() - 1).min(usize::from(u8::MAX)) as u8,
         ))
     }
@@ -233,14 +246,14 @@ impl Parser<'_> {
     fn mark_assigned(&self, target: &Expr) {
         let mut source = match target {
             Expr::Local(local) => &Source::Local(Rc::clone(local)),
-            Expr::Outer(index, _) => &Source::Outer(*index),
+            Expr::Upvalue(index, _) => &Source::Upvalue(*index),
             _ => return,
         };
 
         for scope in self.scopes.iter().rev() {
             match source {
                 Source::Local(local) => return local.is_assigned.set(true),
-                Source::Outer(index) => source = &scope.captures[usize::from(*index)].1,
+                Source::Upvalue(index) => source = &scope.captures[usize::from(*index)].1,
             }
         }
     }
@@ -261,13 +274,13 @@ impl Parser<'_> {
         loop {
             let is_end = ["end", "else", "elseif", "until"]
                 .iter()
-                .any(|symbol| self.is(symbol));
+                .any(|symbol| self.is_at(symbol));
             if is_end || self.token == Token::End {
                 break;
             }
 
             let line = self.lexer.line;
-            let is_last = self.is("return") || self.is("break");
+            let is_last = self.is_at("return") || self.is_at("break");
             block.push((line, self.statement()?));
             self.accept(";")?;
             if is_last {
@@ -297,7 +310,7 @@ impl Parser<'_> {
             "do" => {
                 self.advance()?;
                 let body = self.block()?;
-                self.close("end", "do", line)?;
+                self.expect_closing("end", "do", line)?;
                 Ok(Statement::Do(body))
             }
             "for" => self.for_statement(line),
@@ -308,7 +321,7 @@ impl Parser<'_> {
                 self.advance()?;
                 let is_end = ["end", "else", "elseif", "until", ";"]
                     .iter()
-                    .any(|symbol| self.is(symbol));
+                    .any(|symbol| self.is_at(symbol));
                 let values = if is_end || self.token == Token::End {
                     Vec::new()
                 } else {
@@ -327,11 +340,12 @@ impl Parser<'_> {
         }
     }
 
+    /// Parses the body of a loop and its `end`. The keyword `open` began the loop on `line`.
     fn loop_body(&mut self, open: &'static str, line: u32) -> Result<Block, SyntaxError> {
         self.scope().loops += 1;
         let body = self.block()?;
         self.scope().loops -= 1;
-        self.close("end", open, line)?;
+        self.expect_closing("end", open, line)?;
         Ok(body)
     }
 
@@ -342,7 +356,7 @@ impl Parser<'_> {
             let condition = self.expression()?;
             self.expect("then")?;
             branches.push((condition, self.block()?));
-            if !self.is("elseif") {
+            if !self.is_at("elseif") {
                 break;
             }
         }
@@ -352,7 +366,7 @@ impl Parser<'_> {
         } else {
             None
         };
-        self.close("end", "if", line)?;
+        self.expect_closing("end", "if", line)?;
         Ok(Statement::If(branches, otherwise))
     }
 
@@ -395,7 +409,7 @@ impl Parser<'_> {
         Ok(Statement::ForIn(locals, values, body))
     }
 
-    /// Parses a loop whose condition sees the variables of its body.
+    /// Parses `repeat ... until`, whose condition sees the variables of the body.
     fn repeat(&mut self, line: u32) -> Result<Statement, SyntaxError> {
         self.advance()?;
         let visible = self.scope().locals.len();
@@ -403,7 +417,7 @@ impl Parser<'_> {
         let body = self.statements()?;
         self.scope().loops -= 1;
 
-        self.close("until", "repeat", line)?;
+        self.expect_closing("until", "repeat", line)?;
         let condition = self.expression()?;
         self.scope().locals.truncate(visible);
         Ok(Statement::Repeat(body, condition))
@@ -414,8 +428,8 @@ impl Parser<'_> {
         let name = self.name()?;
         let mut target = self.resolve(&name)?;
         let mut has_self = false;
-        while !has_self && (self.is(".") || self.is(":")) {
-            has_self = self.is(":");
+        while !has_self && (self.is_at(".") || self.is_at(":")) {
+            has_self = self.is_at(":");
             self.advance()?;
             let key = Expr::Text(self.name()?.as_bytes().into());
             target = Expr::Index(Box::new((target, key)), line);
@@ -429,6 +443,7 @@ impl Parser<'_> {
         ))
     }
 
+    /// Parses a statement that starts with `local`.
     fn local(&mut self, line: u32) -> Result<Statement, SyntaxError> {
         self.advance()?;
         if self.accept("function")? {
@@ -456,12 +471,13 @@ impl Parser<'_> {
         Ok(Statement::Local(locals, values))
     }
 
+    /// Parses a call or an assignment.
     fn expression_statement(&mut self) -> Result<Statement, SyntaxError> {
         let first = self.suffixed()?;
-        if !self.is("=") && !self.is(",") {
+        if !self.is_at("=") && !self.is_at(",") {
             return match first {
                 Expr::Call(call) => Ok(Statement::Call(*call)),
-                Expr::Local(_) | Expr::Outer(..) | Expr::Global(_) | Expr::Index(..) => {
+                Expr::Local(_) | Expr::Upvalue(..) | Expr::Global(_) | Expr::Index(..) => {
                     Err(self.expected("="))
                 }
                 _ => Err(self.lexer.error(Reason::Syntax)),

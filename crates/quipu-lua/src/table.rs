@@ -1,9 +1,13 @@
 //! Tables: an array for the keys 1, 2, 3 …, and a hash part for all others.
 //!
 //! The sizes of both parts, the length, and the order of keys that are numbers follow Lua 5.1. Other keys come last,
-//! in the order in which they were added. They have a secret hash function, so that clients cannot choose colliding keys.
+//! in the order in which they were added. They have a secret hash function, so that clients cannot choose colliding
+//! keys.
 //!
-//! - `parts.rs`: the content. `nodes.rs`: numbers outside the array. `sizing.rs`: the rehash and the length.
+//! An *element* is a value in the array, a *node* has any other numeric key, and an *entry* has a key that is not a
+//! number. A *field* is an entry whose key is a string.
+//!
+//! - `parts.rs`: the storage. `nodes.rs`: numeric keys outside the array. `sizing.rs`: the rehash and the length.
 
 mod nodes;
 mod parts;
@@ -15,10 +19,10 @@ use std::rc::Rc;
 use crate::memory::Meter;
 use crate::text::Text;
 use crate::value::Value;
-use parts::{Parts, position};
-use sizing::{rounded, size_for};
+use parts::{Parts, array_position};
+use sizing::{constructor_array_size, size_for};
 
-/// A table.
+/// A reference to a Lua table. Cloning it does not copy the content.
 #[derive(Clone)]
 pub struct Table(pub(crate) Rc<TableBody>);
 
@@ -26,16 +30,17 @@ pub(crate) struct TableBody {
     parts: RefCell<Parts>,
     /// True if programs cannot change the table.
     is_readonly: Cell<bool>,
-    /// The latest collection that has reached the table.
-    pub(crate) round: Cell<u32>,
+    /// The number of the last collection that marked this table as reachable.
+    pub(crate) mark_epoch: Cell<u32>,
     meter: Rc<Meter>,
 }
 
-/// A key that a table cannot have, or does not have.
+/// The reason why a key is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BadKey {
     Nil,
-    NotANumber,
+    Nan,
+    /// The key that was passed to `next` is not in the table.
     Unknown,
 }
 
@@ -45,8 +50,8 @@ impl Table {
         Self::with_sizes(list, entries, (0, 0), meter)
     }
 
-    /// Creates the table for a constructor with these numbers of listed values and of other fields. If it
-    /// `is_open`, the results of a call follow.
+    /// Creates the table for a constructor with `items` array items and `fields` other fields. `is_open` is true if all
+    /// values of a call or of `...` follow the items.
     pub(crate) fn for_constructor(
         items: usize,
         is_open: bool,
@@ -56,19 +61,20 @@ impl Table {
         Self::with_sizes(
             items + usize::from(is_open),
             fields,
-            (rounded(items), size_for(fields)),
+            (constructor_array_size(items), size_for(fields)),
             meter,
         )
     }
 
-    /// Creates an empty table whose array and hash part have the given sizes.
+    /// Creates an empty table. `list` and `entries` are the capacities to allocate. `sizes` are the sizes that the
+    /// array and the hash part have in C Lua.
     #[inline(always)]
     fn with_sizes(list: usize, entries: usize, sizes: (usize, usize), meter: &Rc<Meter>) -> Self {
         // This allocates first, so the body is written in place. `Rc::new` would copy it.
         let table = Rc::new_cyclic(|_| TableBody {
             parts: RefCell::new(Parts::new(list, entries, sizes, meter)),
             is_readonly: Cell::new(false),
-            round: Cell::new(0),
+            mark_epoch: Cell::new(0),
             meter: Rc::clone(meter),
         });
         meter.grow(size_of::<TableBody>());
@@ -81,15 +87,18 @@ impl Table {
         self.0.parts.borrow().get(key, &self.0.meter).clone()
     }
 
-    /// Returns the value of a key if that needs no search, and `nil` otherwise.
+    /// Returns the value of a key that is in the array or at its cached position. Returns `nil` for any other key, even
+    /// if the table has it.
     #[inline(always)]
-    pub(crate) fn get_directly(&self, key: &Value) -> Value {
+    pub(crate) fn get_fast(&self, key: &Value) -> Value {
         let parts = self.0.parts.borrow();
         match key {
             Value::Text(text) if let Some(at) = parts.hinted(text) => {
                 parts.entries[at].1.clone_inline()
             }
-            Value::Number(number) if let Some(value) = parts.list.get(position(number.get())) => {
+            Value::Number(number)
+                if let Some(value) = parts.list.get(array_position(number.get())) =>
+            {
                 value.clone_inline()
             }
             _ => Value::Nil,
@@ -122,9 +131,13 @@ impl Table {
             .inherited(key, index, depth.checked_sub(1)?)
     }
 
-    /// Returns the value of a string, or `nil`.
+    /// Returns the value of the string key with these bytes, or `nil`.
     pub fn get_text(&self, key: &[u8]) -> Value {
-        self.0.parts.borrow().field_with(key, &self.0.meter).clone()
+        self.0
+            .parts
+            .borrow()
+            .field_by_bytes(key, &self.0.meter)
+            .clone()
     }
 
     /// Interns a string in this table, which maps each string to itself. Returns the existing string, or
@@ -138,7 +151,7 @@ impl Table {
         text
     }
 
-    /// Returns the value at an index from 1, or `nil`.
+    /// Returns the value at a 1-based index, or `nil`.
     pub fn get_index(&self, index: usize) -> Value {
         let parts = self.0.parts.borrow();
         match parts.list.get(index.wrapping_sub(1)) {
@@ -148,21 +161,20 @@ impl Table {
         }
     }
 
-    /// Sets a value without metamethods, even in a table that programs cannot change. Keys that are `nil` or not a number
-    /// are ignored.
+    /// Sets a value without metamethods, even in a read-only table. Does nothing if the key is `nil` or NaN.
     pub fn set(&self, key: &Value, value: Value) {
         let _ = self.try_set(key, value);
     }
 
-    /// Replaces the value of a key if that needs no search, and neither value is `nil`. Returns false
-    /// otherwise.
+    /// Replaces the value of a key that is in the array or at its cached position, unless the old or the new value is
+    /// `nil`. Returns true if it did.
     #[inline(always)]
-    pub(crate) fn replace_directly(&self, key: &Value, value: &Value) -> bool {
+    pub(crate) fn replace_fast(&self, key: &Value, value: &Value) -> bool {
         let mut parts = self.0.parts.borrow_mut();
         let slot = match key {
             Value::Text(text) if let Some(at) = parts.hinted(text) => &mut parts.entries[at].1,
             Value::Number(number)
-                if let at = position(number.get())
+                if let at = array_position(number.get())
                     && at < parts.list.len() =>
             {
                 &mut parts.list[at]
@@ -178,7 +190,7 @@ impl Table {
         true
     }
 
-    /// Sets a value without metamethods.
+    /// Like [`set`](Self::set), but fails if the key is `nil` or NaN.
     pub(crate) fn try_set(&self, key: &Value, value: Value) -> Result<(), BadKey> {
         let old = self.0.parts.borrow_mut().set(key, value, &self.0.meter)?;
         // The old value can hold this table, so it is dropped after the borrow.
@@ -198,7 +210,7 @@ impl Table {
         }
     }
 
-    /// Returns true if the table has no elements. It can have other entries.
+    /// Returns true if the [length](Self::len) is 0. The table can still have other keys.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -208,8 +220,8 @@ impl Table {
         self.0.parts.borrow().live_entries() > 0
     }
 
-    /// Returns the entry after a key, or the first one after `nil`. The key after the last one is `nil`.
-    /// Fails if there is no such key.
+    /// Returns the key and value after `key`, or the first pair for `nil`, as Lua's `next` does. Returns two `nil`s at
+    /// the end. Fails if the table does not have `key`.
     pub(crate) fn next(&self, key: &Value) -> Result<(Value, Value), BadKey> {
         let parts = self.0.parts.borrow();
         let meter = &*self.0.meter;
@@ -217,7 +229,7 @@ impl Table {
         Ok(parts.next_from(&mut slot, meter))
     }
 
-    /// Returns the next index with its value, as `ipairs` does. The index after the last one is `nil`.
+    /// Returns `index + 1` with its value, as the iterator of `ipairs` does, or two `nil`s if it has no value.
     #[inline]
     pub(crate) fn next_index(&self, index: f64) -> (Value, Value) {
         let key = Value::from(index + 1.0);
@@ -239,8 +251,8 @@ impl Table {
         self.0.parts.borrow().slots()
     }
 
-    /// Inserts an element, and moves those up to the index `last`. Returns false, and does nothing, unless that
-    /// is a move within the array.
+    /// The fast path of `table.insert`: inserts at a 1-based index, and shifts the elements up to `last`. Returns
+    /// false, and does nothing, unless `last` is the last element and the array has room for one more.
     pub(crate) fn insert_at(&self, index: usize, last: usize, value: &Value) -> bool {
         let mut parts = self.0.parts.borrow_mut();
         let meter = &*self.0.meter;
@@ -254,12 +266,12 @@ impl Table {
         meter.spend_on_copy((last - index) * size_of::<Value>());
         parts.has_holes |= value.is_nil();
         parts.list.insert(index - 1, value.clone());
-        parts.measure(meter);
+        parts.report_size(meter);
         true
     }
 
-    /// Removes an element, and moves those up to the index `last`. Returns `None`, and does nothing, unless that
-    /// is a move within the array.
+    /// The fast path of `table.remove`: removes the element at a 1-based index, and shifts the elements up to `last`.
+    /// Returns `None`, and does nothing, unless `last` is the array's last element and `index` is in range.
     pub(crate) fn remove_at(&self, index: usize, last: usize) -> Option<Value> {
         let mut parts = self.0.parts.borrow_mut();
         if !(1..=last).contains(&index) || last != parts.list.len() {
@@ -271,7 +283,7 @@ impl Table {
         Some(parts.list.remove(index - 1))
     }
 
-    /// Takes the listed values of a constructor, as the elements from the index `first` on.
+    /// Moves the items of a constructor into the array, from the 1-based index `first` on.
     #[inline]
     pub(crate) fn extend(&self, first: usize, values: &mut [Value]) {
         let mut parts = self.0.parts.borrow_mut();
@@ -325,8 +337,8 @@ impl Table {
         self.0.parts.borrow().meta.is_some()
     }
 
-    /// Returns a metamethod, or `nil`.
-    pub(crate) fn event(&self, name: &Text) -> Value {
+    /// Returns the field `name` of this table's metatable, or `nil`.
+    pub(crate) fn metamethod(&self, name: &Text) -> Value {
         match &self.0.parts.borrow().meta {
             Some(meta) => meta.0.parts.borrow().field(name).clone(),
             None => Value::Nil,
@@ -357,10 +369,10 @@ impl TableBody {
         self.parts.take().release(&self.meter);
     }
 
-    /// Calls a function for everything that the table holds.
+    /// Calls `visit` for each value, each non-numeric key and the metatable. Counts the steps for that.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&Value)) {
         let parts = self.parts.borrow();
-        self.meter.count(parts.slots() - parts.list.len() / 2);
+        self.meter.add_steps(parts.slots() - parts.list.len() / 2);
         parts.list.iter().for_each(&mut visit);
         parts.nodes().iter().for_each(|node| visit(&node.value));
         for (key, value) in &parts.entries {

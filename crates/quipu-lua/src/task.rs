@@ -1,8 +1,8 @@
 //! Library calls that can be paused.
 //!
-//! A call whose work is not bounded by one pass over its arguments is a future. It counts its steps with [`Factory::work`],
-//! which suspends it when the machine must check its limits. The machine polls it again in place of the next instruction.
-//! A task can also wait for a function of the program, with [`Factory::call`].
+//! A call whose work is not bounded by one pass over its arguments is written as a future, called a *task* here. It
+//! counts its steps with [`Factory::work`], which suspends it when the machine must check its limits. The machine polls
+//! it again in place of the next instruction. A task can also call a Lua function, with [`Factory::call`].
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -15,10 +15,10 @@ use crate::native::{Call, Factory};
 use crate::text::Text;
 use crate::value::Value;
 
-/// The approximate size of a task.
+/// The approximate size of a task, in bytes.
 const TASK_BYTES: usize = 1024;
 
-/// A library call that has begun.
+/// A library call in progress.
 pub(crate) type Task = Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// The results of a task.
@@ -31,6 +31,7 @@ pub(crate) type Values = SmallVec<[Value; 4]>;
 pub(crate) enum TaskError {
     /// An error that the program can catch.
     Raised(String),
+    /// The memory limit was reached. The program cannot catch this.
     Memory,
 }
 
@@ -40,7 +41,7 @@ impl From<&str> for TaskError {
     }
 }
 
-/// A future that suspends its task once, or not at all.
+/// A future that suspends its task once if the flag is true, and is ready at once otherwise.
 #[must_use]
 pub(crate) struct Pause(bool);
 
@@ -58,36 +59,37 @@ impl Future for Pause {
 }
 
 impl Factory {
-    /// Counts steps, and pauses the task if it has made many.
+    /// Counts steps. Awaiting the result suspends the task if the meter is out of fuel.
     #[inline]
     pub(crate) fn work(&self, steps: usize) -> Pause {
-        self.0.count(steps);
+        self.0.add_steps(steps);
         Pause(self.0.is_out_of_fuel())
     }
 
-    /// Calls a function, and returns its first result. Meanwhile the `held` bytes of the task count as used.
+    /// Asks the machine to call a function, and returns its first result. The arguments are replaced by `nil`.
     ///
-    /// A collection can run during the call. The tables that the task holds must be arguments of its own
-    /// call.
+    /// `held_bytes` is the size of the task's own buffers, which counts as used during the call. A collection can run
+    /// meanwhile and does not see into the task, so every table that the task holds must also be an argument of the
+    /// library call.
     pub(crate) async fn call(
         &self,
         function: &Value,
         arguments: &mut [Value],
-        held: usize,
+        held_bytes: usize,
     ) -> Value {
         self.0.mailbox.borrow_mut().push(function.clone());
         self.0
             .mailbox
             .borrow_mut()
             .extend(arguments.iter_mut().map(Value::take));
-        let _held = Charge::without_work(TASK_BYTES + held, &self.0);
+        let _charge = Charge::without_work(TASK_BYTES + held_bytes, &self.0);
         Pause(true).await;
         self.0.mailbox.borrow_mut().pop().unwrap_or_default()
     }
 
-    /// Fails if this many more bytes are not allowed.
+    /// Fails if `bytes` more would exceed the memory limit.
     #[inline]
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<(), TaskError> {
+    pub(crate) fn check_memory(&self, bytes: usize) -> Result<(), TaskError> {
         if self.has_room(bytes) {
             Ok(())
         } else {
@@ -95,25 +97,25 @@ impl Factory {
         }
     }
 
-    /// Adds bytes to a buffer, unless it would need too much memory.
+    /// Appends bytes to a buffer. Fails if the whole buffer would exceed the memory limit.
     #[inline]
     pub(crate) fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Result<(), TaskError> {
-        self.reserve(buffer.len() + bytes.len())?;
+        self.check_memory(buffer.len() + bytes.len())?;
         self.0.spend(bytes.len());
         buffer.extend_from_slice(bytes);
         Ok(())
     }
 
-    /// Turns a buffer into a string, unless it needs too much memory.
-    pub(crate) fn finish(&self, bytes: Vec<u8>) -> Result<Value, TaskError> {
-        self.reserve(bytes.len())?;
+    /// Turns a buffer into a string. Fails if it exceeds the memory limit.
+    pub(crate) fn text_from_buffer(&self, bytes: Vec<u8>) -> Result<Value, TaskError> {
+        self.check_memory(bytes.len())?;
         Ok(Value::Text(Text::from_vec(bytes, &self.0)))
     }
 }
 
 impl Call<'_> {
-    /// Runs a task, whose results are those of the call.
-    pub(crate) fn start(
+    /// Runs a task until it ends or first pauses. Its results become those of the call.
+    pub(crate) fn start_task(
         &mut self,
         task: impl Future<Output = Outcome> + 'static,
     ) -> Result<(), Error> {
@@ -128,7 +130,7 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Runs a task until it ends or pauses. Returns true if it has ended, and has given its results.
+    /// Runs a task until it ends or pauses. Returns true if it has ended; its results have then been pushed.
     pub(crate) fn poll(&mut self, task: &mut Task) -> Result<bool, Error> {
         match task.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Pending => return Ok(false),
@@ -137,13 +139,13 @@ impl Call<'_> {
                     .iter_mut()
                     .for_each(|value| self.push_result(value.take()));
             }
-            Poll::Ready(Err(error)) => return Err(self.failure(error)),
+            Poll::Ready(Err(error)) => return Err(self.convert_task_error(error)),
         }
         Ok(true)
     }
 
     /// Converts a task's error into a Lua error.
-    pub(crate) fn failure(&self, error: TaskError) -> Error {
+    pub(crate) fn convert_task_error(&self, error: TaskError) -> Error {
         match error {
             TaskError::Raised(text) => self.error(&text),
             TaskError::Memory => Error::out_of_memory(),

@@ -1,7 +1,7 @@
-//! Strings.
+//! Lua strings, which are immutable sequences of bytes.
 //!
-//! Equal strings can be separate objects, so creating one needs no hashing. A string that is used as a key
-//! remembers its hash, and the position at which a table last had it.
+//! Unlike in C Lua, equal strings can be separate objects, so creating one needs no hashing. A string that is used as a
+//! key caches its hash, and the position at which it was last found in a table.
 
 use std::cell::Cell;
 use std::cmp::Ordering;
@@ -15,10 +15,10 @@ use crate::number::parse_number;
 /// Maximum length of a string that is stored inline.
 const MAX_INLINE_LEN: usize = 24;
 
-/// Size up to which a string is copied out of its buffer, so that the buffer can be used again.
+/// Maximum length of a string that is copied out of its buffer, so that the buffer can be reused.
 const MAX_COPIED_LEN: usize = 256;
 
-/// The time for parsing a byte of a number, as the number of bytes that are copied in the same time.
+/// The cost of parsing one byte, as a multiple of the cost of reading or writing one.
 pub(crate) const PARSE_COST: usize = 4;
 
 /// A string of bytes.
@@ -27,10 +27,10 @@ pub struct Text(Rc<TextBody>);
 
 struct TextBody {
     bytes: SmallVec<[u8; MAX_INLINE_LEN]>,
-    /// 0 until it is needed.
+    /// The cached hash, or 0 if it has not been computed yet.
     hash: Cell<u32>,
-    /// The index of the entry at which a table last had this key. Tables that are built alike have the key
-    /// at the same index.
+    /// The index of the entry at which this key was last found in any table. It is a good guess for the next lookup,
+    /// because tables that are built alike have the key at the same index.
     hint: Cell<u32>,
     meter: Rc<Meter>,
 }
@@ -41,6 +41,7 @@ impl Text {
         Self::wrap(SmallVec::from_slice(bytes), meter)
     }
 
+    /// Creates a string from a buffer. A short string is copied, and the buffer returns to the meter for reuse.
     pub(crate) fn from_vec(mut bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
         if bytes.len() <= MAX_COPIED_LEN {
             return Self::from_copy(bytes, meter);
@@ -50,7 +51,7 @@ impl Text {
         Self::wrap(SmallVec::from_vec(bytes), meter)
     }
 
-    /// Makes a string of bytes that were only copied, which takes less time than computing them.
+    /// Like [`from_vec`](Self::from_vec), but counts fewer steps for a long string, whose bytes were only copied.
     pub(crate) fn from_copy(bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
         if bytes.len() <= MAX_COPIED_LEN {
             let text = Self::new(&bytes, meter);
@@ -61,6 +62,7 @@ impl Text {
         Self::wrap(SmallVec::from_vec(bytes), meter)
     }
 
+    /// Creates a string, and counts its memory but no steps.
     #[inline]
     fn wrap(bytes: SmallVec<[u8; MAX_INLINE_LEN]>, meter: &Rc<Meter>) -> Self {
         let body = TextBody {
@@ -102,7 +104,7 @@ impl Text {
         self.0.hint.set(entry as u32);
     }
 
-    /// Compares the bytes.
+    /// Compares the bytes lexicographically, and counts the steps for that.
     pub(crate) fn compare(&self, other: &Self) -> Ordering {
         self.0
             .meter
@@ -115,16 +117,16 @@ impl Text {
         parse_number(self.bytes())
     }
 
-    /// Returns true if both are one object.
+    /// Returns true if both are the same object.
     #[inline]
-    pub(crate) fn is(&self, other: &Self) -> bool {
+    pub(crate) fn ptr_eq(&self, other: &Self) -> bool {
         Rc::ptr_eq(&self.0, &other.0)
     }
 
     /// Returns true if both have the same bytes.
     #[inline]
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.is(other) || self.has_bytes(other.bytes())
+    pub(crate) fn raw_eq(&self, other: &Self) -> bool {
+        self.ptr_eq(other) || self.has_bytes(other.bytes())
     }
 
     #[inline]

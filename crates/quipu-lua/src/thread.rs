@@ -1,4 +1,7 @@
-//! The stack of a program or a coroutine.
+//! Lua threads: the value stack and the call stack of the main program or of one coroutine.
+//!
+//! A *position* is an index into the value stack. A call occupies the position of its function, followed by its
+//! arguments. The registers of a Lua function are a window of the stack that starts at its frame's `base`.
 
 use std::rc::Rc;
 
@@ -15,83 +18,80 @@ pub(crate) const MAX_STACK_LEN: usize = 1 << 20;
 /// The capacity, in values and in frames, that an idle thread keeps.
 const IDLE_CAPACITY: usize = 256;
 
-/// The number of wanted results of a call whose results are not stored.
+/// The value of [`Frame::wanted`] for a call whose continuation is not [`Continuation::Store`].
 pub(crate) const NOT_STORED: usize = usize::MAX;
 
 /// A stack of values and calls.
 pub(crate) struct Thread {
     pub(crate) stack: Vec<Value>,
-    /// The calls, innermost last. The first is that of a function without instructions, and never ends.
+    /// The call frames, innermost last. The first is a sentinel without instructions, and is never popped.
     pub(crate) frames: Vec<Frame>,
-    /// The continuation of each call that does not simply store its results. It is separate so that the other calls stay
-    /// cheap.
+    /// The continuation of each frame whose `wanted` is [`NOT_STORED`], innermost last. They are kept outside the
+    /// frames so that ordinary calls stay cheap.
     continuations: Vec<Continuation>,
     /// The position and continuation of the `yield` call, if the thread has yielded.
-    pub(crate) waiting: Option<(usize, Continuation)>,
+    pub(crate) yield_point: Option<(usize, Continuation)>,
     size: Charge,
 }
 
 /// A call of a Lua function.
 pub(crate) struct Frame {
     pub(crate) closure: Rc<Closure>,
-    /// The next instruction.
+    /// The index of the next instruction.
     pub(crate) pc: usize,
     /// The position of the first register.
     pub(crate) base: usize,
     /// The number of arguments beyond the parameters. They lie just before the first register.
-    pub(crate) rest: usize,
-    /// The position and the number of the results, as in [`Continuation::Store`]. The number is [`NOT_STORED`] if they
-    /// are not stored.
+    pub(crate) vararg_count: usize,
+    /// The stack position that receives the results.
     pub(crate) to: usize,
+    /// The number of results to store, [`ALL`](crate::code::ALL), or [`NOT_STORED`].
     pub(crate) wanted: usize,
 }
 
-/// A continuation: what happens to the results of a call.
+/// The action that the machine takes with the results of a call when the call returns.
 pub(crate) enum Continuation {
-    /// They go to a position of the stack. `count` of them are wanted, or [`ALL`](crate::code::ALL).
-    Store {
-        to: usize,
-        count: u8,
-    },
-    /// The truth value of the first result decides whether the next instruction is skipped.
-    Compare {
-        is: bool,
-    },
-    /// The result is a part of a string that is being joined.
-    Concat {
-        to: u8,
-        from: u8,
-        count: u8,
-    },
+    /// Stores `count` results, or [`ALL`](crate::code::ALL), from the stack position `to` on.
+    Store { to: usize, count: u8 },
+    /// Completes a comparison metamethod: skips the next instruction unless the truthiness of the first result equals
+    /// `expected`.
+    Compare { expected: bool },
+    /// Completes `__concat`: the result replaces the last of the `count` remaining operands, and the concatenation
+    /// continues.
+    Concat { to: u8, from: u8, count: u8 },
+    /// Discards the results, as for `__newindex`.
     Ignore,
-    /// `pcall` or `xpcall` adds `true`, or `false` and the error.
+    /// Completes `pcall` or `xpcall`: prepends `true` to the results, or catches an error.
     Protected(Box<Protection>),
-    /// The first result is what the handler of `xpcall` makes of an error.
+    /// Completes the message handler of `xpcall`, which then returns `false` and the handler's first result.
     Handled(Box<Protection>),
-    /// The first result goes to the library call that has asked for it.
+    /// Passes the first result to the paused library call that requested it.
     Task(Box<Paused>),
-    /// The thread ends.
+    /// Ends the thread.
     End,
 }
 
-/// A library call that has paused, with the position of its function, the number of arguments and the use of
-/// its results.
+/// A library call that has paused.
 pub(crate) struct Paused {
     pub(crate) task: Task,
+    /// The stack position of the function.
     pub(crate) at: usize,
+    /// The number of arguments.
     pub(crate) count: usize,
     pub(crate) then: Continuation,
 }
 
-/// A call of `pcall` or `xpcall`: its position, the handler or `nil`, and its continuation.
+/// A call of `pcall` or `xpcall` in progress.
 pub(crate) struct Protection {
+    /// The stack position of `pcall` or `xpcall` itself.
     pub(crate) at: usize,
+    /// The message handler of `xpcall`, or `nil`.
     pub(crate) handler: Value,
     pub(crate) then: Continuation,
 }
 
 impl Thread {
-    /// Creates a thread without a function. `idle` is a function without instructions.
+    /// Creates a thread with only the sentinel frame. `idle` is the function of that frame.
     pub(crate) fn new(idle: &Rc<Closure>, meter: &Rc<Meter>) -> Self {
         Self {
             stack: Vec::new(),
@@ -99,12 +99,12 @@ impl Thread {
                 closure: Rc::clone(idle),
                 pc: 0,
                 base: 0,
-                rest: 0,
+                vararg_count: 0,
                 to: 0,
                 wanted: NOT_STORED,
             }],
             continuations: Vec::new(),
-            waiting: None,
+            yield_point: None,
             size: Charge::new(0, meter),
         }
     }
@@ -117,13 +117,13 @@ impl Thread {
         self.continuations.shrink_to(IDLE_CAPACITY);
         self.stack.clear();
         self.stack.shrink_to(IDLE_CAPACITY);
-        self.waiting = None;
-        self.measure();
+        self.yield_point = None;
+        self.report_size();
     }
 
     /// Reports the size of the stack to the meter.
     #[inline]
-    pub(crate) fn measure(&mut self) {
+    pub(crate) fn report_size(&mut self) {
         let values = self.stack.capacity() * size_of::<Value>();
         self.size.set(
             values
@@ -141,7 +141,7 @@ impl Thread {
         for then in self
             .continuations
             .iter()
-            .chain(self.waiting.iter().map(|(_, then)| then))
+            .chain(self.yield_point.iter().map(|(_, then)| then))
         {
             then.add_roots(roots);
         }
@@ -153,7 +153,7 @@ impl Thread {
         &self.frames[self.frames.len() - 1]
     }
 
-    /// Returns the innermost call and the stack, to change them.
+    /// Returns mutable references to the innermost call and the stack.
     #[inline]
     pub(crate) fn frame_and_stack(&mut self) -> (&mut Frame, &mut [Value]) {
         let last = self.frames.len() - 1;
@@ -165,8 +165,9 @@ impl Thread {
         self.frame_and_stack().0.pc = to;
     }
 
-    /// Takes the value at a position if it is a Lua function with this many parameters, and there is room
-    /// for its call.
+    /// Takes the function at the position `at` for the fast path of a call. Returns `None`, and leaves the value,
+    /// unless it is a Lua function with exactly `arguments` parameters whose frame and registers fit without growing
+    /// the stack.
     #[inline(always)]
     pub(crate) fn take_callee(&mut self, at: usize, arguments: u8) -> Option<Rc<Closure>> {
         let room = self.stack.len().min(MAX_STACK_LEN);
@@ -183,13 +184,13 @@ impl Thread {
         }
     }
 
-    /// Begins a call.
+    /// Pushes the frame of a call. The caller has made room for its registers.
     #[inline(always)]
-    pub(crate) fn push(
+    pub(crate) fn push_frame(
         &mut self,
         closure: Rc<Closure>,
         base: usize,
-        rest: usize,
+        vararg_count: usize,
         then: Continuation,
     ) {
         let (to, wanted) = if let Continuation::Store { to, count } = then {
@@ -201,14 +202,14 @@ impl Thread {
             (0, NOT_STORED)
         };
 
-        // With known room, the frame is written in its place. Otherwise it is copied there, which stalls the
-        // CPU.
+        // The branches are identical on purpose. With known capacity, the compiler writes the frame in place. Otherwise
+        // it builds the frame first and copies it, which stalls the CPU.
         if self.frames.len() < self.frames.capacity() {
             self.frames.push(Frame {
                 closure,
                 pc: 0,
                 base,
-                rest,
+                vararg_count,
                 to,
                 wanted,
             });
@@ -218,23 +219,23 @@ impl Thread {
                 closure,
                 pc: 0,
                 base,
-                rest,
+                vararg_count,
                 to,
                 wanted,
             });
         }
     }
 
-    /// Ends the innermost call, which stores its results.
+    /// Pops the innermost frame. Its continuation must be [`Continuation::Store`], or have been removed already.
     #[inline(always)]
-    pub(crate) fn pop(&mut self) {
+    pub(crate) fn pop_frame(&mut self) {
         if let Some(Frame { closure, .. }) = self.frames.pop() {
             drop(closure);
         }
     }
 
-    /// Ends the innermost call, and returns its continuation.
-    pub(crate) fn leave(&mut self) -> Option<Continuation> {
+    /// Pops the innermost frame, and returns its continuation. Returns `None` if only the sentinel frame is left.
+    pub(crate) fn pop_frame_with_continuation(&mut self) -> Option<Continuation> {
         let Frame { to, wanted, .. } = *self.frame();
         let then = if wanted == NOT_STORED {
             self.continuations.pop()?
@@ -244,26 +245,32 @@ impl Thread {
                 count: wanted as u8,
             }
         };
-        self.pop();
+        self.pop_frame();
         Some(then)
     }
 
-    /// Makes the stack longer.
+    /// Extends the stack with `nil` to `length` values.
     #[cold]
     pub(crate) fn grow(&mut self, length: usize) {
         self.stack.resize_with(length, Value::default);
-        self.measure();
+        self.report_size();
     }
 
-    /// Moves a value to another position.
+    /// Moves a value to another position, and leaves `nil` behind.
     #[inline(always)]
-    pub(crate) fn shift(&mut self, from: usize, to: usize) {
+    pub(crate) fn move_value(&mut self, from: usize, to: usize) {
         let value = self.stack[from].take();
         self.write(to, value);
     }
 
-    /// Moves values to a position of another thread.
-    pub(crate) fn send(&mut self, from: usize, count: usize, other: &mut Self, to: usize) {
+    /// Moves `count` values from the position `from` of this thread to the position `to` of `other`.
+    pub(crate) fn move_values_to(
+        &mut self,
+        from: usize,
+        count: usize,
+        other: &mut Self,
+        to: usize,
+    ) {
         (0..count).for_each(|index| other.write(to + index, self.stack[from + index].take()));
     }
 
@@ -282,7 +289,8 @@ impl Thread {
         self.stack.push(value);
     }
 
-    /// Returns the source and the line of the innermost function outside the prelude, or of its caller at `level`.
+    /// Returns the source name and current line of a call: the innermost one for `level` 0, its caller for 1, and so
+    /// on. Functions of the prelude are skipped.
     pub(crate) fn location(&self, level: usize) -> Option<(&Rc<str>, u32)> {
         let mut visible = self
             .frames
@@ -297,23 +305,25 @@ impl Thread {
 }
 
 impl Frame {
-    /// Returns the position of the function.
-    pub(crate) fn begin(&self) -> usize {
-        let moved = if self.rest > 0 {
+    /// Returns the stack position of the called function. In a call with extra arguments, all the original arguments
+    /// lie between it and `base`.
+    pub(crate) fn function_position(&self) -> usize {
+        let moved = if self.vararg_count > 0 {
             usize::from(self.closure.proto.parameters)
         } else {
             0
         };
-        self.base - self.rest - moved - 1
+        self.base - self.vararg_count - moved - 1
     }
 
     /// Returns the position after the last register.
-    pub(crate) fn end(&self) -> usize {
+    pub(crate) fn registers_end(&self) -> usize {
         self.base + usize::from(self.closure.proto.registers)
     }
 }
 
 impl Continuation {
+    /// Adds the message handlers of `xpcall` that the continuation holds.
     pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
         if let Self::Protected(protection) | Self::Handled(protection) = self {
             roots.push(protection.handler.clone());

@@ -1,4 +1,4 @@
-//! Lua values.
+//! Lua values, and the closures and coroutines that they can refer to. Strings and tables have their own modules.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::code::Proto;
 use crate::memory::{Charge, Variable};
 use crate::native::Native;
-use crate::number::{DIGITS, show, write_number};
+use crate::number::{DIGITS, format_number, write_number};
 use crate::table::Table;
 use crate::text::Text;
 use crate::thread::Thread;
@@ -15,7 +15,7 @@ use crate::thread::Thread;
 /// A Lua value.
 ///
 /// Each variant holds one integer or pointer at most. Rust then passes a value in two registers, and not
-/// through memory. The variants that count references come last, so that one comparison distinguishes them from the
+/// through memory. The reference-counted variants come last, so that one comparison distinguishes them from the
 /// others.
 #[derive(Default)]
 pub enum Value {
@@ -26,7 +26,7 @@ pub enum Value {
     False,
     /// `true`.
     True,
-    /// The null of JSON, a light userdata.
+    /// `cjson.null`, which programs see as a light userdata.
     Null,
     /// A number.
     Number(Float),
@@ -40,7 +40,7 @@ pub enum Value {
     Function(Rc<Closure>),
     /// A coroutine.
     Thread(Rc<Coroutine>),
-    /// A captured variable. Programs never see it as a value.
+    /// The cell through which closures share a captured variable. Programs never see it as a value.
     #[doc(hidden)]
     Variable(Rc<Variable>),
 }
@@ -52,18 +52,19 @@ pub struct Float(u64);
 /// A Lua function, with the variables that it has captured.
 pub struct Closure {
     pub(crate) proto: Rc<Proto>,
-    /// The cell of each variable, or its value if the variable is never assigned.
+    /// The upvalues: the cell of each variable, or a copy of its value if the variable is never assigned.
     pub(crate) captures: Box<[Value]>,
-    /// The latest collection that has reached the function.
-    pub(crate) round: Cell<u32>,
+    /// The number of the last collection that marked this function as reachable.
+    pub(crate) mark_epoch: Cell<u32>,
 }
 
 /// A coroutine.
 pub struct Coroutine {
-    /// `None` while it runs, and after its end.
+    /// The stack. It is `Some` only while the coroutine is suspended; the machine owns it while it runs.
     pub(crate) thread: RefCell<Option<Box<Thread>>>,
     pub(crate) status: Cell<Status>,
-    pub(crate) round: Cell<u32>,
+    /// The number of the last collection that marked this coroutine as reachable.
+    pub(crate) mark_epoch: Cell<u32>,
     pub(crate) size: Charge,
 }
 
@@ -97,7 +98,7 @@ impl Closure {
         let closure = Self {
             proto,
             captures,
-            round: Cell::new(0),
+            mark_epoch: Cell::new(0),
         };
         closure.proto.size.meter.grow(closure.size());
         Rc::new(closure)
@@ -125,7 +126,7 @@ impl Drop for Coroutine {
 }
 
 impl Coroutine {
-    /// Drops the stack, unless the coroutine runs.
+    /// Drops the stack of a suspended coroutine, without deep recursion. Does nothing in any other state.
     pub(crate) fn clear(&self) {
         if let Some(thread) = self.thread.take() {
             let mut values = Vec::new();
@@ -151,8 +152,8 @@ impl Value {
         (index as i64 as f64).into()
     }
 
-    /// Clones the value without a call, for the inner loop. It tests for the frequent variants first, because
-    /// one `match` would become an indirect jump.
+    /// Clones the value. It is always inlined, for the interpreter's inner loop. It tests for the frequent variants
+    /// first, because a single `match` would compile to an indirect jump.
     #[inline(always)]
     pub(crate) fn clone_inline(&self) -> Self {
         #[inline(never)]
@@ -166,7 +167,7 @@ impl Value {
         }
 
         match self {
-            _ if self.is_counted() => match self {
+            _ if self.is_ref_counted() => match self {
                 Self::Text(text) => Self::Text(text.clone()),
                 Self::Table(table) => Self::Table(table.clone()),
                 Self::Function(closure) => Self::Function(Rc::clone(closure)),
@@ -179,13 +180,13 @@ impl Value {
         }
     }
 
-    /// Replaces the value. An assignment would call the destructor even for a number.
+    /// Replaces the value. This is faster than an assignment, which calls the destructor even for a number.
     #[inline]
     pub(crate) fn set(&mut self, value: Self) {
         std::mem::replace(self, value).discard();
     }
 
-    /// Drops the value, without a call if it counts no references.
+    /// Drops the value, but skips the destructor call unless the value is reference-counted.
     #[inline]
     pub(crate) fn discard(self) {
         #[inline(never)]
@@ -197,7 +198,7 @@ impl Value {
             }
         }
 
-        if self.is_counted() {
+        if self.is_ref_counted() {
             drop_counted(self);
         } else {
             std::mem::forget(self);
@@ -209,7 +210,7 @@ impl Value {
         std::mem::take(self)
     }
 
-    /// Takes the value if it is a Lua function.
+    /// Takes the value and leaves `nil` if it is a Lua function. Any other value stays in place.
     #[inline(always)]
     pub(crate) fn take_function(&mut self) -> Option<Rc<Closure>> {
         if matches!(self, Self::Function(_))
@@ -222,31 +223,31 @@ impl Value {
     }
 
     #[inline]
-    const fn is_counted(&self) -> bool {
-        matches!(self, Self::Text(_)) || self.is_nested()
+    const fn is_ref_counted(&self) -> bool {
+        matches!(self, Self::Text(_)) || self.is_container()
     }
 
-    /// Returns true if the value can hold others.
+    /// Returns true if the value can hold other values, and so be part of a cycle.
     #[inline]
-    pub(crate) const fn is_nested(&self) -> bool {
+    pub(crate) const fn is_container(&self) -> bool {
         matches!(
             self,
             Self::Table(_) | Self::Function(_) | Self::Thread(_) | Self::Variable(_)
         )
     }
 
-    /// Returns the value of a captured variable.
+    /// Returns the value of a captured variable: the content of the cell, or `self` if it was captured by copy.
     #[inline(always)]
-    pub(crate) fn content(&self) -> Self {
+    pub(crate) fn read_captured(&self) -> Self {
         match self {
             Self::Variable(variable) => variable.value.borrow().clone_inline(),
             other => other.clone_inline(),
         }
     }
 
-    /// Changes the captured variable whose cell this is.
+    /// Stores `value` in this cell. Does nothing if `self` is not a [`Variable`](Self::Variable).
     #[inline]
-    pub(crate) fn assign(&self, value: &Self) {
+    pub(crate) fn write_captured(&self, value: &Self) {
         if let Self::Variable(variable) = self {
             variable.value.replace(value.clone()).discard();
         }
@@ -281,7 +282,7 @@ impl Value {
         }
     }
 
-    /// Returns the number. Strings are not converted.
+    /// Returns the number, or `None` for any other type, including a numeric string.
     #[inline]
     pub const fn number(&self) -> Option<f64> {
         match self {
@@ -290,7 +291,7 @@ impl Value {
         }
     }
 
-    /// Returns the value as a number. Strings are converted.
+    /// Returns the number, or parses a string as one. Returns `None` for any other value.
     #[inline]
     pub fn to_number(&self) -> Option<f64> {
         match self {
@@ -300,16 +301,16 @@ impl Value {
         }
     }
 
-    /// Returns the bytes of a string, or the digits of a number.
+    /// Returns the bytes of a string, or the digits of a number. Returns `None` for any other type.
     pub fn to_bytes(&self) -> Option<std::borrow::Cow<'_, [u8]>> {
         match self {
             Self::Text(text) => Some(text.bytes().into()),
-            Self::Number(number) => Some(show(number.get()).into_bytes().into()),
+            Self::Number(number) => Some(format_number(number.get()).into_bytes().into()),
             _ => None,
         }
     }
 
-    /// Appends the bytes of a string, or the digits of a number.
+    /// Appends the bytes of a string, or the digits of a number. Appends nothing for any other type.
     #[inline]
     pub(crate) fn write_to(&self, out: &mut Vec<u8>) {
         match self {
@@ -319,7 +320,7 @@ impl Value {
         }
     }
 
-    /// Returns the table.
+    /// Returns the table, or `None` for any other type.
     #[inline]
     pub const fn table(&self) -> Option<&Table> {
         match self {
@@ -328,15 +329,15 @@ impl Value {
         }
     }
 
-    /// Compares without metamethods.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
+    /// Compares as Lua's `rawequal` does: numbers and strings by value, other objects by identity.
+    pub(crate) fn raw_eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Nil, Self::Nil)
             | (Self::False, Self::False)
             | (Self::True, Self::True)
             | (Self::Null, Self::Null) => true,
             (Self::Number(one), Self::Number(other)) => one.get() == other.get(),
-            (Self::Text(one), Self::Text(other)) => one.is_same(other),
+            (Self::Text(one), Self::Text(other)) => one.raw_eq(other),
             (Self::Table(one), Self::Table(other)) => Rc::ptr_eq(&one.0, &other.0),
             (Self::Function(one), Self::Function(other)) => Rc::ptr_eq(one, other),
             (Self::Native(one), Self::Native(other)) => std::ptr::eq(*one, *other),
@@ -374,7 +375,7 @@ impl fmt::Display for Value {
             Self::Nil => f.write_str("nil"),
             Self::Null => f.write_str("userdata: (nil)"),
             Self::False | Self::True => write!(f, "{}", self.is_true()),
-            Self::Number(number) => f.write_str(&show(number.get())),
+            Self::Number(number) => f.write_str(&format_number(number.get())),
             Self::Text(text) => f.write_str(&String::from_utf8_lossy(text.bytes())),
             Self::Table(table) => write!(f, "table: {:p}", Rc::as_ptr(&table.0)),
             Self::Function(closure) => write!(f, "function: {:p}", Rc::as_ptr(closure)),

@@ -1,13 +1,14 @@
-//! Programs that run for ever, need too much memory, or are corrupt.
+//! Tests of the limits: programs that run forever, need too much memory, or are corrupt.
 
 use quipu_lua::{Call, Error, Host, Machine, Progress};
 
-/// Steps after which an endless program counts as one, and after which any other one must have ended.
-const SOME: u64 = 200_000;
-const MANY: u64 = 100_000_000;
+/// The number of steps after which a program counts as endless.
+const ENDLESS_STEPS: u64 = 200_000;
+/// The number of steps within which every finite program must end.
+const MAX_STEPS: u64 = 100_000_000;
 
 /// The memory limit of a program.
-const BYTES: usize = 8 << 20;
+const MEMORY_LIMIT: usize = 8 << 20;
 
 struct NoHost;
 
@@ -17,14 +18,15 @@ impl Host for NoHost {
     }
 }
 
-/// Runs a program in small parts, and returns how it ended.
+/// Runs a program in the smallest possible slices. Returns its results or its error as text, or "paused" once it
+/// exceeds `steps`.
 fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
     let program = match machine.compile(program.as_bytes(), "test") {
         Ok(program) => program,
         Err(error) => return error.to_string(),
     };
 
-    machine.begin(&program, BYTES, 7);
+    machine.begin(&program, MEMORY_LIMIT, 7);
     let end = loop {
         match machine.run(&mut NoHost, machine.steps() + 1) {
             Ok(Progress::Paused) if machine.steps() > steps => break "paused".to_owned(),
@@ -60,12 +62,16 @@ fn endless_programs_are_paused() {
         "return ('a'):rep(50):find('.-.-.-.-.-.-.-.-b')",
         "local s = ('x'):rep(1e6) while true do local same = s == s .. '' end",
     ] {
-        assert_eq!(run(&mut machine, program, SOME), "paused", "{program}");
+        assert_eq!(
+            run(&mut machine, program, ENDLESS_STEPS),
+            "paused",
+            "{program}"
+        );
     }
 }
 
 #[test]
-fn programs_that_need_too_much_are_stopped() {
+fn programs_that_exceed_a_limit_are_stopped() {
     let mut machine = Machine::new(7);
     let before = machine.memory();
     for (program, end) in [
@@ -182,7 +188,7 @@ fn programs_that_need_too_much_are_stopped() {
         ),
         ("return ", "[]"),
     ] {
-        assert_eq!(run(&mut machine, program, MANY), end, "{program}");
+        assert_eq!(run(&mut machine, program, MAX_STEPS), end, "{program}");
         assert!(
             machine.memory() < before + (1 << 16),
             "{program} leaves {} bytes",
@@ -203,7 +209,7 @@ fn nested_sequences_count_together() {
     ] {
         let level = step.repeat(400) + close;
         let program = format!("return {}x{}", open.repeat(40), level.repeat(40));
-        let error = run(&mut machine, &program, SOME);
+        let error = run(&mut machine, &program, ENDLESS_STEPS);
         assert!(error.contains("too many syntax levels"), "{step}: {error}");
     }
 
@@ -213,7 +219,7 @@ fn nested_sequences_count_together() {
         "local n, t = 1, {{}} {} return math.max({sum}, {sum}, {sum})",
         "t.x = n ".repeat(2000)
     );
-    assert_eq!(run(&mut machine, &program, SOME), "[400]");
+    assert_eq!(run(&mut machine, &program, ENDLESS_STEPS), "[400]");
 }
 
 /// Each program works for many steps in one call. The machine must pause between them, and give the right result.
@@ -266,7 +272,7 @@ fn long_library_calls_pause() {
     ] {
         machine.begin(
             &machine.compile(program.as_bytes(), "test").unwrap(),
-            8 * BYTES,
+            8 * MEMORY_LIMIT,
             7,
         );
 
@@ -341,7 +347,11 @@ fn a_pattern_that_begins_with_a_repetition_takes_linear_time() {
     }
 
     assert_eq!(
-        run(&mut machine, "return ('aaab aab'):find('(a*)b %1b')", SOME),
+        run(
+            &mut machine,
+            "return ('aaab aab'):find('(a*)b %1b')",
+            ENDLESS_STEPS
+        ),
         r#"[2, 8, "aa"]"#
     );
 }
@@ -372,9 +382,9 @@ fn programs_leave_no_cycles() {
                 let program = machine
                     .compile(format!("{cycle} {end}").as_bytes(), "test")
                     .unwrap();
-                machine.begin(&program, BYTES, 7);
-                let ended = machine.run(&mut NoHost, 5000).is_ok();
-                assert_eq!(ended, !end.contains("error"));
+                machine.begin(&program, MEMORY_LIMIT, 7);
+                let is_ok = machine.run(&mut NoHost, 5000).is_ok();
+                assert_eq!(is_ok, !end.contains("error"));
                 machine.stop();
                 machine.memory()
             });
@@ -384,7 +394,7 @@ fn programs_leave_no_cycles() {
 
     let program = "for i = 1, 1000 do local t = {} t.t = t end \
                    local before = collectgarbage('count') collectgarbage() return before - collectgarbage('count') > 50";
-    assert_eq!(run(&mut machine, program, MANY), "[true]");
+    assert_eq!(run(&mut machine, program, MAX_STEPS), "[true]");
 }
 
 #[test]
@@ -396,13 +406,16 @@ fn deep_values_are_dropped_without_a_deep_stack() {
         "local f for i = 1, 99 do local g, h = f, f f = function() return g, h end end collectgarbage() return 1",
         "local c for i = 1, 1000 do local d = c c = coroutine.create(function() return d end) end c = nil return 1",
     ] {
-        assert_eq!(run(&mut machine, program, MANY), "[1]", "{program}");
+        assert_eq!(run(&mut machine, program, MAX_STEPS), "[1]", "{program}");
     }
 
     let nested = |open: &str, close: &str, count| {
         format!("return {}1{}", open.repeat(count), close.repeat(count))
     };
-    assert_eq!(run(&mut machine, &nested("(", ")", 100), SOME), "[1]");
+    assert_eq!(
+        run(&mut machine, &nested("(", ")", 100), ENDLESS_STEPS),
+        "[1]"
+    );
     for program in [
         nested("(", ")", 9999),
         nested("{", "}", 9999),
@@ -410,15 +423,15 @@ fn deep_values_are_dropped_without_a_deep_stack() {
         nested("1 + ", "", 9999),
     ] {
         assert!(
-            run(&mut machine, &program, SOME).contains("too many syntax levels"),
+            run(&mut machine, &program, ENDLESS_STEPS).contains("too many syntax levels"),
             "{program:.20}"
         );
     }
 }
 
-/// Corrupts programs that use everything, at random.
+/// Replaces random tokens of the store's recorded test scripts. No result may cause a panic.
 #[test]
-fn corrupt_programs_end_with_an_error() {
+fn corrupt_programs_do_not_panic() {
     let recorded = include_str!("../../quipu-store/tests/scripts/recorded.txt");
     let programs: Vec<&str> = recorded
         .lines()
@@ -448,12 +461,12 @@ fn corrupt_programs_end_with_an_error() {
         let program = tokens.join(" ");
         let compiled = machine.compile(program.as_bytes(), "test");
         if let Ok(compiled) = compiled {
-            machine.begin(&compiled, BYTES, 7);
+            machine.begin(&compiled, MEMORY_LIMIT, 7);
             // The end does not matter, but nothing may panic.
             let _ = machine.run(&mut NoHost, 20_000);
             machine.stop();
         }
     }
 
-    assert_eq!(run(&mut machine, "return 1 + 1", SOME), "[2]");
+    assert_eq!(run(&mut machine, "return 1 + 1", ENDLESS_STEPS), "[2]");
 }

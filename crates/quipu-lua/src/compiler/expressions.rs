@@ -1,4 +1,4 @@
-//! Expressions, calls and assignments.
+//! Compiles expressions, calls and assignments.
 
 use std::rc::Rc;
 
@@ -17,19 +17,20 @@ const DEDUP_WINDOW: usize = 64;
 /// The target of an assignment.
 enum Target {
     Variable,
-    /// The operands of a table and its key. `None` is a variable that is read when the element is set.
+    /// The operands of a table and its key. `None` stands for a variable in a cell, which is read only at the
+    /// assignment.
     Element(Option<u16>, Option<u16>),
 }
 
 impl Compiler<'_> {
-    /// Returns the index of a constant, and adds the constant if it is new.
+    /// Returns the index of a constant. Adds the constant unless it is among the last [`DEDUP_WINDOW`].
     fn constant(&mut self, value: Value) -> usize {
-        let is_same = |known: &Value| match (known, &value) {
+        let is_same = |existing: &Value| match (existing, &value) {
             // Compares bits, to keep 0 and -0 apart.
             (Value::Number(one), Value::Number(other)) => {
                 one.get().to_bits() == other.get().to_bits()
             }
-            _ => known.is_same(&value),
+            _ => existing.raw_eq(&value),
         };
 
         let last = self.constants.len();
@@ -47,7 +48,7 @@ impl Compiler<'_> {
         last
     }
 
-    /// Returns an operand for a constant. If there are too many constants, it is a new register.
+    /// Returns an operand for a constant. If its index does not fit an operand, loads it into a new register.
     pub(super) fn constant_operand(&mut self, value: Value) -> Result<u16, SyntaxError> {
         let index = self.constant(value);
         if let Ok(operand) = u16::try_from(index + usize::from(FIRST_CONSTANT)) {
@@ -63,7 +64,7 @@ impl Compiler<'_> {
     }
 
     /// Returns the value of an expression if it is a constant.
-    fn constant_of(&self, expr: &Expr) -> Option<Value> {
+    fn as_constant(&self, expr: &Expr) -> Option<Value> {
         match expr {
             Expr::Nil => Some(Value::Nil),
             Expr::Bool(value) => Some(Value::from(*value)),
@@ -83,7 +84,7 @@ impl Compiler<'_> {
             Expr::Single(inner) if !matches!(**inner, Expr::Varargs | Expr::Call(_)) => {
                 self.operand(inner)
             }
-            _ => match self.constant_of(expr) {
+            _ => match self.as_constant(expr) {
                 Some(value) => self.constant_operand(value),
                 None => self.push(expr).map(u16::from),
             },
@@ -106,7 +107,7 @@ impl Compiler<'_> {
         Ok(operands)
     }
 
-    /// Computes an expression in the next free register.
+    /// Compiles an expression into a newly allocated register, and returns that register.
     pub(super) fn push(&mut self, expr: &Expr) -> Result<u8, SyntaxError> {
         match expr {
             Expr::Call(call) => return self.call(call, 1),
@@ -117,7 +118,7 @@ impl Compiler<'_> {
                 let to = self.push(&pair.0)?;
                 let jump = self.emit(Op::If {
                     at: to,
-                    is: matches!(expr, Expr::Or(_)),
+                    expected: matches!(expr, Expr::Or(_)),
                     to: 0,
                 });
                 self.free = to;
@@ -137,7 +138,10 @@ impl Compiler<'_> {
         self.allocate(1)
     }
 
-    /// Computes an expression in a register. It reads the register's old value before it writes.
+    /// Compiles an expression into the register `to`. All operands are read before `to` is written, so `to` may be one
+    /// of them.
+    ///
+    /// Calls, parentheses, functions, tables, `and` and `or` are not supported: [`push`](Self::push) compiles those.
     fn compute(&mut self, expr: &Expr, to: u8) -> Result<(), SyntaxError> {
         match expr {
             Expr::Local(local) => {
@@ -148,7 +152,7 @@ impl Compiler<'_> {
                     Op::Move { to, from }
                 });
             }
-            Expr::Outer(index, _) => _ = self.emit(Op::GetOuter { to, index: *index }),
+            Expr::Upvalue(index, _) => _ = self.emit(Op::GetUpvalue { to, index: *index }),
             Expr::Global(name) => {
                 let index = self.constant(self.unit.text(name.as_bytes())) as u32;
                 self.emit(Op::GetGlobal { to, index });
@@ -156,13 +160,13 @@ impl Compiler<'_> {
             Expr::Index(pair, line) => {
                 let [x, y] = self.operands([&pair.0, &pair.1])?;
                 self.line = *line;
-                self.describe(0, &pair.0);
+                self.record_operand_name(0, &pair.0);
                 self.emit(Op::Get { to, x, y });
             }
-            Expr::Unary(operator, operand, line) if self.constant_of(expr).is_none() => {
+            Expr::Unary(operator, operand, line) if self.as_constant(expr).is_none() => {
                 let x = self.operand(operand)?;
                 self.line = *line;
-                self.describe(0, operand);
+                self.record_operand_name(0, operand);
                 self.emit(match operator {
                     Unary::Negate => Op::Negate { to, x },
                     Unary::Not => Op::Not { to, x },
@@ -175,7 +179,7 @@ impl Compiler<'_> {
             Expr::Nil => _ = self.emit(Op::Nil { to, count: 1 }),
             Expr::Bool(value) => _ = self.emit(Op::Bool { to, value: *value }),
             _ => {
-                let value = self.constant_of(expr);
+                let value = self.as_constant(expr);
                 let index = value.map_or(0, |value| self.constant(value)) as u32;
                 self.emit(Op::Constant { to, index });
             }
@@ -183,6 +187,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
+    /// Compiles arithmetic or a comparison into the register `to`.
     fn binary(
         &mut self,
         operator: Binary,
@@ -203,8 +208,8 @@ impl Compiler<'_> {
 
         let [x, y] = self.operands([&pair.0, &pair.1])?;
         self.line = line;
-        self.describe(0, &pair.0);
-        self.describe(1, &pair.1);
+        self.record_operand_name(0, &pair.0);
+        self.record_operand_name(1, &pair.1);
         self.emit(match operator {
             Binary::Add => Op::Add { to, x, y },
             Binary::Subtract => Op::Subtract { to, x, y },
@@ -233,7 +238,7 @@ impl Compiler<'_> {
 
         self.line = last_line;
         for (operand, part) in (0..).zip(&parts) {
-            self.describe(operand, part);
+            self.record_operand_name(operand, part);
         }
         self.emit(Op::Concat {
             to,
@@ -243,13 +248,13 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    /// Emits a comparison. The instruction after it runs if the result is `is`.
+    /// Emits a comparison. The instruction after it runs only if the result equals `expected`.
     fn compare(
         &mut self,
         operator: Binary,
         pair: &(Expr, Expr),
         line: u32,
-        is: bool,
+        expected: bool,
     ) -> Result<(), SyntaxError> {
         let free = self.free;
         let [x, y] = self.operands([&pair.0, &pair.1])?;
@@ -257,38 +262,52 @@ impl Compiler<'_> {
 
         self.line = line;
         self.emit(match operator {
-            Binary::Equal => Op::Equal { x, y, is },
-            Binary::NotEqual => Op::Equal { x, y, is: !is },
-            Binary::Less => Op::Less { x, y, is },
-            Binary::Greater => Op::Less { x: y, y: x, is },
-            Binary::GreaterEqual => Op::LessEqual { x: y, y: x, is },
-            _ => Op::LessEqual { x, y, is },
+            Binary::Equal => Op::Equal { x, y, expected },
+            Binary::NotEqual => Op::Equal {
+                x,
+                y,
+                expected: !expected,
+            },
+            Binary::Less => Op::Less { x, y, expected },
+            Binary::Greater => Op::Less {
+                x: y,
+                y: x,
+                expected,
+            },
+            Binary::GreaterEqual => Op::LessEqual {
+                x: y,
+                y: x,
+                expected,
+            },
+            _ => Op::LessEqual { x, y, expected },
         });
         Ok(())
     }
 
-    /// Emits jumps that are taken if the truth of a condition is `is`, and adds them to `jumps` for patching.
-    pub(super) fn jump(
+    /// Emits jumps that are taken if the truthiness of a condition equals `expected`, and adds them to `jumps` for
+    /// patching.
+    pub(super) fn jump_if(
         &mut self,
         condition: &Expr,
-        is: bool,
+        expected: bool,
         jumps: &mut Vec<usize>,
     ) -> Result<(), SyntaxError> {
         match condition {
-            Expr::Unary(Unary::Not, inner, _) => self.jump(inner, !is, jumps)?,
-            Expr::Single(inner) => self.jump(inner, is, jumps)?,
-            Expr::And(pair) | Expr::Or(pair) if matches!(condition, Expr::Or(_)) == is => {
-                self.jump(&pair.0, is, jumps)?;
-                self.jump(&pair.1, is, jumps)?;
+            Expr::Unary(Unary::Not, inner, _) => self.jump_if(inner, !expected, jumps)?,
+            Expr::Single(inner) => self.jump_if(inner, expected, jumps)?,
+            // Either operand alone decides that an `or` is true, or that an `and` is false.
+            Expr::And(pair) | Expr::Or(pair) if matches!(condition, Expr::Or(_)) == expected => {
+                self.jump_if(&pair.0, expected, jumps)?;
+                self.jump_if(&pair.1, expected, jumps)?;
             }
             Expr::And(pair) | Expr::Or(pair) => {
                 let mut skips = Vec::new();
-                self.jump(&pair.0, !is, &mut skips)?;
-                self.jump(&pair.1, is, jumps)?;
+                self.jump_if(&pair.0, !expected, &mut skips)?;
+                self.jump_if(&pair.1, expected, jumps)?;
                 self.patch_to_here(&skips);
             }
             Expr::Binary(operator, pair, line) if is_comparison(*operator) => {
-                self.compare(*operator, pair, *line, is)?;
+                self.compare(*operator, pair, *line, expected)?;
                 jumps.push(self.emit(Op::Jump { to: 0 }));
             }
             _ => {
@@ -298,17 +317,21 @@ impl Compiler<'_> {
                     _ => self.push(condition)?,
                 };
                 self.free = free;
-                jumps.push(self.emit(Op::If { at, is, to: 0 }));
+                jumps.push(self.emit(Op::If {
+                    at,
+                    expected,
+                    to: 0,
+                }));
             }
         }
         Ok(())
     }
 
     /// Records the name of an operand of the next instruction, for error messages.
-    fn describe(&mut self, operand: u8, expr: &Expr) {
+    fn record_operand_name(&mut self, operand: u8, expr: &Expr) {
         let description = match expr {
             Expr::Local(local) => format!("local '{}'", local.name),
-            Expr::Outer(_, name) => format!("upvalue '{name}'"),
+            Expr::Upvalue(_, name) => format!("upvalue '{name}'"),
             Expr::Global(name) => format!("global '{name}'"),
             Expr::Index(pair, _) => match &pair.1 {
                 Expr::Text(key) => format!("field '{}'", String::from_utf8_lossy(key)),
@@ -325,6 +348,7 @@ impl Compiler<'_> {
         });
     }
 
+    /// Compiles a nested function, and creates its closure in a new register. Returns that register.
     pub(super) fn function(&mut self, function: &Function) -> Result<u8, SyntaxError> {
         let proto = compile_function(function, self.unit)?;
         self.protos.push(proto);
@@ -336,6 +360,7 @@ impl Compiler<'_> {
         Ok(to)
     }
 
+    /// Compiles a table constructor into a new register, and returns that register.
     fn table(&mut self, fields: &[Field], line: u32) -> Result<u8, SyntaxError> {
         self.line = line;
         let at = self.allocate(1)?;
@@ -437,6 +462,7 @@ impl Compiler<'_> {
         count: usize,
     ) -> Result<(), SyntaxError> {
         let first = self.free;
+        // The number of results that the last value must supply. `None` if the others are too many already.
         let missing = (count + 1).checked_sub(values.len());
         for (number, value) in values.iter().enumerate() {
             let is_last = number + 1 == values.len();
@@ -455,19 +481,19 @@ impl Compiler<'_> {
             }
         }
 
-        let have = usize::from(self.free - first);
-        if have < count {
-            let to = self.allocate(count - have)?;
+        let filled = usize::from(self.free - first);
+        if filled < count {
+            let to = self.allocate(count - filled)?;
             self.emit(Op::Nil {
                 to,
-                count: (count - have) as u8,
+                count: (count - filled) as u8,
             });
         }
         self.free = first + count as u8;
         Ok(())
     }
 
-    /// Compiles a call, and allocates registers for its results. Returns the first.
+    /// Compiles a call, and allocates registers for `results` results, or one for [`ALL`]. Returns the first.
     pub(super) fn call(&mut self, call: &Call, results: u8) -> Result<u8, SyntaxError> {
         let at = self.free;
         match &call.method {
@@ -479,7 +505,7 @@ impl Compiler<'_> {
                 let y = self.text(name.as_bytes())?;
                 self.free = at + 2;
                 self.line = call.line;
-                self.describe(0, &call.function);
+                self.record_operand_name(0, &call.function);
                 self.emit(Op::Method { to: at, x, y });
             }
         }
@@ -498,7 +524,7 @@ impl Compiler<'_> {
                 is_method: true,
                 description: format!("method '{name}'"),
             }),
-            None => self.describe(0, &call.function),
+            None => self.record_operand_name(0, &call.function),
         }
         self.emit(Op::Call {
             at,
@@ -537,13 +563,15 @@ impl Compiler<'_> {
 
         // Lua assigns from right to left.
         for (number, (target, resolved)) in targets.iter().zip(&resolved).enumerate().rev() {
-            self.put(target, resolved, u16::from(first) + number as u16)?;
+            self.emit_assignment(target, resolved, u16::from(first) + number as u16)?;
         }
         Ok(())
     }
 
-    /// Computes the table or the key of an element in a multiple assignment, unless it is a variable that is read
-    /// late. The `later` targets are assigned before the element, so a variable among them is copied now.
+    /// Compiles the table or the key of an element in a multiple assignment, and returns its register.
+    ///
+    /// Returns `None` for a variable in a cell, which is read at the assignment, as in Lua. The `later` targets are
+    /// assigned before this element, so a variable among them is copied now instead.
     fn part_of_target(&mut self, part: &Expr, later: &[Expr]) -> Result<Option<u16>, SyntaxError> {
         let is_target = |local| {
             later
@@ -574,21 +602,26 @@ impl Compiler<'_> {
             }
             Expr::Local(_) => {
                 let x = self.push(value)?.into();
-                self.put(target, &Target::Variable, x)
+                self.emit_assignment(target, &Target::Variable, x)
             }
             Expr::Index(pair, _) => {
                 let [x, y, z] = self.operands([&pair.0, &pair.1, value])?;
-                self.put(target, &Target::Element(Some(x), Some(y)), z)
+                self.emit_assignment(target, &Target::Element(Some(x), Some(y)), z)
             }
             _ => {
                 let x = self.operand(value)?;
-                self.put(target, &Target::Variable, x)
+                self.emit_assignment(target, &Target::Variable, x)
             }
         }
     }
 
     /// Emits the instruction that assigns a value to a target.
-    fn put(&mut self, target: &Expr, resolved: &Target, value: u16) -> Result<(), SyntaxError> {
+    fn emit_assignment(
+        &mut self,
+        target: &Expr,
+        resolved: &Target,
+        value: u16,
+    ) -> Result<(), SyntaxError> {
         match (target, resolved) {
             (Expr::Index(pair, line), Target::Element(x, y)) => {
                 let free = self.free;
@@ -596,12 +629,12 @@ impl Compiler<'_> {
                 let y = y.map_or_else(|| self.operand(&pair.1), Ok)?;
                 self.free = free;
                 self.line = *line;
-                self.describe(0, &pair.0);
+                self.record_operand_name(0, &pair.0);
                 self.emit(Op::Set { x, y, z: value });
             }
             (Expr::Local(local), _) => self.store(&Rc::clone(local), value),
-            (Expr::Outer(index, _), _) => {
-                _ = self.emit(Op::SetOuter {
+            (Expr::Upvalue(index, _), _) => {
+                _ = self.emit(Op::SetUpvalue {
                     index: *index,
                     x: value,
                 });

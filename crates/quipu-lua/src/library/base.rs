@@ -88,7 +88,7 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
             call.machine.shared.meter.request_collection();
             call.push_result(result);
         }
-        // These only tune the collector, which the memory limit depends on.
+        // These options would tune the collector. They are ignored, because the memory limit depends on it.
         b"stop" | b"restart" => call.push_result(0.0),
         b"setpause" | b"setstepmul" => call.push_result(200.0),
         other => {
@@ -114,7 +114,7 @@ fn error(call: &mut Call<'_>) -> Result<(), Error> {
     })
 }
 
-/// Raises an error of a function of the prelude.
+/// Raises an error for a function of the prelude, with the source location of the program's call.
 pub(super) fn error_for_caller(call: &mut Call<'_>) -> Result<(), Error> {
     Err(call.machine.runtime_error_at(&call.bytes(0)?, 0))
 }
@@ -122,14 +122,14 @@ pub(super) fn error_for_caller(call: &mut Call<'_>) -> Result<(), Error> {
 fn getmetatable(call: &mut Call<'_>) -> Result<(), Error> {
     let meta = match required_arg(call, 0)? {
         Value::Table(table) => table.meta(),
-        Value::Text(_) => Some(call.machine.shared.strings.clone()),
+        Value::Text(_) => Some(call.machine.shared.string_metatable.clone()),
         _ => None,
     };
-    let shown = meta.map_or(Value::Nil, |meta| match meta.get_text(b"__metatable") {
+    let result = meta.map_or(Value::Nil, |meta| match meta.get_text(b"__metatable") {
         Value::Nil => Value::Table(meta),
         other => other,
     });
-    call.push_result(shown);
+    call.push_result(result);
     Ok(())
 }
 
@@ -140,7 +140,11 @@ fn setmetatable(call: &mut Call<'_>) -> Result<(), Error> {
         Value::Nil if call.len() > 1 => None,
         _ => return Err(call.bad_argument(1, "nil or table expected")),
     };
-    if !call.machine.event(call.get(0), Event::Metatable).is_nil() {
+    if !call
+        .machine
+        .metamethod(call.get(0), Event::Metatable)
+        .is_nil()
+    {
         return Err(call.error("cannot change a protected metatable"));
     }
     if table.is_readonly() {
@@ -163,11 +167,11 @@ fn ipairs(call: &mut Call<'_>) -> Result<(), Error> {
 fn next_index(call: &mut Call<'_>) -> Result<(), Error> {
     let index = call.number(1)?;
     let entry = call.table(0)?.next_index(index);
-    give_entry(call, entry)
+    push_entry(call, entry)
 }
 
-/// Returns a key and its value, or only `nil` after the last entry.
-fn give_entry(call: &mut Call<'_>, (key, value): (Value, Value)) -> Result<(), Error> {
+/// Pushes a key and its value as results, or only `nil` after the last entry.
+fn push_entry(call: &mut Call<'_>, (key, value): (Value, Value)) -> Result<(), Error> {
     call.push_result(key);
     if !value.is_nil() {
         call.push_result(value);
@@ -188,7 +192,7 @@ fn next(call: &mut Call<'_>) -> Result<(), Error> {
         .table(0)?
         .next(call.get(1))
         .map_err(|_| call.bare_error("invalid key to 'next'"))?;
-    give_entry(call, entry)
+    push_entry(call, entry)
 }
 
 fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
@@ -216,7 +220,7 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
 
     // Compiling cannot pause, so its estimated time and memory are charged in advance.
     call.spend(128 * program.bytes().len());
-    call.reserve(32 * program.bytes().len())?;
+    call.check_memory(32 * program.bytes().len())?;
     match crate::compiler::compile(
         program.bytes(),
         &name.into(),
@@ -233,7 +237,7 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn rawequal(call: &mut Call<'_>) -> Result<(), Error> {
-    let is_same = required_arg(call, 0)?.is_same(required_arg(call, 1)?);
+    let is_same = required_arg(call, 0)?.raw_eq(required_arg(call, 1)?);
     call.push_result(is_same);
     Ok(())
 }

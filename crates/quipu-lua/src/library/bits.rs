@@ -27,6 +27,7 @@ fn bits(call: &Call<'_>, index: usize) -> Result<u32, Error> {
     Ok((call.number(index)? + ROUNDER).to_bits() as u32)
 }
 
+/// Pushes 32 bits as a signed number.
 fn push_bits(call: &mut Call<'_>, bits: u32) {
     call.push_result(f64::from(bits as i32));
 }
@@ -37,6 +38,7 @@ fn apply(call: &mut Call<'_>, compute: fn(u32) -> u32) -> Result<(), Error> {
     Ok(())
 }
 
+/// Combines all arguments with a binary operation.
 fn fold(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error> {
     let first = bits(call, 0)?;
     let result =
@@ -45,6 +47,7 @@ fn fold(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error> 
     Ok(())
 }
 
+/// Applies a shift or rotation. Only the lowest five bits of the distance count.
 fn shift(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error> {
     let result = compute(bits(call, 0)?, bits(call, 1)? & 31);
     push_bits(call, result);

@@ -64,7 +64,7 @@ impl<'a> Class<'a> {
     }
 
     /// Returns the cost of testing a byte, in comparisons.
-    pub(super) const fn size(self) -> usize {
+    pub(super) const fn cost(self) -> usize {
         if let Self::Set(set, _) = self {
             1 + set.len()
         } else {
@@ -86,7 +86,7 @@ impl<'a> Class<'a> {
 
     /// Returns the length of the longest prefix whose bytes are all `inside` the class, or all outside it.
     #[inline]
-    pub(super) fn count(self, text: &[u8], inside: bool) -> usize {
+    pub(super) fn prefix_len(self, text: &[u8], inside: bool) -> usize {
         // The frequent variants have loops of their own, which do not test the variant for each byte.
         let found = match self {
             Self::Any => (!inside).then_some(0),
@@ -102,6 +102,7 @@ impl<'a> Class<'a> {
     }
 }
 
+/// Returns true if a byte matches `set`, the text between the brackets of a class.
 fn is_in_set(byte: u8, mut set: &[u8]) -> bool {
     let mut is_in = false;
     while !is_in {
@@ -115,6 +116,7 @@ fn is_in_set(byte: u8, mut set: &[u8]) -> bool {
     is_in
 }
 
+/// Returns true if a byte is in the class that a lowercase letter names.
 const fn is_member(byte: u8, letter: u8) -> bool {
     match letter {
         b'a' => byte.is_ascii_alphabetic(),

@@ -1,4 +1,4 @@
-//! `string.format`.
+//! `string.format`, which follows C's `printf`.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,7 @@ use crate::native::Call;
 use crate::number::{FRACTION_STEPS, fixed, format_general, scientific, to_unsigned, write_digits};
 use crate::text::PARSE_COST;
 
-/// Strings from this length on are not padded, as in Lua.
+/// The length from which `%s` without a precision copies a string whole, including zero bytes, as in Lua.
 const LONG_STRING_LEN: usize = 100;
 
 /// The flags, width and precision between `%` and the conversion specifier.
@@ -17,11 +17,11 @@ const LONG_STRING_LEN: usize = 100;
     reason = "each is a flag of the format"
 )]
 struct Options {
-    is_left: bool,
+    is_left_aligned: bool,
     has_plus: bool,
     has_space: bool,
     is_alternate: bool,
-    has_zeros: bool,
+    pads_with_zeros: bool,
     width: usize,
     precision: Option<usize>,
 }
@@ -42,13 +42,13 @@ pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
             rest = after;
         } else {
             argument += 1;
-            let options = options(call, &mut rest)?;
+            let options = parse_options(call, &mut rest)?;
             let Some((specifier, after)) = rest.split_first() else {
                 return Err(call.error("invalid option '%' to 'format'"));
             };
             rest = after;
             convert(call, &options, *specifier, argument, &mut result)?;
-            call.reserve(result.len())?;
+            call.check_memory(result.len())?;
             call.check_time()?;
         }
     }
@@ -56,15 +56,16 @@ pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
     call.push_text(result)
 }
 
-fn options(call: &Call<'_>, rest: &mut &[u8]) -> Result<Options, Error> {
+/// Parses the flags, width and precision at the start of `rest`, and advances past them.
+fn parse_options(call: &Call<'_>, rest: &mut &[u8]) -> Result<Options, Error> {
     let mut options = Options::default();
     while let [flag @ (b'-' | b'+' | b' ' | b'#' | b'0'), after @ ..] = *rest {
         match flag {
-            b'-' => options.is_left = true,
+            b'-' => options.is_left_aligned = true,
             b'+' => options.has_plus = true,
             b' ' => options.has_space = true,
             b'#' => options.is_alternate = true,
-            _ => options.has_zeros = true,
+            _ => options.pads_with_zeros = true,
         }
         *rest = after;
     }
@@ -81,7 +82,7 @@ fn options(call: &Call<'_>, rest: &mut &[u8]) -> Result<Options, Error> {
     Ok(options)
 }
 
-/// Reads up to two digits.
+/// Parses a number of up to two digits, and advances past it. Returns 0 if there is none.
 fn digits(rest: &mut &[u8]) -> usize {
     let mut number = 0;
     for _ in 0..2 {
@@ -107,14 +108,14 @@ fn convert(
         b'c' => {
             out.push(call.integer(argument)? as u8);
             options.pad(out, begin, false);
-            // C ends the text at a zero.
+            // A C string ends at the first zero byte.
             out.truncate(begin + out[begin..].iter().take_while(|byte| **byte != 0).count());
             return Ok(());
         }
         b'q' => return quoted(call, &text(call, argument)?, out),
         b's' => {
             let text = text(call, argument)?;
-            // C ends the text at a zero.
+            // A C string ends at the first zero byte.
             let end = match options.precision {
                 None if text.len() >= LONG_STRING_LEN => text.len(),
                 limit => text
@@ -147,7 +148,10 @@ fn convert(
             let precision = options.precision.unwrap_or(6);
             // The time grows with the digits before and after the point.
             let digits = precision + libm::ilogb(number).clamp(0, 1024) as usize;
-            call.machine.shared.meter.count(FRACTION_STEPS + 8 * digits);
+            call.machine
+                .shared
+                .meter
+                .add_steps(FRACTION_STEPS + 8 * digits);
 
             out.extend(options.sign(number.is_sign_negative()));
             options.float(number.abs(), specifier, precision, out);
@@ -163,6 +167,7 @@ fn convert(
     Ok(())
 }
 
+/// Returns a string argument. A missing one has its own error message.
 fn text<'a>(call: &'a Call<'_>, argument: usize) -> Result<Cow<'a, [u8]>, Error> {
     if argument >= call.len() {
         return Err(call.bad_argument(argument, "no value"));
@@ -171,6 +176,7 @@ fn text<'a>(call: &'a Call<'_>, argument: usize) -> Result<Cow<'a, [u8]>, Error>
 }
 
 impl Options {
+    /// Returns the sign character to write before a number, if any.
     const fn sign(&self, is_negative: bool) -> Option<u8> {
         match (is_negative, self.has_plus, self.has_space) {
             (true, ..) => Some(b'-'),
@@ -217,13 +223,13 @@ impl Options {
         out.extend_from_slice(digits.as_bytes());
     }
 
-    /// Pads the output from `begin` on to the field width.
+    /// Pads the output from `begin` on to the field width. The flag `0` applies only if `can_have_zeros`.
     #[inline(always)]
     fn pad(&self, out: &mut Vec<u8>, begin: usize, can_have_zeros: bool) {
         let missing = self.width.saturating_sub(out.len() - begin);
-        if self.is_left {
+        if self.is_left_aligned {
             insert(out, out.len(), b' ', missing);
-        } else if self.has_zeros && can_have_zeros {
+        } else if self.pads_with_zeros && can_have_zeros {
             let prefix = match out[begin..] {
                 [b'-' | b'+' | b' ', ..] => 1,
                 [b'0', b'x' | b'X', ..] => 2,
@@ -252,7 +258,7 @@ fn quoted(call: &Call<'_>, text: &[u8], result: &mut Vec<u8>) -> Result<(), Erro
             0 => result.extend(b"\\000"),
             _ => result.push(*byte),
         }
-        call.reserve(result.len())?;
+        call.check_memory(result.len())?;
     }
     result.push(b'"');
     Ok(())

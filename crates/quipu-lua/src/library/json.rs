@@ -1,4 +1,4 @@
-//! `cjson`.
+//! `cjson`: its settings and its encoder. The decoder is in `json_reader.rs`.
 
 use smallvec::smallvec;
 
@@ -27,18 +27,22 @@ pub(super) const MAX_DEPTH: i64 = 1000;
     reason = "each is a function of the library"
 )]
 pub(crate) struct Settings {
-    /// Tables with too many holes become objects.
+    /// True if a sparse array is encoded as an object. Otherwise it is an error.
     converts_sparse: bool,
-    /// A table is sparse if its largest index is this many times the number of elements, and larger than `safe`.
+    /// An array is sparse if its largest index exceeds both `ratio` times its number of elements and `safe`. A ratio of
+    /// 0 disables the check.
     ratio: i64,
     safe: i64,
     pub(super) encode_depth: i64,
     pub(super) decode_depth: i64,
+    /// The significant digits of encoded numbers.
     digits: i64,
-    /// Writes infinite numbers. With `writes_null`, they become `null`.
-    writes_infinite: bool,
-    writes_null: bool,
-    pub(super) reads_infinite: bool,
+    /// True if NaN and infinities are encoded. Otherwise they are an error.
+    encodes_invalid_numbers: bool,
+    /// True if NaN and infinities are encoded as `null`. This takes precedence.
+    encodes_invalid_as_null: bool,
+    /// True if the decoder accepts NaN, infinities and hexadecimal numbers.
+    pub(super) decodes_invalid_numbers: bool,
     /// Has no effect here. In Redis it only affects performance.
     keeps_buffer: bool,
 }
@@ -52,16 +56,16 @@ impl Default for Settings {
             encode_depth: MAX_DEPTH,
             decode_depth: MAX_DEPTH,
             digits: 14,
-            writes_infinite: false,
-            writes_null: false,
-            reads_infinite: true,
+            encodes_invalid_numbers: false,
+            encodes_invalid_as_null: false,
+            decodes_invalid_numbers: true,
             keeps_buffer: true,
         }
     }
 }
 
 impl Settings {
-    /// Reads the settings of a copy of the library. An empty table has the defaults.
+    /// Reads the settings of an instance from its table. An empty table means the defaults.
     fn read(table: &Table) -> Self {
         if table.is_empty() {
             return Self::default();
@@ -75,13 +79,14 @@ impl Settings {
             decode_depth: number(4),
             digits: number(5),
             converts_sparse: flag(6),
-            writes_infinite: flag(7),
-            writes_null: flag(8),
-            reads_infinite: flag(9),
+            encodes_invalid_numbers: flag(7),
+            encodes_invalid_as_null: flag(8),
+            decodes_invalid_numbers: flag(9),
             keeps_buffer: flag(10),
         }
     }
 
+    /// Stores the settings in the table of an instance, in the order that [`read`](Self::read) expects.
     fn write(self, table: &Table) {
         let numbers = [
             self.ratio,
@@ -92,9 +97,9 @@ impl Settings {
         ];
         let flags = [
             self.converts_sparse,
-            self.writes_infinite,
-            self.writes_null,
-            self.reads_infinite,
+            self.encodes_invalid_numbers,
+            self.encodes_invalid_as_null,
+            self.decodes_invalid_numbers,
             self.keeps_buffer,
         ];
 
@@ -108,21 +113,23 @@ impl Settings {
     }
 }
 
-/// The settings of `cjson`. Each copy that `cjson.new` has made has its own in a table, which is freed with it.
+/// The settings of all instances of `cjson`. An instance from `cjson.new` keeps its settings in a Lua table, so that
+/// they are freed with it.
 #[derive(Default)]
 pub(crate) struct Instances {
-    first: Settings,
-    /// The settings of the copy whose function is called next.
+    /// The settings of the global `cjson`.
+    global: Settings,
+    /// The settings of the instance whose function is called next, or `None` for the global one.
     pub(crate) chosen: Option<Table>,
 }
 
 impl Instances {
-    /// Returns the settings for a call.
+    /// Returns the settings for the current call, and clears `chosen`.
     #[inline]
     fn take(&mut self) -> Settings {
         self.chosen
             .take()
-            .map_or(self.first, |table| Settings::read(&table))
+            .map_or(self.global, |table| Settings::read(&table))
     }
 }
 
@@ -130,12 +137,12 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("decode", decode),
     Native::new("decode_invalid_numbers", |call| {
         configure(call, |call, settings| {
-            set_flag(call, &mut settings.reads_infinite)
+            set_flag(call, &mut settings.decodes_invalid_numbers)
         })
     }),
     Native::new("decode_max_depth", |call| {
         configure(call, |call, settings| {
-            number(call, 0, &mut settings.decode_depth, 1..=MAX_SETTING)
+            set_integer(call, 0, &mut settings.decode_depth, 1..=MAX_SETTING)
         })
     }),
     Native::new("encode", encode),
@@ -149,19 +156,19 @@ pub(super) const FUNCTIONS: &[Native] = &[
     }),
     Native::new("encode_max_depth", |call| {
         configure(call, |call, settings| {
-            number(call, 0, &mut settings.encode_depth, 1..=MAX_SETTING)
+            set_integer(call, 0, &mut settings.encode_depth, 1..=MAX_SETTING)
         })
     }),
     Native::new("encode_number_precision", |call| {
         configure(call, |call, settings| {
-            number(call, 0, &mut settings.digits, 1..=14)
+            set_integer(call, 0, &mut settings.digits, 1..=14)
         })
     }),
     Native::new("encode_sparse_array", |call| {
         configure(call, |call, settings| {
             set_flag(call, &mut settings.converts_sparse)?;
-            number(call, 1, &mut settings.ratio, 0..=MAX_SETTING)?;
-            number(call, 2, &mut settings.safe, 0..=MAX_SETTING)
+            set_integer(call, 1, &mut settings.ratio, 0..=MAX_SETTING)?;
+            set_integer(call, 2, &mut settings.safe, 0..=MAX_SETTING)
         })
     }),
 ];
@@ -169,12 +176,13 @@ pub(super) const FUNCTIONS: &[Native] = &[
 /// The largest integer of a setting.
 const MAX_SETTING: i64 = i32::MAX as i64;
 
-/// Makes the next call use the settings of a copy.
+/// Makes the next `cjson` call use the settings in the table argument. Only the prelude calls this.
 pub(super) fn choose_instance(call: &mut Call<'_>) -> Result<(), Error> {
     call.machine.settings.json.chosen = Some(call.table(0)?);
     Ok(())
 }
 
+/// Applies `change` to the settings of the called instance. They stay unchanged if it fails.
 fn configure(
     call: &mut Call<'_>,
     change: fn(&mut Call<'_>, &mut Settings) -> Result<(), Error>,
@@ -184,13 +192,13 @@ fn configure(
     change(call, &mut settings)?;
     match chosen {
         Some(table) => settings.write(&table),
-        None => call.machine.settings.json.first = settings,
+        None => call.machine.settings.json.global = settings,
     }
     Ok(())
 }
 
-/// Sets an integer unless the argument is `nil`, and returns it.
-fn number(
+/// Sets an integer setting from the argument at `index` unless that is `nil`, and pushes the setting as a result.
+fn set_integer(
     call: &mut Call<'_>,
     index: usize,
     value: &mut i64,
@@ -205,7 +213,7 @@ fn number(
     Ok(())
 }
 
-/// Sets a boolean unless the argument is `nil`, and returns it.
+/// Sets a boolean setting from the first argument unless that is `nil`, and pushes the setting as a result.
 fn set_flag(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
     *value = match call.get(0) {
         Value::Nil => *value,
@@ -226,14 +234,16 @@ fn set_flag(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
     Ok(())
 }
 
+/// Implements `cjson.encode_invalid_numbers`, which takes a boolean or `"null"`.
 fn invalid_numbers(call: &mut Call<'_>, settings: &mut Settings) -> Result<(), Error> {
     if !call.get(0).is_nil() {
-        settings.writes_null = call.get(0).to_bytes().is_some_and(|text| &*text == b"null");
+        settings.encodes_invalid_as_null =
+            call.get(0).to_bytes().is_some_and(|text| &*text == b"null");
     }
-    if settings.writes_null {
+    if settings.encodes_invalid_as_null {
         return call.push_text(b"null".to_vec());
     }
-    set_flag(call, &mut settings.writes_infinite)
+    set_flag(call, &mut settings.encodes_invalid_numbers)
 }
 
 fn decode(call: &mut Call<'_>) -> Result<(), Error> {
@@ -247,7 +257,7 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
         return Err(call.error("JSON parser does not support UTF-16 or UTF-32"));
     }
 
-    call.start(async move {
+    call.start_task(async move {
         Ok(smallvec![
             Reader::new(text.bytes(), &settings, factory)
                 .document()
@@ -264,17 +274,18 @@ fn encode(call: &mut Call<'_>) -> Result<(), Error> {
     }
 
     let value = call.get(0).clone();
-    call.start(async move {
+    call.start_task(async move {
         let mut writer = Writer {
             settings,
             bytes: factory.0.buffer(),
             factory,
         };
         writer.value(&value, 0).await?;
-        Ok(smallvec![writer.factory.finish(writer.bytes)?])
+        Ok(smallvec![writer.factory.text_from_buffer(writer.bytes)?])
     })
 }
 
+/// The JSON encoder.
 struct Writer {
     settings: Settings,
     factory: Factory,
@@ -298,19 +309,21 @@ impl Writer {
         }
 
         self.factory.work(VALUE_STEPS).await;
-        self.factory.reserve(self.bytes.len())
+        self.factory.check_memory(self.bytes.len())
     }
 
     fn number(&mut self, number: f64) -> Result<(), TaskError> {
         let settings = &self.settings;
-        if !number.is_finite() && settings.writes_null {
+        if !number.is_finite() && settings.encodes_invalid_as_null {
             self.bytes.extend(b"null");
-        } else if !number.is_finite() && !settings.writes_infinite {
+        } else if !number.is_finite() && !settings.encodes_invalid_numbers {
             return Err(unsupported(&Value::from(number), "must not be NaN or Inf"));
         } else if number.is_nan() {
             self.bytes.extend(b"nan");
         } else {
-            self.factory.0.count(formatting_steps(&Value::from(number)));
+            self.factory
+                .0
+                .add_steps(formatting_steps(&Value::from(number)));
             write_number(number, settings.digits as usize, &mut self.bytes);
         }
         Ok(())
@@ -320,7 +333,7 @@ impl Writer {
         self.bytes.push(b'"');
         for chunk in text.chunks(CHUNK) {
             self.escape(chunk);
-            self.factory.reserve(self.bytes.len())?;
+            self.factory.check_memory(self.bytes.len())?;
             self.factory.work(chunk.len() / 4).await;
         }
         self.bytes.push(b'"');
@@ -418,7 +431,7 @@ impl Writer {
     }
 }
 
-/// Returns the largest index of a table and the number of its entries, or `None` if it has other keys.
+/// Returns the largest key of a table and the number of its keys, or `None` unless all are positive integers.
 pub(super) fn largest_index(table: &Table) -> Option<(i64, i64)> {
     if table.has_fields() {
         return None;

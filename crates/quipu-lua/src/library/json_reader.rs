@@ -18,6 +18,7 @@ enum Token {
     Error(&'static str),
 }
 
+/// A recursive descent JSON parser that can pause between values.
 pub(super) struct Reader<'a> {
     text: &'a [u8],
     at: usize,
@@ -38,6 +39,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Parses the whole input as one value.
     pub(super) async fn document(&mut self) -> Result<Value, TaskError> {
         let token = self.next();
         let value = self.value(token, 0).await?;
@@ -70,7 +72,7 @@ impl<'a> Reader<'a> {
     }
 
     async fn value(&mut self, token: Token, depth: i64) -> Result<Value, TaskError> {
-        self.factory.reserve(0)?;
+        self.factory.check_memory(0)?;
         self.factory.work(VALUE_STEPS).await;
         match token {
             Token::Value(value) => Ok(value),
@@ -137,6 +139,7 @@ impl<'a> Reader<'a> {
         Ok(Value::Table(table))
     }
 
+    /// Reads the next token, and counts the steps for its bytes.
     fn next(&mut self) -> Token {
         let before = self.at;
         let token = self.token();
@@ -173,7 +176,7 @@ impl<'a> Reader<'a> {
         Token::Value(value)
     }
 
-    /// Reads the longest prefix that parses as a number.
+    /// Reads the longest prefix, of at most 64 bytes, that parses as a number.
     fn number(&mut self) -> Token {
         let rest = &self.text[self.at..];
         let is_part =
@@ -185,7 +188,7 @@ impl<'a> Reader<'a> {
             let is_plain = text
                 .iter()
                 .all(|byte| !byte.is_ascii_alphabetic() || matches!(byte, b'e' | b'E'));
-            if (is_plain || self.settings.reads_infinite)
+            if (is_plain || self.settings.decodes_invalid_numbers)
                 && let Some(number) = parse_number(text)
             {
                 self.at += length;
@@ -200,6 +203,7 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Reads a string, and decodes its escapes.
     fn quoted(&mut self) -> Token {
         let mut text = Vec::new();
         self.at += 1;

@@ -1,7 +1,7 @@
-//! `math`.
+//! The library `math`.
 //!
-//! Powers, logarithms and angles come from the platform's C library, as in Redis. Other implementations differ from it
-//! in the last bit: with the crate `libm`, `10^-5` is not `0.00001`.
+//! Powers, logarithms and trigonometric functions come from the platform's C library, as in Redis. Other
+//! implementations differ from it in the last bit: with the crate `libm`, `10^-5` is not `0.00001`.
 
 use crate::machine::Error;
 use crate::native::{Call, Native};
@@ -59,6 +59,7 @@ fn apply_two(call: &mut Call<'_>, compute: fn(f64, f64) -> f64) -> Result<(), Er
     Ok(())
 }
 
+/// Implements `max` and `min`. `is_better(best, next)` is true if `next` replaces the best argument so far.
 fn choose(call: &mut Call<'_>, is_better: fn(f64, f64) -> bool) -> Result<(), Error> {
     let mut best = call.number(0)?;
     for index in 1..call.len() {
@@ -91,7 +92,7 @@ fn modf(call: &mut Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns a number from the generator of C, `lrand48`.
+/// Implements `math.random` with the generator of C's `lrand48`.
 fn random(call: &mut Call<'_>) -> Result<(), Error> {
     let state = &mut call.machine.settings.random;
     *state = state.wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & 0xFFFF_FFFF_FFFF;

@@ -1,4 +1,4 @@
-//! `cmsgpack`.
+//! `cmsgpack`: encodes and decodes the `MessagePack` format.
 
 use smallvec::smallvec;
 
@@ -45,15 +45,16 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
         .map(|index| call.get(index).clone())
         .collect();
     let factory = call.factory();
-    call.start(async move {
+    call.start_task(async move {
         let mut bytes = factory.0.buffer();
         for value in &values {
             write(&factory, value, &mut bytes, 0).await?;
         }
-        Ok(smallvec![factory.finish(bytes)?])
+        Ok(smallvec![factory.text_from_buffer(bytes)?])
     })
 }
 
+/// Appends the encoding of a value. Values that have none, such as functions, become `nil`.
 async fn write(
     factory: &Factory,
     value: &Value,
@@ -81,14 +82,16 @@ async fn write(
     }
 
     factory.work(VALUE_STEPS).await;
-    factory.reserve(out.len())
+    factory.check_memory(out.len())
 }
 
+/// Appends a format byte, and the big-endian number or length that follows it.
 fn write_head(kind: u8, number: &[u8], out: &mut Vec<u8>) {
     out.push(kind);
     out.extend_from_slice(number);
 }
 
+/// Appends a number in the shortest encoding that is exact.
 fn write_number(number: f64, out: &mut Vec<u8>) {
     let integer = number as i64;
     if integer as f64 != number || integer == i64::MAX {
@@ -112,6 +115,7 @@ fn write_number(number: f64, out: &mut Vec<u8>) {
     }
 }
 
+/// Appends a table as an array if its keys are exactly 1 to n, and as a map otherwise.
 async fn write_table(
     factory: &Factory,
     table: &Table,
@@ -146,7 +150,8 @@ async fn write_table(
     Ok(())
 }
 
-/// Reads values. With a limit, the first result is the position after the last one, or -1 at the end.
+/// Decodes up to `limit` values from the byte `offset` on, or all values if `limit` is 0. With a limit, the first
+/// result is the offset of the remaining input, or -1 if none remains.
 fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
     let text = call.text(0)?;
     let length = text.bytes().len();
@@ -162,7 +167,7 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
     }
 
     let factory = call.factory();
-    call.start(async move {
+    call.start_task(async move {
         let mut reader = Reader { rest: &text.bytes()[offset as usize..], factory };
         let mut values = Values::new();
         while !reader.rest.is_empty() && (limit == 0 || (values.len() as i64) < limit) {
@@ -187,9 +192,9 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn take(&mut self, count: usize) -> Result<&[u8], TaskError> {
-        let (taken, rest) = self.rest.split_at_checked(count).ok_or(TRUNCATED)?;
+        let (bytes, rest) = self.rest.split_at_checked(count).ok_or(TRUNCATED)?;
         self.rest = rest;
-        Ok(taken)
+        Ok(bytes)
     }
 
     /// Reads a big-endian integer of `size` bytes.
@@ -209,7 +214,7 @@ impl Reader<'_> {
         if depth > MAX_DECODE_DEPTH {
             return Err(MALFORMED.into());
         }
-        self.factory.reserve(0)?;
+        self.factory.check_memory(0)?;
         self.factory.work(VALUE_STEPS).await;
 
         let kind = self.take(1)?[0];

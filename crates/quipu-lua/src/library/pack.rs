@@ -27,7 +27,9 @@ struct Format<'a> {
 
 /// One value of a format.
 struct Item {
+    /// The format character.
     option: u8,
+    /// The size in bytes. It is 0 for `s` and `c0`, whose size depends on the data.
     size: usize,
     /// Number of zeros before the value.
     padding: usize,
@@ -43,6 +45,7 @@ impl<'a> Format<'a> {
         }
     }
 
+    /// Parses the size after an option, if there is one.
     fn number(&mut self) -> Option<usize> {
         let digits = self
             .rest
@@ -59,11 +62,12 @@ impl<'a> Format<'a> {
         (digits > 0).then(|| number.iter().fold(0, add))
     }
 
-    /// Returns the next value. `at` is the number of bytes before it.
+    /// Returns the next item, or `None` at the end of the format. `at` is the item's offset in the data, which decides
+    /// its padding.
     fn next(&mut self, call: &Call<'_>, at: usize) -> Result<Option<Item>, Error> {
         while let [option, rest @ ..] = self.rest {
             self.rest = rest;
-            call.machine.shared.meter.count(OPTION_STEPS);
+            call.machine.shared.meter.add_steps(OPTION_STEPS);
             call.check_time()?;
 
             let size = match option {
@@ -120,7 +124,7 @@ impl<'a> Format<'a> {
     }
 
     /// Converts between little-endian and the format's byte order.
-    fn order(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+    fn reorder(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         if self.is_big_endian {
             bytes.reverse();
         }
@@ -146,8 +150,8 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
                 bytes.push(0);
                 continue;
             }
-            b'f' => format.order((call.number(argument)? as f32).to_le_bytes().to_vec()),
-            b'd' => format.order(call.number(argument)?.to_le_bytes().to_vec()),
+            b'f' => format.reorder((call.number(argument)? as f32).to_le_bytes().to_vec()),
+            b'd' => format.reorder(call.number(argument)?.to_le_bytes().to_vec()),
             b'c' | b's' => {
                 let text = call.text(argument)?;
                 let size = if size == 0 { text.bytes().len() } else { size };
@@ -163,13 +167,13 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
             _ => {
                 let mut value = to_unsigned(call.number(argument)?).to_le_bytes().to_vec();
                 value.resize(size, 0);
-                format.order(value)
+                format.reorder(value)
             }
         };
 
         argument += 1;
         bytes.extend(value);
-        call.reserve(bytes.len())?;
+        call.check_memory(bytes.len())?;
     }
 
     call.push_text(bytes)
@@ -236,7 +240,7 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
             return Err(call.bad_argument(1, "data string too short"));
         }
         let bytes = &rest[..size];
-        call.reserve(size)?;
+        call.check_memory(size)?;
         at += size;
 
         match option {
@@ -246,7 +250,7 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
                 values.push(call.factory().text(bytes));
                 at += 1;
             }
-            _ => values.push(Value::from(number(option, format.order(bytes.to_vec())))),
+            _ => values.push(Value::from(number(option, format.reorder(bytes.to_vec())))),
         }
     }
 

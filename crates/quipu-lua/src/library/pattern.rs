@@ -1,6 +1,7 @@
-//! Patterns, as in `string.find`.
+//! Lua patterns, as in `string.find`.
 //!
-//! The matcher backtracks with an explicit stack, so that a search can pause.
+//! The matcher backtracks with an explicit stack, so that a search can pause. As in C Lua, `s` is a position in the
+//! text and `p` one in the pattern.
 
 use std::task::Poll;
 
@@ -17,23 +18,25 @@ const MAX_CAPTURES: usize = 32;
 /// Maximum size of the backtracking stack.
 const MAX_RETRIES: usize = 1 << 16;
 
-/// Bytes of the pattern that are compared with the text without a pause.
+/// Maximum number of byte comparisons in one scan of the text, between two chances to pause.
 const CHUNK: usize = 1 << 14;
 
-/// The length of a capture whose end has not been found yet, and of a position capture.
+/// A marker in place of a capture's length: its end has not been found yet.
 const OPEN: usize = usize::MAX;
+/// A marker in place of a capture's length: it is the position capture `()`.
 const POSITION: usize = usize::MAX - 1;
 
+/// The position after a matched item, or `None` if the item does not match.
 type Found = Result<Option<usize>, TaskError>;
 
 /// A position in the text and one in the pattern.
 type Cursor = (usize, usize);
 
-/// A backtracking point, resumed if the rest of the pattern fails. `s` is a position in the text, `p` one in the pattern.
+/// An entry of the backtracking stack: an alternative to try, or a change to undo, if the rest of the pattern fails.
 enum Retry {
-    /// Continues at `s`, and then at each earlier position down to `min`.
+    /// A greedy repetition: continues at `s`, and then at each earlier position down to `min`.
     Shorter { min: usize, s: usize, p: usize },
-    /// Continues after `s`, if that byte fits the class between `p` and `end`.
+    /// A lazy repetition: continues after `s`, if that byte matches the class between `p` and `end`.
     Longer { s: usize, p: usize, end: usize },
     /// Removes the latest capture.
     Open,
@@ -53,12 +56,14 @@ pub(super) struct Matcher<'a> {
     pub(super) text: &'a [u8],
     pattern: &'a [u8],
     factory: &'a Factory,
+    /// The start and the length of each capture. The length can be [`OPEN`] or [`POSITION`].
     captures: SmallVec<[(usize, usize); 4]>,
     retries: SmallVec<[Retry; 8]>,
     /// The class with which the pattern begins, and the byte after it.
     leading: Option<(Class<'a>, Option<u8>)>,
-    /// The position at which the match is being tried, and the cursor at which that attempt has paused.
+    /// The position in the text at which the current attempt starts.
     begin: usize,
+    /// The cursor at which the current attempt has paused.
     paused: Option<Cursor>,
     /// The position up to which a repetition had been scanned when the search paused.
     scanned: usize,
@@ -67,15 +72,15 @@ pub(super) struct Matcher<'a> {
 }
 
 impl<'a> Matcher<'a> {
-    /// Prepares a search. `has_anchor` is false if a leading `^` has no meaning.
+    /// Prepares a search. If `allows_anchor` is false, as for `gmatch`, a leading `^` is an ordinary character.
     #[inline]
     pub(super) fn new(
         text: &'a [u8],
         pattern: &'a [u8],
-        has_anchor: bool,
+        allows_anchor: bool,
         factory: &'a Factory,
     ) -> Self {
-        let is_anchored = has_anchor && pattern.first() == Some(&b'^');
+        let is_anchored = allows_anchor && pattern.first() == Some(&b'^');
         let leading = if is_anchored {
             None
         } else {
@@ -125,7 +130,8 @@ impl<'a> Matcher<'a> {
         Ok(self.advance()?.map(|end| end.map(|end| (self.begin, end))))
     }
 
-    /// Continues the search until it ends or the meter is out of fuel. Returns the end of the match.
+    /// Continues the search until it ends or the meter is out of fuel. Returns the end of the match, or `None` if there
+    /// is no match.
     fn advance(&mut self) -> Result<Poll<Option<usize>>, TaskError> {
         while self.begin <= self.text.len() {
             let cursor = self.paused.take().unwrap_or_else(|| self.begin_attempt());
@@ -171,23 +177,23 @@ impl<'a> Matcher<'a> {
     }
 
     fn has_back_reference(&self) -> bool {
-        self.factory.0.count(self.pattern.len() / 4);
+        self.factory.0.add_steps(self.pattern.len() / 4);
         self.pattern
             .windows(2)
             .any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
     }
 
-    /// Calls `give` with each capture of a match, or the whole match if there are none.
-    pub(super) fn give_captures(
+    /// Calls `emit` with each capture of a match, or the whole match if there are none.
+    pub(super) fn emit_captures(
         &self,
         begin: usize,
         end: usize,
-        give: &mut dyn FnMut(Value),
+        emit: &mut dyn FnMut(Value),
     ) -> Result<(), TaskError> {
         for index in 0..self.captures.len().max(1) {
-            give(match self.capture(index, begin, end)? {
+            emit(match self.capture(index, begin, end)? {
                 Capture::Text(text) => {
-                    self.factory.reserve(text.len())?;
+                    self.factory.check_memory(text.len())?;
                     self.factory.text(text)
                 }
                 Capture::Position(at) => Value::from_index(at),
@@ -213,10 +219,11 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Continues the attempt at one position until it ends or the meter is out of fuel. Returns the end of the match.
+    /// Continues the current attempt until it ends or the meter is out of fuel. Returns the end of the match, or `None`
+    /// if the attempt fails.
     fn run(&mut self, (mut s, mut p): Cursor) -> Result<Poll<Option<usize>>, TaskError> {
         while !self.factory.0.is_out_of_fuel() {
-            self.factory.0.count(1);
+            self.factory.0.add_steps(1);
             if self.retries.len() > MAX_RETRIES {
                 return Err("pattern too complex".into());
             }
@@ -244,7 +251,7 @@ impl<'a> Matcher<'a> {
         Ok(Poll::Pending)
     }
 
-    /// Matches a class, or a repetition of one. Returns the next cursor.
+    /// Matches a class with its optional quantifier. Returns the next cursor, or `None` if it does not match.
     #[inline]
     fn item(&mut self, s: usize, p: usize) -> Result<Option<Cursor>, TaskError> {
         let end = end_of_class(self.pattern, p, self.factory)?;
@@ -266,7 +273,7 @@ impl<'a> Matcher<'a> {
         })
     }
 
-    /// Undoes the latest parts of the match, and returns the next cursor to try.
+    /// Undoes the latest parts of the match. Returns the next cursor to try, or `None` if no alternative is left.
     fn backtrack(&mut self) -> Option<Cursor> {
         loop {
             match self.retries.pop()? {
@@ -283,7 +290,8 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Continues at `s`, and later at the positions before it down to `min`.
+    /// Returns the cursor for a greedy repetition that ends at `s`, and pushes a retry for the shorter ones down to
+    /// `min`. Returns `None` if `s` is below `min`.
     fn longest(&mut self, min: usize, s: usize, p: usize) -> Option<Cursor> {
         // Nothing can fail after the end of the pattern.
         if s > min && p < self.pattern.len() {
@@ -292,26 +300,27 @@ impl<'a> Matcher<'a> {
         (s >= min).then_some((s, p))
     }
 
-    /// Continues at `s`, and later after each further byte that fits a class.
+    /// Returns the cursor for a lazy repetition that ends at `s`, and pushes a retry for a longer one.
     fn shortest(&mut self, s: usize, p: usize, end: usize) -> Cursor {
         self.retries.push(Retry::Longer { s, p, end });
         (s, end + 1)
     }
 
-    /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them,
-    /// and false if it has stopped early because there are many.
+    /// Skips the bytes from `s` on that are `inside` a class, or those outside it. Returns the position after them, and
+    /// false if it stopped at the [`CHUNK`] limit.
     fn scan(&self, s: usize, class: Class<'_>, inside: bool) -> (usize, bool) {
-        let max = if class.size() == 1 {
+        let max = if class.cost() == 1 {
             CHUNK
         } else {
-            1 + CHUNK / class.size()
+            1 + CHUNK / class.cost()
         };
         let rest = &self.text[s..self.text.len().min(s + max)];
-        let count = class.count(rest, inside);
-        self.factory.0.count((count + 1) * class.size() / 4);
+        let count = class.prefix_len(rest, inside);
+        self.factory.0.add_steps((count + 1) * class.cost() / 4);
         (s + count, count < max)
     }
 
+    /// Starts a capture at `s`. `length` is [`OPEN`] or [`POSITION`].
     fn open(&mut self, s: usize, length: usize) -> Result<(), TaskError> {
         if self.captures.len() >= MAX_CAPTURES {
             return Err("too many captures".into());
@@ -321,6 +330,7 @@ impl<'a> Matcher<'a> {
         Ok(())
     }
 
+    /// Ends the innermost open capture at `s`.
     fn close(&mut self, s: usize) -> Result<(), TaskError> {
         let open = self
             .captures
@@ -346,18 +356,19 @@ impl<'a> Matcher<'a> {
             if byte == close && at > s {
                 depth -= 1;
                 if depth == 0 {
-                    self.factory.0.count((at - s) / 4);
+                    self.factory.0.add_steps((at - s) / 4);
                     return Ok(Some(at + 1));
                 }
             } else if byte == open {
                 depth += 1;
             }
         }
-        self.factory.0.count((self.text.len() - s) / 4);
+        self.factory.0.add_steps((self.text.len() - s) / 4);
         Ok(None)
     }
 
-    /// Matches the border between a byte outside a set and one inside, `%f[set]`. Returns the position of the rest of the pattern.
+    /// Matches the frontier `%f[set]`, between a byte outside the set and one inside. Returns the position of the rest
+    /// of the pattern.
     fn frontier(&self, s: usize, p: usize) -> Found {
         if self.pattern.get(p) != Some(&b'[') {
             return Err("missing '[' after '%f' in pattern".into());
@@ -389,7 +400,7 @@ impl<'a> Matcher<'a> {
     /// Returns true if there is a byte at `s` that fits a class.
     #[inline]
     fn matches_at(&self, s: usize, class: Class<'_>) -> bool {
-        self.factory.0.count(class.size() / 4);
+        self.factory.0.add_steps(class.cost() / 4);
         self.text.get(s).is_some_and(|byte| class.contains(*byte))
     }
 }
@@ -425,6 +436,7 @@ fn end_of_class(pattern: &[u8], p: usize, factory: &Factory) -> Result<usize, Ta
     }
 }
 
+/// Returns the position after the `]` of the set that begins at `p`, or `None` if it is not closed.
 fn end_of_set(pattern: &[u8], p: usize, factory: &Factory) -> Option<usize> {
     let mut at = p + 1 + usize::from(pattern.get(p + 1) == Some(&b'^'));
     let mut end = None;
@@ -435,6 +447,6 @@ fn end_of_set(pattern: &[u8], p: usize, factory: &Factory) -> Option<usize> {
         at += if *byte == b'%' { 2 } else { 1 };
         end = (pattern.get(at) == Some(&b']')).then_some(at + 1);
     }
-    factory.0.count((at - p) / 4);
+    factory.0.add_steps((at - p) / 4);
     end
 }

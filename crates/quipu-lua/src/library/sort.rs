@@ -3,7 +3,7 @@
 use crate::memory::Meter;
 use crate::value::Value;
 
-/// A heapsort that can stop after any element. It needs no memory, and no input makes it slow.
+/// A heapsort that can pause after any element. It works in place, and takes O(n log n) time on any input.
 pub(super) struct Sorter {
     /// The elements from `begin` up to `end` are a heap. Those after it are sorted.
     begin: usize,
@@ -11,7 +11,7 @@ pub(super) struct Sorter {
 }
 
 impl Sorter {
-    /// Prepares to sort the first elements of a list.
+    /// Prepares to sort the first `length` elements of a list.
     pub(super) const fn new(length: usize) -> Self {
         Self {
             begin: length / 2,
@@ -29,7 +29,7 @@ impl Sorter {
                 list.swap(0, self.end);
             }
             sift_down(&mut list[..self.end], self.begin);
-            meter.count(2 * self.end.ilog2() as usize);
+            meter.add_steps(2 * self.end.ilog2() as usize);
         }
         self.end <= 1
     }

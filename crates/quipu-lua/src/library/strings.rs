@@ -1,4 +1,4 @@
-//! `string`. The functions that call others are in the prelude.
+//! The library `string`. The prelude wraps `gsub`, to support a table as the replacement.
 
 use std::task::Poll;
 
@@ -40,7 +40,8 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("upper", upper),
 ];
 
-/// Returns a position from 1 on. Negative ones count from the end.
+/// Converts a string index to a 1-based position. A negative index counts from the end, and becomes 0 if it lies before
+/// the start.
 const fn position(index: i64, length: usize) -> i64 {
     if index >= 0 {
         index
@@ -99,7 +100,7 @@ fn reverse(call: &mut Call<'_>) -> Result<(), Error> {
     transform(call, <[u8]>::reverse)
 }
 
-/// Returns a changed copy of the first argument.
+/// Pushes a changed copy of the first argument as the result.
 fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
     let mut text = call.machine.shared.meter.buffer();
     text.extend_from_slice(call.text(0)?.bytes());
@@ -110,7 +111,7 @@ fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
 fn rep(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let count = usize::try_from(call.integer(1)?).unwrap_or(0);
-    call.reserve(text.bytes().len().saturating_mul(count))?;
+    call.check_memory(text.bytes().len().saturating_mul(count))?;
     call.push_text(
         text.bytes()
             .repeat(if text.bytes().is_empty() { 0 } else { count }),
@@ -145,7 +146,7 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
         return search_from(call, first, Output::Positions);
     }
 
-    call.start(async move {
+    call.start_task(async move {
         let Some(at) = find_plain(&factory, text.bytes(), pattern.bytes(), first).await else {
             return Ok(smallvec![Value::Nil]);
         };
@@ -156,25 +157,25 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
     })
 }
 
-/// Finds a substring, from the offset `at` on.
-async fn find_plain(factory: &Factory, text: &[u8], output: &[u8], mut at: usize) -> Option<usize> {
-    let Some(first) = output.first() else {
+/// Returns the offset of the first occurrence of `needle` at or after `at`.
+async fn find_plain(factory: &Factory, text: &[u8], needle: &[u8], mut at: usize) -> Option<usize> {
+    let Some(first) = needle.first() else {
         return Some(at);
     };
-    let last = text.len().checked_sub(output.len())?;
+    let last = text.len().checked_sub(needle.len())?;
 
     while at <= last {
         let chunk = &text[at..=last.min(at + CHUNK)];
         let skipped = memchr(*first, chunk).unwrap_or(chunk.len());
         at += skipped;
 
-        let common = output
+        let common = needle
             .iter()
             .zip(&text[at..])
             .take_while(|(one, other)| one == other)
             .count();
         factory.work(1 + skipped / 64 + common / 8).await;
-        if common == output.len() {
+        if common == needle.len() {
             return Some(at);
         }
         at += 1;
@@ -193,7 +194,7 @@ fn match_text(call: &mut Call<'_>) -> Result<(), Error> {
 enum Output {
     /// The captures, or the match itself.
     Captures,
-    /// Like `Captures`, for `gmatch`. The list receives the position at which the next search starts.
+    /// Like `Captures`, for `gmatch`. The table's only element receives the offset at which the next search starts.
     Next(Table),
     /// The first and the last position of the match, and the captures.
     Positions,
@@ -204,40 +205,40 @@ fn search_from(call: &mut Call<'_>, first: usize, output: Output) -> Result<(), 
     let text = call.text(0)?;
     let pattern = call.text(1)?;
     let factory = call.factory();
-    let has_anchor = !matches!(output, Output::Next(_));
-    factory.0.count(MATCH_STEPS);
+    let allows_anchor = !matches!(output, Output::Next(_));
+    factory.0.add_steps(MATCH_STEPS);
 
     // Nearly all searches end without a pause, and need no task. The others restart as a task.
-    let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &factory);
+    let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), allows_anchor, &factory);
     if let Poll::Ready(found) = matcher
         .try_search(first)
-        .map_err(|error| call.failure(error))?
+        .map_err(|error| call.convert_task_error(error))?
     {
         return output
-            .push_result(&matcher, found, &mut |value| call.push_result(value))
-            .map_err(|error| call.failure(error));
+            .emit_results(&matcher, found, &mut |value| call.push_result(value))
+            .map_err(|error| call.convert_task_error(error));
     }
     drop(matcher);
 
-    call.start(async move {
-        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &factory);
+    call.start_task(async move {
+        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), allows_anchor, &factory);
         let found = matcher.search(first).await?;
         let mut values = Values::new();
-        output.push_result(&matcher, found, &mut |value| values.push(value))?;
+        output.emit_results(&matcher, found, &mut |value| values.push(value))?;
         Ok(values)
     })
 }
 
 impl Output {
-    /// Calls `give` with each result of a search. `found` is the start and end of the match.
-    fn push_result(
+    /// Calls `emit` with each result of a search. `found` is the start and end of the match.
+    fn emit_results(
         &self,
         matcher: &Matcher<'_>,
         found: Option<(usize, usize)>,
-        give: &mut dyn FnMut(Value),
+        emit: &mut dyn FnMut(Value),
     ) -> Result<(), TaskError> {
         let Some((begin, end)) = found else {
-            give(Value::Nil);
+            emit(Value::Nil);
             return Ok(());
         };
 
@@ -247,14 +248,14 @@ impl Output {
                 cursor.with_list(|list| list[0].set(Value::from_index(end.max(begin + 1))));
             }
             Self::Positions => {
-                give(Value::from_index(begin + 1));
-                give(Value::from_index(end));
+                emit(Value::from_index(begin + 1));
+                emit(Value::from_index(end));
                 if !matcher.has_captures() {
                     return Ok(());
                 }
             }
         }
-        matcher.give_captures(begin, end, give)
+        matcher.emit_captures(begin, end, emit)
     }
 }
 
@@ -280,13 +281,14 @@ fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
 /// search continues.
 fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
     let cursor = call.table(2)?;
+    // Taking the offset leaves `nil`, which ends the iteration unless the search finds another match.
     let Some(first) = cursor.with_list(|list| list[0].take().number()) else {
         return Ok(());
     };
     search_from(call, first as usize, Output::Next(cursor))
 }
 
-/// Replaces matches by a string, in which `%1` is a capture, or by what a function returns for the captures.
+/// Implements `string.gsub` for a replacement that is a template string or a function.
 pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let pattern = call.text(1)?;
@@ -298,7 +300,7 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
     };
     let max_count = call.integer_or(3, text.bytes().len() as i64 + 1)?;
 
-    call.start(async move {
+    call.start_task(async move {
         let text = text.bytes();
         let mut matcher = Matcher::new(text, pattern.bytes(), true, &factory);
         let mut result = factory.0.buffer();
@@ -315,7 +317,7 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
             factory.append(&mut result, &text[copied..begin])?;
 
             if let Value::Text(template) = &replacement {
-                replace(
+                expand_template(
                     &factory,
                     template.bytes(),
                     &matcher,
@@ -325,7 +327,7 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
                 .await?;
             } else {
                 let mut captures = Values::new();
-                matcher.give_captures(begin, end, &mut |value| captures.push(value))?;
+                matcher.emit_captures(begin, end, &mut |value| captures.push(value))?;
                 let value = factory
                     .call(
                         &replacement,
@@ -355,14 +357,14 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
 
         factory.append(&mut result, &text[copied..])?;
         Ok(smallvec![
-            factory.finish(result)?,
+            factory.text_from_buffer(result)?,
             Value::from(count as f64)
         ])
     })
 }
 
 /// Appends a replacement template, with `%0` to `%9` expanded.
-async fn replace(
+async fn expand_template(
     factory: &Factory,
     mut replacement: &[u8],
     matcher: &Matcher<'_>,

@@ -1,4 +1,4 @@
-//! `table`. The functions that call others are in the prelude.
+//! The library `table`. `sort`, `foreach` and `foreachi` call back into the program, and are in the prelude.
 
 use smallvec::smallvec;
 
@@ -33,7 +33,7 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     let last = call.integer_or(3, table.len() as i64)?;
 
     let factory = call.factory();
-    call.start(async move {
+    call.start_task(async move {
         let mut text = factory.0.buffer();
         for index in first..=last {
             let value = table.get(&Value::from(index as f64));
@@ -52,7 +52,7 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
             factory.append(&mut text, separator)?;
             factory.work(1 + formatting_steps(&value)).await;
         }
-        Ok(smallvec![factory.finish(text)?])
+        Ok(smallvec![factory.text_from_buffer(text)?])
     })
 }
 
@@ -88,13 +88,14 @@ fn insert(call: &mut Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Copies an element that can be outside the array. A few keys can give a table any length, so this has a limit.
+/// Copies one element, on the slow path of `insert` and `remove`. Fails once the call has taken too long, because a few
+/// well-chosen keys can give a table a huge length.
 fn copy_element(call: &Call<'_>, table: &Table, from: i64, to: i64) -> Result<(), Error> {
     table.set(
         &Value::from(to as f64),
         table.get(&Value::from(from as f64)),
     );
-    call.machine.shared.meter.count(COPY_STEPS);
+    call.machine.shared.meter.add_steps(COPY_STEPS);
     call.check_time()
 }
 
@@ -133,10 +134,10 @@ fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Checks the arguments of `sort`, and returns the number of elements that are left to sort.
+/// The native part of `table.sort`: checks the arguments, and pushes the number of elements that the prelude must sort.
 ///
-/// A list of only numbers or only strings, without a comparison function, needs no call into the program. It
-/// is sorted here, and the result is 0.
+/// A list of only numbers or only strings, without a comparison function, needs no call into the program. It is sorted
+/// here, and the result is 0.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     if table.is_readonly() && table.len() > 1 {
@@ -156,7 +157,7 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
         let Some(list) = list.get(..length) else {
             return false;
         };
-        factory.0.count(length);
+        factory.0.add_steps(length);
         list.iter()
             .all(|value| value.number().is_some_and(is_ordered))
             || list.iter().all(|value| matches!(value, Value::Text(_)))
@@ -166,7 +167,7 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
         return Ok(());
     }
 
-    call.start(async move {
+    call.start_task(async move {
         let mut sorter = Sorter::new(length);
         while !table.with_list(|list| sorter.run(list, &factory.0)) {
             factory.work(0).await;

@@ -1,4 +1,8 @@
 //! Calls, returns and coroutines.
+//!
+//! No function here runs a Lua function to completion. A call pushes a frame together with its [`Continuation`], and
+//! returns to the interpreter loop. In this file, `at` is the stack position of the called function, `count` the number
+//! of arguments or results, and `then` the continuation. A `u8` position is a register of the innermost call instead.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -28,6 +32,7 @@ const NATIVE_STEPS: usize = 2;
 type Prepared = (usize, usize, Continuation);
 
 impl Machine {
+    /// Executes [`Op::Call`](crate::code::Op::Call).
     #[inline]
     pub(super) fn call_at(
         &mut self,
@@ -40,7 +45,7 @@ impl Machine {
         self.call_stored(host, at, count, results)
     }
 
-    /// Calls a value, and stores its results from its stack position on.
+    /// Calls the value at `at`. The first `results` results replace it and the values after it.
     #[inline(never)]
     fn call_stored(
         &mut self,
@@ -102,7 +107,7 @@ impl Machine {
         let Call {
             results, paused, ..
         } = call;
-        self.shared.meter.count(NATIVE_STEPS + count + results);
+        self.shared.meter.add_steps(NATIVE_STEPS + count + results);
         result?;
 
         if let Some(task) = paused {
@@ -110,7 +115,7 @@ impl Machine {
                 to: at,
                 count: wanted,
             };
-            return self.wait(
+            return self.park_task(
                 host,
                 Box::new(Paused {
                     task,
@@ -121,11 +126,11 @@ impl Machine {
             );
         }
 
-        self.store(at + 1 + count, results, at, wanted);
+        self.store_results(at + 1 + count, results, at, wanted);
         Ok(())
     }
 
-    /// Returns the position of a function, and the number of its arguments.
+    /// Converts the operands of a call instruction to the function's stack position and the number of arguments.
     #[inline]
     fn locate_call(&self, at: u8, arguments: u8) -> (usize, usize) {
         let at = self.thread.frame().base + usize::from(at);
@@ -137,6 +142,7 @@ impl Machine {
         (at, count)
     }
 
+    /// Executes [`Op::TailCall`](crate::code::Op::TailCall).
     pub(super) fn tail_call(
         &mut self,
         host: &mut dyn Host,
@@ -151,20 +157,20 @@ impl Machine {
         };
 
         let closure = Rc::clone(closure);
-        let to = self.thread.frame().begin();
-        self.shared.meter.count(count / 4);
-        (0..count).for_each(|index| self.thread.shift(at + 1 + index, to + 1 + index));
+        let to = self.thread.frame().function_position();
+        self.shared.meter.add_steps(count / 4);
+        (0..count).for_each(|index| self.thread.move_value(at + 1 + index, to + 1 + index));
 
-        let (base, rest) = self.allocate_registers(&closure.proto, to, count)?;
+        let (base, vararg_count) = self.allocate_registers(&closure.proto, to, count)?;
         let (frame, _) = self.thread.frame_and_stack();
         frame.closure = closure;
         frame.pc = 0;
         frame.base = base;
-        frame.rest = rest;
+        frame.vararg_count = vararg_count;
         Ok(())
     }
 
-    /// Begins a call of a Lua function. Its arguments become its first registers.
+    /// Pushes the frame of a Lua function, whose arguments become its first registers. Fails on stack overflow.
     #[inline(always)]
     pub(super) fn enter(
         &mut self,
@@ -173,8 +179,8 @@ impl Machine {
         count: usize,
         then: Continuation,
     ) -> Result<(), Error> {
-        let (base, rest) = self.allocate_registers(&closure.proto, at, count)?;
-        self.thread.push(closure, base, rest, then);
+        let (base, vararg_count) = self.allocate_registers(&closure.proto, at, count)?;
+        self.thread.push_frame(closure, base, vararg_count, then);
         Ok(())
     }
 
@@ -188,12 +194,12 @@ impl Machine {
         count: usize,
     ) -> Result<(usize, usize), Error> {
         let parameters = usize::from(proto.parameters);
-        let rest = if count == parameters {
+        let vararg_count = if count == parameters {
             0
         } else {
-            self.adjust(at, count, proto)
+            self.adjust_arguments(at, count, proto)
         };
-        let base = at + 1 + if rest > 0 { count } else { 0 };
+        let base = at + 1 + if vararg_count > 0 { count } else { 0 };
         let end = base + usize::from(proto.registers);
 
         if self.thread.frames.len() > MAX_CALL_DEPTH || end > MAX_STACK_LEN {
@@ -202,20 +208,22 @@ impl Machine {
         if self.thread.stack.len() < end {
             self.thread.grow(end);
         }
-        Ok((base, rest))
+        Ok((base, vararg_count))
     }
 
-    /// Pads missing arguments with `nil`, or moves the parameters behind the extra arguments of a variadic call.
-    /// Returns the number of extra arguments.
-    fn adjust(&mut self, at: usize, count: usize, proto: &Proto) -> usize {
+    /// Pads missing arguments with `nil`, or moves the parameters after the extra arguments of a variadic call. Returns
+    /// the number of extra arguments.
+    fn adjust_arguments(&mut self, at: usize, count: usize, proto: &Proto) -> usize {
         let parameters = usize::from(proto.parameters);
         (count..parameters).for_each(|index| self.thread.write(at + 1 + index, Value::Nil));
         if count < parameters || !proto.has_varargs {
             return 0;
         }
 
-        self.shared.meter.count(count / 4);
-        (0..parameters).for_each(|index| self.thread.shift(at + 1 + index, at + 1 + count + index));
+        self.shared.meter.add_steps(count / 4);
+        for from in at + 1..at + 1 + parameters {
+            self.thread.move_value(from, from + count);
+        }
         count - parameters
     }
 
@@ -225,11 +233,12 @@ impl Machine {
         Value::Function(Closure::new(Rc::clone(&self.idle.proto), values))
     }
 
-    /// Replaces a bound function by its captures. Returns the new number of arguments.
+    /// Replaces the bound function at `at` by its native function, and inserts the bound arguments before the others.
+    /// Returns the new number of arguments.
     fn unbind(&mut self, closure: &Closure, at: usize, count: usize) -> usize {
         let added = closure.captures.len() - 1;
         for from in (at + 1..at + 1 + count).rev() {
-            self.thread.shift(from, from + added);
+            self.thread.move_value(from, from + added);
         }
         for (to, value) in (at..).zip(&closure.captures) {
             self.thread.write(to, value.clone());
@@ -237,7 +246,10 @@ impl Machine {
         count + added
     }
 
-    /// Calls any value, with the arguments after it.
+    /// Calls any value with the `count` arguments after it. This is the general path.
+    ///
+    /// Bound functions, `__call`, `pcall`, `xpcall` and `tostring` lead to another call, which the next iteration
+    /// makes.
     pub(super) fn call(
         &mut self,
         host: &mut dyn Host,
@@ -254,12 +266,14 @@ impl Machine {
                 }
                 Value::Function(closure) => return self.enter(Rc::clone(closure), at, count, then),
                 other => {
-                    let function = self.event(other, Event::Call);
+                    let function = self.metamethod(other, Event::Call);
                     if !matches!(function, Value::Function(_) | Value::Native(_)) {
                         let error = self.wrong_operand("call", 0, &other.clone());
-                        return self.fail(host, then, error);
+                        return self.deliver_error(host, then, error);
                     }
-                    self.shared.meter.count((self.thread.stack.len() - at) / 16);
+                    self.shared
+                        .meter
+                        .add_steps((self.thread.stack.len() - at) / 16);
                     self.thread.stack.insert(at, function);
                     count += 1;
                     continue;
@@ -272,7 +286,7 @@ impl Machine {
                 }
                 Kind::Resume => return self.resume(host, at, count, then, false),
                 Kind::Wrapped => return self.resume(host, at, count, then, true),
-                Kind::Yield => return self.suspend(host, at, count, then),
+                Kind::Yield => return self.yield_to_parent(host, at, count, then),
                 Kind::Pcall => Ok(Some(self.prepare_pcall(at, count, then))),
                 Kind::Xpcall => self.prepare_xpcall(at, count, then),
                 Kind::ToString => self.prepare_tostring(host, at, count, then)?,
@@ -280,14 +294,15 @@ impl Machine {
             match result {
                 Ok(Some(next)) => (at, count, then) = next,
                 Ok(None) => return Ok(()),
-                Err((then, error)) => return self.fail(host, then, error),
+                Err((then, error)) => return self.deliver_error(host, then, error),
             }
         }
 
         let error = Error::new(self.factory().text(b"C stack overflow"));
-        self.fail(host, then, error)
+        self.deliver_error(host, then, error)
     }
 
+    /// Runs a Rust function or a host function, and passes its outcome to `then`.
     fn call_native(
         &mut self,
         host: &mut dyn Host,
@@ -302,7 +317,7 @@ impl Machine {
         self.end_native(host, (at, count, then), outcome)
     }
 
-    /// Continues the library call that has paused.
+    /// Polls a paused library call again.
     pub(super) fn continue_native(
         &mut self,
         host: &mut dyn Host,
@@ -315,7 +330,7 @@ impl Machine {
         self.hides_location = false;
 
         let Some(outcome) = outcome.transpose() else {
-            return self.wait(host, paused);
+            return self.park_task(host, paused);
         };
         self.end_native(
             host,
@@ -324,9 +339,9 @@ impl Machine {
         )
     }
 
-    /// Begins the call that a paused task has requested. If there is none, the task ran out of fuel, and is stored
-    /// to continue later.
-    fn wait(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
+    /// Handles a task that has returned `Pending`. If it has requested a call through the mailbox, begins that call.
+    /// Otherwise it ran out of fuel, and is stored to be polled again.
+    fn park_task(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
         let at = paused.at + 1 + paused.count;
         let mut mailbox = self.shared.meter.mailbox.borrow_mut();
         let Some(count) = mailbox.len().checked_sub(1) else {
@@ -341,6 +356,7 @@ impl Machine {
         self.call(host, at, count, Continuation::Task(paused))
     }
 
+    /// Builds the [`Call`] for a native function, and sets `hides_location` for its duration.
     #[inline]
     fn begin_native(
         &mut self,
@@ -360,8 +376,8 @@ impl Machine {
         }
     }
 
-    /// Handles the outcome of a native function: either the number of its results, or a task that will
-    /// produce them.
+    /// Handles the outcome of a native function: the number of its results, a paused task that will produce them, or an
+    /// error.
     #[inline]
     fn end_native(
         &mut self,
@@ -370,13 +386,13 @@ impl Machine {
         outcome: Result<(usize, Option<Task>), Error>,
     ) -> Result<(), Error> {
         self.hides_location = false;
-        self.shared.meter.count(NATIVE_STEPS + count);
+        self.shared.meter.add_steps(NATIVE_STEPS + count);
         match outcome {
             Ok((results, None)) => {
-                self.shared.meter.count(results);
-                self.finish(host, at + 1 + count, results, then)
+                self.shared.meter.add_steps(results);
+                self.deliver_results(host, at + 1 + count, results, then)
             }
-            Ok((_, Some(task))) => self.wait(
+            Ok((_, Some(task))) => self.park_task(
                 host,
                 Box::new(Paused {
                     task,
@@ -385,12 +401,12 @@ impl Machine {
                     then,
                 }),
             ),
-            Err(error) => self.fail(host, then, error),
+            Err(error) => self.deliver_error(host, then, error),
         }
     }
 
-    /// Calls a metamethod with two arguments, or three.
-    pub(super) fn call_event(
+    /// Calls a metamethod with two or three arguments, above the registers of the innermost call.
+    pub(super) fn call_metamethod(
         &mut self,
         host: &mut dyn Host,
         function: Value,
@@ -399,7 +415,7 @@ impl Machine {
         third: Option<Value>,
         then: Continuation,
     ) -> Result<(), Error> {
-        let at = self.thread.frame().end();
+        let at = self.thread.frame().registers_end();
         let count = 2 + usize::from(third.is_some());
         self.thread.write(at, function);
         self.thread.write(at + 1, first);
@@ -409,12 +425,13 @@ impl Machine {
         }
 
         if let Some(closure) = self.thread.take_callee(at, count as u8) {
-            self.thread.push(closure, at + 1, 0, then);
+            self.thread.push_frame(closure, at + 1, 0, then);
             return Ok(());
         }
         self.call(host, at, count, then)
     }
 
+    /// Executes [`Op::Return`](crate::code::Op::Return).
     #[inline(always)]
     pub(super) fn return_from_call(
         &mut self,
@@ -433,18 +450,18 @@ impl Machine {
         };
 
         if wanted != NOT_STORED {
-            self.thread.pop();
-            self.store(from, count, to, wanted as u8);
+            self.thread.pop_frame();
+            self.store_results(from, count, to, wanted as u8);
             return Ok(());
         }
-        match self.thread.leave() {
-            Some(then) => self.finish(host, from, count, then),
+        match self.thread.pop_frame_with_continuation() {
+            Some(then) => self.deliver_results(host, from, count, then),
             None => Ok(()),
         }
     }
 
-    /// Passes the results of a call to its continuation.
-    pub(super) fn finish(
+    /// Passes the `count` results at the stack position `from` to a continuation.
+    pub(super) fn deliver_results(
         &mut self,
         host: &mut dyn Host,
         mut from: usize,
@@ -454,11 +471,14 @@ impl Machine {
         loop {
             match then {
                 Continuation::Store { to, count: wanted } => {
-                    self.store(from, count, to, wanted);
+                    self.store_results(from, count, to, wanted);
                     return Ok(());
                 }
-                Continuation::Compare { is } => {
-                    self.decide(count > 0 && self.thread.stack[from].is_true(), is);
+                Continuation::Compare { expected } => {
+                    self.finish_comparison(
+                        count > 0 && self.thread.stack[from].is_true(),
+                        expected,
+                    );
                     return Ok(());
                 }
                 Continuation::Concat {
@@ -467,7 +487,7 @@ impl Machine {
                     count: parts,
                 } => {
                     let at = self.thread.frame().base + usize::from(first + parts - 1);
-                    self.store(from, count, at, 1);
+                    self.store_results(from, count, at, 1);
                     return self.concat(host, to, first, parts);
                 }
                 Continuation::Ignore => return Ok(()),
@@ -498,16 +518,17 @@ impl Machine {
                     self.thread.write(at + 1, value);
                     (from, count, then) = (at, 2, protection.then);
                 }
-                Continuation::End => return self.end(host, from, count),
+                Continuation::End => return self.end_thread(host, from, count),
             }
         }
     }
 
-    /// Moves results down to their destination.
+    /// Moves `count` results from `from` to `to`, truncated or padded with `nil` to `wanted`. For [`ALL`], it moves all
+    /// and sets `top` to their end.
     #[inline(always)]
-    fn store(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
+    fn store_results(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
         if count == 1 && (wanted == 1 || wanted == ALL) {
-            self.thread.shift(from, to);
+            self.thread.move_value(from, to);
             self.top = to + 1;
         } else if wanted > 0 {
             self.store_many(from, count, to, wanted);
@@ -517,7 +538,7 @@ impl Machine {
     fn store_many(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
         let wanted = if wanted == ALL {
             self.top = to + count;
-            self.shared.meter.count(count / 4);
+            self.shared.meter.add_steps(count / 4);
             count
         } else {
             wanted.into()
@@ -533,8 +554,8 @@ impl Machine {
         }
     }
 
-    /// Ends a thread with its results.
-    fn end(&mut self, host: &mut dyn Host, from: usize, count: usize) -> Result<(), Error> {
+    /// Ends the running thread. Its results go to the thread that resumed it, or become those of the program.
+    fn end_thread(&mut self, host: &mut dyn Host, from: usize, count: usize) -> Result<(), Error> {
         let Some(parent) = self.parents.pop() else {
             self.results.extend(
                 self.thread
@@ -549,18 +570,19 @@ impl Machine {
         };
 
         parent.child.status.set(Status::Dead);
-        self.deliver(host, parent, from, count)
+        self.return_to_parent(host, parent, from, count)
     }
 
     /// Marks the innermost coroutine as running again.
-    pub(super) fn wake(&self) {
+    pub(super) fn mark_running(&self) {
         if let Some(parent) = self.parents.last() {
             parent.child.status.set(Status::Running);
         }
     }
 
-    /// Returns to the thread that has resumed the coroutine, and gives values to its call.
-    fn deliver(
+    /// Switches back to the thread that resumed the running coroutine, which has yielded or returned. The `count`
+    /// values at `from` become the results of its `resume`.
+    fn return_to_parent(
         &mut self,
         host: &mut dyn Host,
         parent: Parent,
@@ -575,25 +597,28 @@ impl Machine {
             is_wrapped,
         } = parent;
 
-        self.shared.meter.count(count);
+        self.shared.meter.add_steps(count);
         thread.write(at, Value::True);
-        self.thread.send(from, count, &mut thread, at + 1);
+        self.thread.move_values_to(from, count, &mut thread, at + 1);
         self.switch(&mut thread);
         if child.status.get() == Status::Suspended {
             *child.thread.borrow_mut() = Some(thread);
         }
 
-        self.wake();
+        self.mark_running();
+        // `coroutine.wrap` does not return the leading `true`.
         let skipped = usize::from(is_wrapped);
-        self.finish(host, at + skipped, count + 1 - skipped, then)
+        self.deliver_results(host, at + skipped, count + 1 - skipped, then)
     }
 
     /// Swaps the running thread with `other`.
     fn switch(&mut self, other: &mut Thread) {
-        self.thread.measure();
+        self.thread.report_size();
         std::mem::swap(&mut self.thread, other);
     }
 
+    /// Implements `coroutine.resume`, or a function from `coroutine.wrap` if `is_wrapped`: switches to the coroutine in
+    /// the first argument, and passes the other arguments to it.
     fn resume(
         &mut self,
         host: &mut dyn Host,
@@ -607,7 +632,7 @@ impl Machine {
             _ => {
                 let error =
                     self.runtime_error_at(b"bad argument #1 to 'resume' (coroutine expected)", 0);
-                return self.fail(host, then, error);
+                return self.deliver_error(host, then, error);
             }
         };
 
@@ -622,23 +647,23 @@ impl Machine {
             let text = format!("cannot resume {state} coroutine");
             if is_wrapped {
                 let error = Error::new(self.factory().text(text.as_bytes()));
-                return self.fail(host, then, error);
+                return self.deliver_error(host, then, error);
             }
             self.thread.write(at, Value::False);
             let text = self.factory().text(text.as_bytes());
             self.thread.write(at + 1, text);
-            return self.finish(host, at, 2, then);
+            return self.deliver_results(host, at, 2, then);
         };
 
         if let Some(parent) = self.parents.last() {
             parent.child.status.set(Status::Normal);
         }
         child.status.set(Status::Running);
-        self.shared.meter.count(count);
+        self.shared.meter.add_steps(count);
 
-        let (waiting_at, waiting) = thread.waiting.take().unwrap_or((0, Continuation::End));
+        let (yield_at, yield_then) = thread.yield_point.take().unwrap_or((0, Continuation::End));
         self.thread
-            .send(at + 2, count - 1, &mut thread, waiting_at + 1);
+            .move_values_to(at + 2, count - 1, &mut thread, yield_at + 1);
         self.switch(&mut thread);
         self.parents.push(Parent {
             thread,
@@ -649,13 +674,14 @@ impl Machine {
         });
 
         // A coroutine that has never yielded starts with a call of its function.
-        if matches!(waiting, Continuation::End) {
-            return self.call(host, waiting_at, count - 1, waiting);
+        if matches!(yield_then, Continuation::End) {
+            return self.call(host, yield_at, count - 1, yield_then);
         }
-        self.finish(host, waiting_at + 1, count - 1, waiting)
+        self.deliver_results(host, yield_at + 1, count - 1, yield_then)
     }
 
-    fn suspend(
+    /// Implements `coroutine.yield`. It is an error outside a coroutine.
+    fn yield_to_parent(
         &mut self,
         host: &mut dyn Host,
         at: usize,
@@ -667,23 +693,23 @@ impl Machine {
                 self.factory()
                     .text(b"attempt to yield across metamethod/C-call boundary"),
             );
-            return self.fail(host, then, error);
+            return self.deliver_error(host, then, error);
         };
-        self.thread.waiting = Some((at, then));
+        self.thread.yield_point = Some((at, then));
         parent.child.status.set(Status::Suspended);
-        self.deliver(host, parent, at + 1, count)
+        self.return_to_parent(host, parent, at + 1, count)
     }
 
     /// Creates a coroutine that will call a Lua function.
     pub(crate) fn new_coroutine(&self, function: Value) -> Value {
         let mut thread = Thread::new(&self.idle, &self.shared.meter);
         thread.stack.push(function);
-        thread.measure();
+        thread.report_size();
 
         let coroutine = Rc::new(Coroutine {
             thread: RefCell::new(Some(Box::new(thread))),
             status: Cell::new(Status::Suspended),
-            round: Cell::new(0),
+            mark_epoch: Cell::new(0),
             size: Charge::new(
                 size_of::<Coroutine>() + size_of::<Thread>(),
                 &self.shared.meter,
@@ -693,7 +719,7 @@ impl Machine {
         Value::Thread(coroutine)
     }
 
-    /// Returns the coroutine that runs.
+    /// Returns the running coroutine, or `None` in the main thread.
     pub(crate) fn running(&self) -> Option<&Rc<Coroutine>> {
         self.parents.last().map(|parent| &parent.child)
     }
@@ -711,7 +737,7 @@ impl Machine {
         (at + 1, count.saturating_sub(1), then)
     }
 
-    /// Prepares the inner call of `xpcall`.
+    /// Prepares the inner call of `xpcall`. If the handler is missing, returns the continuation with the error.
     fn prepare_xpcall(
         &self,
         at: usize,
@@ -733,7 +759,9 @@ impl Machine {
         )))
     }
 
-    /// Prepares `tostring`, which can call a metamethod.
+    /// Implements `tostring`. The inner result is the call of `__tostring` to make, `None` if the result has already
+    /// been passed to `then`, or an argument error with the unused continuation. The outer error comes from running
+    /// `then`.
     fn prepare_tostring(
         &mut self,
         host: &mut dyn Host,
@@ -749,12 +777,12 @@ impl Machine {
         }
 
         let value = self.thread.stack[at + 1].clone();
-        let function = self.event(&value, Event::ToString);
+        let function = self.metamethod(&value, Event::ToString);
         if function.is_nil() {
             let text = match value {
                 Value::Text(_) => value,
                 Value::Number(_) => {
-                    self.shared.meter.count(formatting_steps(&value));
+                    self.shared.meter.add_steps(formatting_steps(&value));
                     let mut digits = self.shared.meter.buffer();
                     value.write_to(&mut digits);
                     Value::Text(Text::from_vec(digits, &self.shared.meter))
@@ -762,7 +790,7 @@ impl Machine {
                 other => self.factory().text(other.to_string().as_bytes()),
             };
             self.thread.write(at, text);
-            return self.finish(host, at, 1, then).map(|()| Ok(None));
+            return self.deliver_results(host, at, 1, then).map(|()| Ok(None));
         }
 
         self.thread.write(at, function);

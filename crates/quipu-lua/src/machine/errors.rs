@@ -18,8 +18,8 @@ struct Content {
     value: Value,
     /// The source and line that raised it.
     location: Option<(Rc<str>, u32)>,
-    /// The reason, if the program cannot catch the error.
-    end: Option<&'static str>,
+    /// The message of a fatal error, which the program cannot catch.
+    fatal_reason: Option<&'static str>,
 }
 
 impl Error {
@@ -28,16 +28,16 @@ impl Error {
         Self(Box::new(Content {
             value,
             location: None,
-            end: None,
+            fatal_reason: None,
         }))
     }
 
-    /// Creates an error that ends the program, whatever `pcall` it uses.
+    /// Creates an error that ends the program. `pcall` cannot catch it.
     pub fn fatal(reason: &'static str) -> Self {
         Self(Box::new(Content {
             value: Value::Nil,
             location: None,
-            end: Some(reason),
+            fatal_reason: Some(reason),
         }))
     }
 
@@ -46,7 +46,7 @@ impl Error {
         Self::fatal("not enough memory")
     }
 
-    /// Returns the value that was raised.
+    /// Returns the value that was raised, or `nil` for a fatal error.
     pub const fn value(&self) -> &Value {
         &self.0.value
     }
@@ -59,15 +59,15 @@ impl Error {
             .map(|(source, line)| (&**source, *line))
     }
 
-    /// Returns the reason, if the program could not catch the error.
+    /// Returns the message of a [fatal](Self::fatal) error, or `None` for any other error.
     pub const fn reason(&self) -> Option<&'static str> {
-        self.0.end
+        self.0.fatal_reason
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.end {
+        match self.0.fatal_reason {
             Some(reason) => f.write_str(reason),
             None => write!(f, "{}", self.0.value),
         }
@@ -83,7 +83,7 @@ impl fmt::Debug for Error {
 impl std::error::Error for Error {}
 
 impl Value {
-    /// Converts an error value for `pcall`. Tables with a string `err` become the text, as in Redis.
+    /// Converts an error value for `pcall`. A table with a string field `err` becomes that string, as in Redis.
     fn into_pcall_result(self) -> Self {
         match self.table().map(|table| table.get_text(b"err")) {
             Some(text @ Self::Text(_)) => text,
@@ -93,7 +93,7 @@ impl Value {
 }
 
 impl Machine {
-    /// Returns the error of an instruction, with its position. Prelude functions have none.
+    /// Returns an error whose message starts with the current source location, except in a function of the prelude.
     pub(crate) fn runtime_error(&self, text: &str) -> Error {
         if self.thread.frame().closure.proto.source.is_empty() {
             return Error::new(self.factory().text(text.as_bytes()));
@@ -102,7 +102,7 @@ impl Machine {
     }
 
     /// Returns true if the latest instruction calls a method.
-    pub(crate) fn is_method(&self) -> bool {
+    pub(crate) fn is_method_call(&self) -> bool {
         let frame = self.thread.frame();
         let name = frame
             .closure
@@ -111,11 +111,12 @@ impl Machine {
         name.is_some_and(|name| name.is_method)
     }
 
-    /// Returns an error with the position of a function of the program: the innermost one, or one of its callers.
+    /// Returns an error whose message starts with the source location of a call: the innermost one for `level` 0, its
+    /// caller for 1, and so on. The location is omitted while `hides_location` is set.
     pub(crate) fn runtime_error_at(&self, text: &[u8], level: usize) -> Error {
         self.shared
             .meter
-            .count(ERROR_STEPS + self.thread.frames.len() / 4);
+            .add_steps(ERROR_STEPS + self.thread.frames.len() / 4);
 
         let prefix = match self.thread.location(level) {
             Some((source, line)) if !self.hides_location => format!("{source}:{line}: "),
@@ -125,7 +126,7 @@ impl Machine {
         Error::new(Value::Text(Text::new(&message, &self.shared.meter)))
     }
 
-    /// Returns the error about an operand of the latest instruction.
+    /// Returns the error "attempt to `action` ..." for an operand of the latest instruction that has the wrong type.
     pub(super) fn wrong_operand(&self, action: &str, operand: u8, value: &Value) -> Error {
         let frame = self.thread.frame();
         let name = frame
@@ -140,23 +141,24 @@ impl Machine {
         self.runtime_error(&message)
     }
 
-    /// Unwinds the stack to the innermost `pcall`. Fails if there is none.
-    pub(super) fn recover(&mut self, host: &mut dyn Host, mut error: Error) -> Result<(), Error> {
+    /// Pops frames until a `pcall` or a `coroutine.resume` catches the error. If none does, or the error is fatal, ends
+    /// the program and returns the error.
+    pub(super) fn unwind(&mut self, host: &mut dyn Host, mut error: Error) -> Result<(), Error> {
         if error.0.location.is_none() {
-            self.shared.meter.count(self.thread.frames.len() / 4);
+            self.shared.meter.add_steps(self.thread.frames.len() / 4);
             error.0.location = self
                 .thread
                 .location(0)
                 .map(|(source, line)| (Rc::clone(source), line));
         }
 
-        while error.0.end.is_none() && !self.is_finished {
-            let Some(then) = self.thread.leave() else {
+        while error.0.fatal_reason.is_none() && !self.is_finished {
+            let Some(then) = self.thread.pop_frame_with_continuation() else {
                 break;
             };
-            match self.fail(host, then, error) {
+            match self.deliver_error(host, then, error) {
                 Ok(()) => return Ok(()),
-                Err(same) => error = same,
+                Err(uncaught) => error = uncaught,
             }
         }
 
@@ -164,14 +166,17 @@ impl Machine {
         Err(error)
     }
 
-    /// Passes an error to the `pcall` for which a call was made. Returns the error if there is none.
-    pub(super) fn fail(
+    /// Passes an error to the continuation of the call that failed.
+    ///
+    /// `pcall`, `xpcall` and the end of a coroutine catch it. Any other continuation returns it, so that the caller
+    /// unwinds further. A fatal error is always returned.
+    pub(super) fn deliver_error(
         &mut self,
         host: &mut dyn Host,
         then: Continuation,
         mut error: Error,
     ) -> Result<(), Error> {
-        if error.0.end.is_some() {
+        if error.0.fatal_reason.is_some() {
             return Err(error);
         }
 
@@ -186,7 +191,7 @@ impl Machine {
                 let Protection { at, then, .. } = *protection;
                 self.thread.write(at, Value::False);
                 self.thread.write(at + 1, error.0.value.into_pcall_result());
-                self.finish(host, at, 2, then)
+                self.deliver_results(host, at, 2, then)
             }
             Continuation::End => {
                 let Some(parent) = self.parents.pop() else {
@@ -195,18 +200,18 @@ impl Machine {
                 };
                 parent.child.status.set(Status::Dead);
                 self.thread = *parent.thread;
-                self.wake();
+                self.mark_running();
 
                 if parent.is_wrapped {
-                    // The text gets the position of the caller too.
+                    // As in Lua, the message also gets the source location of the caller.
                     if let Value::Text(text) = error.value() {
                         error.0.value = self.runtime_error_at(text.bytes(), 0).0.value;
                     }
-                    return self.fail(host, parent.then, error);
+                    return self.deliver_error(host, parent.then, error);
                 }
                 self.thread.write(parent.at, Value::False);
                 self.thread.write(parent.at + 1, error.0.value);
-                self.finish(host, parent.at, 2, parent.then)
+                self.deliver_results(host, parent.at, 2, parent.then)
             }
             Continuation::Store { .. }
             | Continuation::Compare { .. }

@@ -1,8 +1,8 @@
 //! The inner loop: the frequent instructions, for their usual operands.
 //!
 //! The loop borrows the registers, constants and code of the call once, so that they stay in the CPU's
-//! registers. It cannot call a native function or raise an error. In those cases it skips the instruction
-//! and returns it to the machine, which implements all cases.
+//! registers. It cannot call a native function or raise an error. In those cases it advances past the
+//! instruction and returns it to the machine, which executes it on the slow path.
 
 use super::operators::{modulo, power};
 use super::{Event, Shared};
@@ -11,7 +11,7 @@ use crate::native::Kind;
 use crate::thread::{Continuation, Frame, Thread};
 use crate::value::{Closure, Value};
 
-/// `None` if an instruction is left to the machine. It has then changed nothing.
+/// The outcome of an instruction. `None` means that it has changed nothing, and needs the slow path.
 type Handled = Option<()>;
 
 /// The innermost call, while its instructions run.
@@ -26,7 +26,8 @@ struct Activation<'a> {
     shared: &'a Shared,
 }
 
-/// Runs instructions while there is fuel. Returns the first one that is left to the machine.
+/// Runs instructions, and subtracts one from `fuel` for each. Returns the first instruction that needs the slow path,
+/// or `None` when the fuel is used up.
 #[inline(always)]
 pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Option<Op> {
     loop {
@@ -69,7 +70,7 @@ pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Optio
                         results,
                     });
                 };
-                thread.push(
+                thread.push_frame(
                     closure,
                     to + 1,
                     0,
@@ -77,16 +78,17 @@ pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Optio
                 );
             }
             Op::Return { at, count: 1 } if wanted == 1 => {
-                thread.shift(base + usize::from(at), to);
-                thread.pop();
+                thread.move_value(base + usize::from(at), to);
+                thread.pop_frame();
             }
-            Op::Return { count: 0, .. } if wanted == 0 => thread.pop(),
+            Op::Return { count: 0, .. } if wanted == 0 => thread.pop_frame(),
             ref other => return Some(*other),
         }
     }
 }
 
 impl Activation<'_> {
+    /// Runs the instructions of this call until the fuel is used up (`Some`), or one is not handled here (`None`).
     #[inline(always)]
     fn run(&mut self) -> Handled {
         loop {
@@ -101,10 +103,10 @@ impl Activation<'_> {
                 Op::Constant { to, index } => self.put(to, self.constant(index).clone_inline()),
                 Op::Nil { to, count } => self.clear(to, count),
                 Op::Bool { to, value } => self.put(to, value.into()),
-                Op::GetCaptured { to, cell } => self.put(to, self.register(cell).content()),
-                Op::SetCaptured { cell, x } => self.register(cell).assign(self.operand(x)),
-                Op::GetOuter { to, index } => self.put(to, self.captured(index).content()),
-                Op::SetOuter { index, x } => self.captured(index).assign(self.operand(x)),
+                Op::GetCaptured { to, cell } => self.put(to, self.register(cell).read_captured()),
+                Op::SetCaptured { cell, x } => self.register(cell).write_captured(self.operand(x)),
+                Op::GetUpvalue { to, index } => self.put(to, self.captured(index).read_captured()),
+                Op::SetUpvalue { index, x } => self.captured(index).write_captured(self.operand(x)),
                 Op::GetGlobal { to, index } => self.get_global(to, index)?,
                 Op::Get { to, x, y } => self.index(to, x, y)?,
                 Op::Set { x, y, z } => self.set(x, y, z)?,
@@ -119,11 +121,15 @@ impl Activation<'_> {
                 Op::Not { to, x } => self.put(to, (!self.operand(x).is_true()).into()),
                 Op::Length { to, x } => self.length(to, x)?,
                 Op::Jump { to } => self.pc = to as usize,
-                Op::If { at, is, to } => self.jump_if(self.register(at).is_true() == is, to),
-                Op::Equal { x, y, is } => self.equal(x, y, is)?,
-                Op::Less { x, y, is } => self.decide((self.number(x)? < self.number(y)?) == is),
-                Op::LessEqual { x, y, is } => {
-                    self.decide((self.number(x)? <= self.number(y)?) == is);
+                Op::If { at, expected, to } => {
+                    self.jump_if(self.register(at).is_true() == expected, to);
+                }
+                Op::Equal { x, y, expected } => self.equal(x, y, expected)?,
+                Op::Less { x, y, expected } => {
+                    self.jump_or_skip((self.number(x)? < self.number(y)?) == expected);
+                }
+                Op::LessEqual { x, y, expected } => {
+                    self.jump_or_skip((self.number(x)? <= self.number(y)?) == expected);
                 }
                 Op::ForNext { at, to } => self.for_next(at, to),
                 Op::ForCall { at, results } => self.for_call(at, results)?,
@@ -135,7 +141,7 @@ impl Activation<'_> {
                 | Op::SetGlobal { .. }
                 | Op::Concat { .. }
                 | Op::Varargs { .. }
-                | Op::Rest { .. }
+                | Op::ArgTable { .. }
                 | Op::ForBegin { .. }
                 | Op::Table { .. }
                 | Op::Extend { .. }
@@ -194,7 +200,7 @@ impl Activation<'_> {
     /// Ends the loop after this instruction if the meter is out of fuel, as it can be after a long string or a large
     /// table.
     #[inline(always)]
-    fn check_time(&mut self) {
+    fn stop_if_out_of_fuel(&mut self) {
         if self.shared.meter.is_out_of_fuel() {
             self.fuel = 0;
         }
@@ -212,7 +218,7 @@ impl Activation<'_> {
 
     /// Executes or skips the jump that follows a comparison.
     #[inline(always)]
-    fn decide(&mut self, jumps: bool) {
+    fn jump_or_skip(&mut self, jumps: bool) {
         if jumps && let Op::Jump { to } = self.code[self.pc] {
             self.pc = to as usize;
         } else {
@@ -238,23 +244,24 @@ impl Activation<'_> {
     }
 
     #[inline(always)]
-    fn equal(&mut self, x: u16, y: u16, is: bool) -> Handled {
+    fn equal(&mut self, x: u16, y: u16, expected: bool) -> Handled {
         let is_same = match (self.operand(x), self.operand(y)) {
             (Value::Number(x), Value::Number(y)) => x.get() == y.get(),
             (Value::Table(x), Value::Table(y)) if x.has_meta() && y.has_meta() => return None,
             (x, y) => {
-                let is_same = x.is_same(y);
-                self.check_time();
+                let is_same = x.raw_eq(y);
+                self.stop_if_out_of_fuel();
                 is_same
             }
         };
-        self.decide(is_same == is);
+        self.jump_or_skip(is_same == expected);
         Some(())
     }
 
+    /// Reads a global variable if its position is cached and it is not `nil`.
     #[inline(always)]
     fn get_global(&mut self, to: u8, index: u32) -> Handled {
-        let value = self.shared.globals.get_directly(self.constant(index));
+        let value = self.shared.globals.get_fast(self.constant(index));
         if value.is_nil() {
             return None;
         }
@@ -262,18 +269,19 @@ impl Activation<'_> {
         Some(())
     }
 
+    /// Returns `x[y]`, or `None` if that needs the slow path.
     #[inline(always)]
     fn get(&mut self, x: u16, y: u16) -> Option<Value> {
         let object = self.operand(x);
         let key = self.operand(y);
         let mut value = if let Value::Table(table) = object {
-            table.get_directly(key)
+            table.get_fast(key)
         } else {
             Value::Nil
         };
         if value.is_nil() {
             value.set(self.shared.inherited(object, key)?);
-            self.check_time();
+            self.stop_if_out_of_fuel();
         }
         Some(value)
     }
@@ -293,6 +301,7 @@ impl Activation<'_> {
         Some(())
     }
 
+    /// Executes `x[y] = z`, unless the table is read-only, the key is invalid, or `__newindex` may apply.
     #[inline(always)]
     fn set(&mut self, x: u16, y: u16, z: u16) -> Handled {
         let table = self.operand(x).table()?;
@@ -302,16 +311,16 @@ impl Activation<'_> {
 
         let key = self.operand(y);
         let value = self.operand(z);
-        if !table.replace_directly(key, value) {
+        if !table.replace_fast(key, value) {
             if table.has_meta()
                 && !table
-                    .event(self.shared.names.event(Event::NewIndex))
+                    .metamethod(self.shared.names.event_name(Event::NewIndex))
                     .is_nil()
             {
                 return None;
             }
             table.try_set(key, value.clone()).ok()?;
-            self.check_time();
+            self.stop_if_out_of_fuel();
         }
         Some(())
     }
@@ -322,7 +331,7 @@ impl Activation<'_> {
             Value::Number(counter),
             Value::Number(limit),
             Value::Number(step),
-            visible,
+            loop_variable,
         ] = &mut self.registers[usize::from(at)..usize::from(at) + 4]
         {
             let next = counter.get() + step.get();
@@ -333,13 +342,13 @@ impl Activation<'_> {
                 (limit.get(), next)
             };
             if low <= high {
-                visible.set(next.into());
+                loop_variable.set(next.into());
                 self.pc = to as usize;
             }
         }
     }
 
-    /// Steps the iterators of `ipairs` and `pairs` without a call.
+    /// Advances the iterator of `ipairs` or `pairs` without a call. Other iterators need the slow path.
     #[inline(always)]
     fn for_call(&mut self, at: u8, results: u8) -> Handled {
         let [
@@ -364,7 +373,7 @@ impl Activation<'_> {
 
         key.set(next_key);
         value.set(next_value);
-        self.check_time();
+        self.stop_if_out_of_fuel();
         Some(())
     }
 

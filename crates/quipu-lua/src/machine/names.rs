@@ -7,7 +7,8 @@ use crate::table::Table;
 use crate::text::Text;
 use crate::value::Value;
 
-/// A field of a metatable. The order is that of [`EVENTS`].
+/// A key of a metatable, such as `__index`. The Lua manual calls these keys events, and their values metamethods. The
+/// order is that of [`EVENTS`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Event {
     Index,
@@ -40,7 +41,7 @@ pub(crate) struct Names {
     all: Table,
     events: Box<[Text]>,
     types: Box<[Text]>,
-    /// The strings of one byte. Programs that read a string byte by byte need no allocations.
+    /// All one-byte strings, so that reading a string byte by byte does not allocate.
     single_bytes: Box<[Text]>,
 }
 
@@ -62,7 +63,7 @@ impl Names {
         }
     }
 
-    /// Returns the text that has only this byte.
+    /// Returns the string that consists of this byte.
     pub(crate) fn single_byte(&self, byte: u8) -> Value {
         self.single_bytes[usize::from(byte)].clone().into()
     }
@@ -71,8 +72,9 @@ impl Names {
         &self.all
     }
 
+    /// Returns the name of an event, such as `__index`.
     #[inline]
-    pub(crate) fn event(&self, event: Event) -> &Text {
+    pub(crate) fn event_name(&self, event: Event) -> &Text {
         &self.events[event as usize]
     }
 

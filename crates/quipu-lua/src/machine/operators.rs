@@ -1,4 +1,4 @@
-//! Operators, and the metamethods behind them.
+//! The slow paths of arithmetic, concatenation and comparison, including their metamethods.
 
 use std::cmp::Ordering;
 
@@ -26,8 +26,8 @@ pub(super) fn power(x: f64, y: f64) -> f64 {
 
 impl Machine {
     /// Returns a metamethod of a value, or `nil`.
-    pub(crate) fn event(&self, value: &Value, event: Event) -> Value {
-        self.shared.event(value, event)
+    pub(crate) fn metamethod(&self, value: &Value, event: Event) -> Value {
+        self.shared.metamethod(value, event)
     }
 
     /// The slow path of arithmetic: converts strings to numbers, or calls a metamethod.
@@ -46,7 +46,7 @@ impl Machine {
             return Ok(());
         }
 
-        let function = self.binary_event(&left, &right, event);
+        let function = self.binary_metamethod(&left, &right, event);
         if function.is_nil() {
             let (operand, wrong) = if left.to_number().is_none() {
                 (0, &left)
@@ -57,7 +57,7 @@ impl Machine {
         }
 
         let to = self.thread.frame().base + usize::from(to);
-        self.call_event(
+        self.call_metamethod(
             host,
             function,
             left,
@@ -67,16 +67,18 @@ impl Machine {
         )
     }
 
-    fn binary_event(&self, left: &Value, right: &Value, event: Event) -> Value {
-        let function = self.event(left, event);
+    /// Returns the metamethod of the left operand, else that of the right one, else `nil`.
+    fn binary_metamethod(&self, left: &Value, right: &Value, event: Event) -> Value {
+        let function = self.metamethod(left, event);
         if function.is_nil() {
-            self.event(right, event)
+            self.metamethod(right, event)
         } else {
             function
         }
     }
 
-    /// Concatenates the values of several registers, beginning with the last two.
+    /// Concatenates `count` registers, starting at `from`, into `to`. It works from right to left, and joins each run
+    /// of strings and numbers at once. If it calls `__concat`, the continuation does the rest.
     pub(super) fn concat(
         &mut self,
         host: &mut dyn Host,
@@ -93,7 +95,7 @@ impl Machine {
                 .take_while(|part| matches!(part, Value::Text(_) | Value::Number(_)));
             let joined = joined.count();
             if joined < 2 {
-                return self.concat_others(host, to, from, count);
+                return self.concat_with_metamethod(host, to, from, count);
             }
 
             let parts = &parts[parts.len() - joined..];
@@ -112,7 +114,7 @@ impl Machine {
 
             self.shared
                 .meter
-                .count(parts.iter().map(formatting_steps).sum());
+                .add_steps(parts.iter().map(formatting_steps).sum());
             let mut text = self.shared.meter.buffer();
             text.reserve_exact(size);
             for part in parts {
@@ -130,7 +132,7 @@ impl Machine {
     }
 
     /// Concatenates the last two values with a metamethod.
-    fn concat_others(
+    fn concat_with_metamethod(
         &mut self,
         host: &mut dyn Host,
         to: u8,
@@ -140,7 +142,7 @@ impl Machine {
         let last = from + count - 1;
         let left = self.register(last - 1).clone();
         let right = self.register(last).clone();
-        let function = self.binary_event(&left, &right, Event::Concat);
+        let function = self.binary_metamethod(&left, &right, Event::Concat);
         if function.is_nil() {
             let is_left = !matches!(left, Value::Text(_) | Value::Number(_));
             let (operand, wrong) = if is_left {
@@ -151,7 +153,7 @@ impl Machine {
             return Err(self.wrong_operand("concatenate", operand, wrong));
         }
 
-        self.call_event(
+        self.call_metamethod(
             host,
             function,
             left,
@@ -165,37 +167,37 @@ impl Machine {
         )
     }
 
-    /// Skips the next instruction unless a comparison has the wanted result.
-    pub(super) fn decide(&mut self, result: bool, is: bool) {
+    /// Completes a comparison: skips the next instruction, a jump, unless `result` equals `expected`.
+    pub(super) fn finish_comparison(&mut self, result: bool, expected: bool) {
         self.thread
-            .jump(self.thread.frame().pc + usize::from(result != is));
+            .jump(self.thread.frame().pc + usize::from(result != expected));
     }
 
-    /// Compares two tables that have metatables.
+    /// Compares two tables that have metatables. Calls `__eq` if they are different objects with the same metamethod.
     pub(super) fn equal(
         &mut self,
         host: &mut dyn Host,
         x: u16,
         y: u16,
-        is: bool,
+        expected: bool,
     ) -> Result<(), Error> {
         let left = self.operand(x);
         let right = self.operand(y);
-        let is_same = left.is_same(right);
-        let function = self.event(left, Event::Eq);
-        if !is_same && !function.is_nil() && function.is_same(&self.event(right, Event::Eq)) {
+        let is_same = left.raw_eq(right);
+        let function = self.metamethod(left, Event::Eq);
+        if !is_same && !function.is_nil() && function.raw_eq(&self.metamethod(right, Event::Eq)) {
             let left = left.clone();
             let right = right.clone();
-            return self.call_event(
+            return self.call_metamethod(
                 host,
                 function,
                 left,
                 right,
                 None,
-                Continuation::Compare { is },
+                Continuation::Compare { expected },
             );
         }
-        self.decide(is_same, is);
+        self.finish_comparison(is_same, expected);
         Ok(())
     }
 
@@ -206,7 +208,7 @@ impl Machine {
         x: u16,
         y: u16,
         event: Event,
-        is: bool,
+        expected: bool,
     ) -> Result<(), Error> {
         if let (Value::Text(left), Value::Text(right)) = (self.operand(x), self.operand(y)) {
             let holds = if event == Event::Lt {
@@ -214,7 +216,7 @@ impl Machine {
             } else {
                 Ordering::is_le
             };
-            self.decide(holds(left.compare(right)), is);
+            self.finish_comparison(holds(left.compare(right)), expected);
             return Ok(());
         }
 
@@ -222,30 +224,33 @@ impl Machine {
         let right = self.operand(y).clone();
         // Both operands must have the same metamethod.
         let common = |event| {
-            let function = self.event(&left, event);
-            (!function.is_nil() && function.is_same(&self.event(&right, event))).then_some(function)
+            let function = self.metamethod(&left, event);
+            (!function.is_nil() && function.raw_eq(&self.metamethod(&right, event)))
+                .then_some(function)
         };
         if let Some(function) = common(event) {
-            return self.call_event(
+            return self.call_metamethod(
                 host,
                 function,
                 left,
                 right,
                 None,
-                Continuation::Compare { is },
+                Continuation::Compare { expected },
             );
         }
         if event == Event::Le
             && let Some(function) = common(Event::Lt)
         {
             // Without `__le`, `x <= y` is evaluated as `not (y < x)`.
-            return self.call_event(
+            return self.call_metamethod(
                 host,
                 function,
                 right,
                 left,
                 None,
-                Continuation::Compare { is: !is },
+                Continuation::Compare {
+                    expected: !expected,
+                },
             );
         }
 

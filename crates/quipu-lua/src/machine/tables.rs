@@ -1,4 +1,5 @@
-//! Variables, tables, loops and new functions.
+//! The slow paths of the instructions for variables, tables, loops and closures. Most methods are named after the
+//! [`Op`](crate::code::Op) that they execute.
 
 use std::rc::Rc;
 
@@ -18,10 +19,12 @@ const MAX_FAST_META_DEPTH: usize = 4;
 impl Shared {
     /// Returns a metamethod of a value, or `nil`.
     #[inline]
-    pub(super) fn event(&self, value: &Value, event: Event) -> Value {
+    pub(super) fn metamethod(&self, value: &Value, event: Event) -> Value {
         match value {
-            Value::Table(table) => table.event(self.names.event(event)),
-            Value::Text(_) => self.strings.get(&self.names.event(event).clone().into()),
+            Value::Table(table) => table.metamethod(self.names.event_name(event)),
+            Value::Text(_) => self
+                .string_metatable
+                .get(&self.names.event_name(event).clone().into()),
             _ => Value::Nil,
         }
     }
@@ -30,13 +33,13 @@ impl Shared {
     /// needs the slow path, such as a metamethod call.
     #[inline(never)]
     pub(super) fn inherited(&self, object: &Value, key: &Value) -> Option<Value> {
-        let index = self.names.event(Event::Index);
+        let index = self.names.event_name(Event::Index);
         match (object, key) {
             (Value::Table(table), Value::Text(key)) => {
                 table.inherited(key, index, MAX_FAST_META_DEPTH)
             }
             (Value::Text(_), Value::Text(key)) => {
-                self.strings
+                self.string_metatable
                     .inherited_through(key, index, MAX_FAST_META_DEPTH)
             }
             (Value::Table(table), _) => {
@@ -94,7 +97,7 @@ impl Machine {
         self.get_from(host, to, object, key)
     }
 
-    /// Reads an element, with metamethods.
+    /// Reads `object[key]` into the register `to`, following `__index`.
     fn get_from(
         &mut self,
         host: &mut dyn Host,
@@ -103,30 +106,30 @@ impl Machine {
         key: Value,
     ) -> Result<(), Error> {
         for _ in 0..MAX_META_DEPTH {
-            let event = match &object {
+            let handler = match &object {
                 Value::Table(table) => {
                     let value = table.get(&key);
-                    let event = if value.is_nil() {
-                        self.event(&object, Event::Index)
+                    let handler = if value.is_nil() {
+                        self.metamethod(&object, Event::Index)
                     } else {
                         Value::Nil
                     };
-                    if event.is_nil() {
+                    if handler.is_nil() {
                         self.put(to, value);
                         return Ok(());
                     }
-                    event
+                    handler
                 }
-                other => self.event(other, Event::Index),
+                other => self.metamethod(other, Event::Index),
             };
 
-            match event {
+            match handler {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
                     let to = self.thread.frame().base + usize::from(to);
-                    return self.call_event(
+                    return self.call_metamethod(
                         host,
-                        event,
+                        handler,
                         object,
                         key,
                         None,
@@ -135,7 +138,7 @@ impl Machine {
                 }
                 other => object = other,
             }
-            self.shared.meter.count(1);
+            self.shared.meter.add_steps(1);
         }
         Err(self.runtime_error("loop in gettable"))
     }
@@ -147,7 +150,7 @@ impl Machine {
         self.set_in(host, table, key, value)
     }
 
-    /// Writes an element, with metamethods.
+    /// Executes `object[key] = value`, following `__newindex`.
     fn set_in(
         &mut self,
         host: &mut dyn Host,
@@ -156,23 +159,23 @@ impl Machine {
         value: Value,
     ) -> Result<(), Error> {
         for _ in 0..MAX_META_DEPTH {
-            let event = match &object {
+            let handler = match &object {
                 Value::Table(table) => {
-                    let event = self.event(&object, Event::NewIndex);
-                    if event.is_nil() || !table.get(&key).is_nil() {
+                    let handler = self.metamethod(&object, Event::NewIndex);
+                    if handler.is_nil() || !table.get(&key).is_nil() {
                         return self.set_raw(table, &key, value);
                     }
-                    event
+                    handler
                 }
-                other => self.event(other, Event::NewIndex),
+                other => self.metamethod(other, Event::NewIndex),
             };
 
-            match event {
+            match handler {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
-                    return self.call_event(
+                    return self.call_metamethod(
                         host,
-                        event,
+                        handler,
                         object,
                         key,
                         Some(value),
@@ -181,19 +184,19 @@ impl Machine {
                 }
                 other => object = other,
             }
-            self.shared.meter.count(1);
+            self.shared.meter.add_steps(1);
         }
         Err(self.runtime_error("loop in settable"))
     }
 
-    /// Writes an element of a table that programs may change.
+    /// Writes an element without metamethods. Fails if the table is read-only, or if the key is `nil` or NaN.
     pub(crate) fn set_raw(&self, table: &Table, key: &Value, value: Value) -> Result<(), Error> {
         if table.is_readonly() {
             return Err(self.runtime_error("Attempt to modify a readonly table"));
         }
         table.try_set(key, value).map_err(|error| {
             self.runtime_error(match error {
-                BadKey::NotANumber => "table index is NaN",
+                BadKey::Nan => "table index is NaN",
                 BadKey::Nil | BadKey::Unknown => "table index is nil",
             })
         })
@@ -205,7 +208,7 @@ impl Machine {
         self.put(to, Value::Table(table));
     }
 
-    /// Adds the values after a new table to its list.
+    /// Moves the `count` values after the table in the register `at` into its array, from the index `first` on.
     pub(super) fn extend(&mut self, at: u8, count: u8, first: u32) {
         let at = self.thread.frame().base + usize::from(at);
         let end = if count == ALL {
@@ -222,18 +225,19 @@ impl Machine {
         let outer = &self.thread.frame().closure;
         let proto = Rc::clone(&outer.proto.protos[index as usize]);
         let capture = |capture: &Capture| match capture {
-            Capture::Outer(index) => outer.captures[usize::from(*index)].clone(),
+            Capture::Upvalue(index) => outer.captures[usize::from(*index)].clone(),
             Capture::Register(at) => self.register(*at).clone(),
         };
         let captures = proto.captures.iter().map(capture).collect();
         self.put(to, Value::Function(Closure::new(proto, captures)));
     }
 
+    /// Copies `count` extra arguments, or [`ALL`], to the registers from `to` on.
     pub(super) fn varargs(&mut self, to: u8, count: u8) {
         let to = self.thread.frame().base + usize::from(to);
         let Frame {
             base,
-            rest: available,
+            vararg_count: available,
             ..
         } = *self.thread.frame();
         let wanted = if count == ALL {
@@ -241,7 +245,7 @@ impl Machine {
         } else {
             count.into()
         };
-        self.shared.meter.count(wanted / 2);
+        self.shared.meter.add_steps(wanted / 2);
 
         for index in 0..wanted {
             let value = if index < available {
@@ -258,12 +262,14 @@ impl Machine {
 
     /// Creates the table `arg`, with the extra arguments and their number.
     #[inline(never)]
-    pub(super) fn rest(&mut self, to: u8) {
+    pub(super) fn new_arg_table(&mut self, to: u8) {
         let Frame {
-            base, rest: count, ..
+            base,
+            vararg_count: count,
+            ..
         } = *self.thread.frame();
         let table = Table::for_constructor(0, true, 1, &self.shared.meter);
-        // A function that has this table does not use `...`.
+        // The arguments can be moved out, because a function that has this table does not use `...`.
         table.extend(1, &mut self.thread.stack[base - count..base]);
         table.set(&self.name("n"), Value::from_index(count));
         self.put(to, Value::Table(table));
@@ -287,6 +293,7 @@ impl Machine {
         Ok(())
     }
 
+    /// Calls the iterator of a generic `for`, on a copy of its three control registers.
     #[inline(never)]
     pub(super) fn for_call(
         &mut self,

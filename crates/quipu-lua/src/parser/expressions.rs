@@ -1,4 +1,4 @@
-//! Expressions and functions.
+//! Parses expressions, by precedence climbing, and function bodies.
 
 use std::rc::Rc;
 
@@ -47,6 +47,7 @@ fn operator(symbol: &str) -> Option<(Operator, u8, u8)> {
 }
 
 impl Parser<'_> {
+    /// Parses one or more expressions, separated by commas.
     pub(super) fn expressions(&mut self) -> Result<Vec<Expr>, SyntaxError> {
         let mut list = vec![self.expression()?];
         while self.accept(",")? {
@@ -59,22 +60,22 @@ impl Parser<'_> {
         self.binary(0)
     }
 
-    /// Parses operators that bind more tightly than `limit`.
+    /// Parses an expression whose binary operators all bind more tightly than `limit`.
     fn binary(&mut self, limit: u8) -> Result<Expr, SyntaxError> {
         self.enter()?;
         let sibling_height = std::mem::take(&mut self.height);
         let mut left = self.unary()?;
 
         while let Token::Symbol(symbol) = self.token {
-            let Some((operator, _, after)) =
-                operator(symbol).filter(|(_, before, _)| *before > limit)
+            let Some((operator, _, right_power)) =
+                operator(symbol).filter(|(_, left_power, _)| *left_power > limit)
             else {
                 break;
             };
 
             self.advance()?;
             let line = self.line;
-            let pair = Box::new((left, self.binary(after)?));
+            let pair = Box::new((left, self.binary(right_power)?));
             left = match operator {
                 Operator::And => Expr::And(pair),
                 Operator::Or => Expr::Or(pair),
@@ -113,6 +114,7 @@ impl Parser<'_> {
         })
     }
 
+    /// Parses an expression without a unary or binary operator at the top.
     fn simple(&mut self) -> Result<Expr, SyntaxError> {
         let value = match &mut self.token {
             Token::Number(number) => Expr::Number(*number),
@@ -153,7 +155,7 @@ impl Parser<'_> {
                 let line = self.lexer.line;
                 self.advance()?;
                 let inner = self.expression()?;
-                self.close(")", "(", line)?;
+                self.expect_closing(")", "(", line)?;
                 Expr::Single(Box::new(inner))
             }
             _ => return Err(self.lexer.error(Reason::UnexpectedSymbol)),
@@ -221,7 +223,7 @@ impl Parser<'_> {
                     return Ok(Vec::new());
                 }
                 let arguments = self.expressions()?;
-                self.close(")", "(", line)?;
+                self.expect_closing(")", "(", line)?;
                 Ok(arguments)
             }
             _ => Err(self.lexer.error(Reason::ExpectedArguments)),
@@ -232,13 +234,13 @@ impl Parser<'_> {
         let line = self.lexer.line;
         let mut fields = Vec::new();
         self.expect("{")?;
-        while !self.is("}") {
+        while !self.is_at("}") {
             fields.push(self.field()?);
             if !self.accept(",")? && !self.accept(";")? {
                 break;
             }
         }
-        self.close("}", "{", line)?;
+        self.expect_closing("}", "{", line)?;
         Ok(Expr::Table(fields, line))
     }
 
@@ -259,7 +261,7 @@ impl Parser<'_> {
         Ok(Field::Item(self.expression()?))
     }
 
-    /// Parses a function from its parameters on.
+    /// Parses a function from its parameter list to its `end`. `has_self` adds the parameter `self` of a method.
     pub(super) fn function(&mut self, has_self: bool, line: u32) -> Result<Function, SyntaxError> {
         self.expect("(")?;
         self.scopes.push(Scope::default());
@@ -268,7 +270,7 @@ impl Parser<'_> {
         if has_self {
             parameters.push(Local::new(&"self".into()));
         }
-        while !self.is(")") {
+        while !self.is_at(")") {
             if self.accept("...")? {
                 self.scope().has_varargs = true;
                 break;
@@ -277,7 +279,7 @@ impl Parser<'_> {
             if !self.accept(",")? {
                 break;
             }
-            if self.is(")") {
+            if self.is_at(")") {
                 return Err(self.lexer.error(Reason::ExpectedName));
             }
         }
@@ -286,14 +288,14 @@ impl Parser<'_> {
         parameters
             .iter()
             .try_for_each(|local| self.declare(local))?;
-        let rest = self.scope().has_varargs.then(|| Local::new(&"arg".into()));
-        if let Some(rest) = &rest {
-            self.declare(rest)?;
+        let arg_local = self.scope().has_varargs.then(|| Local::new(&"arg".into()));
+        if let Some(arg_local) = &arg_local {
+            self.declare(arg_local)?;
         }
 
         let body = self.block()?;
         let last_line = self.lexer.line;
-        self.close("end", "function", line)?;
+        self.expect_closing("end", "function", line)?;
 
         let Scope {
             captures,
@@ -301,12 +303,12 @@ impl Parser<'_> {
             uses_varargs,
             ..
         } = self.scopes.pop().unwrap_or_default();
-        let rest = rest.map(|local| (local, !uses_varargs));
+        let arg_local = arg_local.map(|local| (local, !uses_varargs));
         let captures = captures.into_iter().map(|(_, source)| source).collect();
         Ok(Function {
             parameters,
             has_varargs,
-            rest,
+            arg_local,
             body,
             captures,
             line,

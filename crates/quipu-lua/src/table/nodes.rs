@@ -1,8 +1,8 @@
-//! The numbers that are keys of a table, but outside its array.
+//! The part of a table that holds the numeric keys outside its array.
 //!
-//! They are in a chained scatter table with Brent's variation. Its hash function and its choice of free nodes
-//! are those of Lua 5.1, because they decide the order of `pairs` and the moment of the next rehash. The hash
-//! has no secret, so each link that a search follows counts as a step.
+//! It is a chained scatter table with Brent's variation. Its hash function and its choice of free nodes are those of
+//! Lua 5.1, because they decide the order of `pairs` and the moment of the next rehash. The hash function has no secret
+//! seed, so clients can choose colliding keys. Each link that a search follows therefore counts as a step.
 
 use crate::memory::Meter;
 use crate::value::Value;
@@ -52,8 +52,8 @@ impl Nodes {
         }
     }
 
-    /// Adds a key that is missing. Unless it [reuses](Self::can_reuse) a node, there must be an unused one.
-    /// Returns true if it has taken an unused node.
+    /// Adds a key that is missing. Unless it [reuses](Self::can_reuse) a node, there must be an unused one. Returns
+    /// true if the number of unused nodes has gone down.
     pub(super) fn insert(&mut self, key: f64, value: Value) -> bool {
         let mut at = self.main_position(key);
         let collides = !self.all[at].value.is_nil();
@@ -108,7 +108,7 @@ impl Nodes {
                 return Some(at);
             }
             at = node.next as usize;
-            meter.count(1);
+            meter.add_steps(1);
         }
     }
 
@@ -131,7 +131,7 @@ impl Nodes {
         ((bits as u32).wrapping_add((bits >> 32) as u32) % self.divisor) as usize
     }
 
-    /// Returns the last unused node.
+    /// Returns the position of the last unused node, and moves `free_end` down to it.
     fn take_free(&mut self) -> usize {
         let free = self.all[..self.free_end]
             .iter()

@@ -15,21 +15,23 @@ use crate::value::Value;
 /// Maximum number of entries that are searched linearly, without an index.
 const MAX_LINEAR_ENTRIES: usize = 8;
 
+/// The storage of a table.
 #[derive(Default)]
 pub(super) struct Parts {
-    /// The first elements of the array. The others are `nil`.
+    /// The stored prefix of the array. The elements after it, up to `array_size`, are `nil`.
     pub(super) list: Vec<Value>,
     /// The keys from 1 to this one belong in the array.
     pub(super) array_size: u32,
-    /// False if no element of the list is `nil`.
+    /// True if `list` may contain `nil`.
     pub(super) has_holes: bool,
-    /// The keys that are other numbers.
+    /// The numeric keys outside the array.
     pub(super) nodes: Option<Box<Nodes>>,
-    /// The keys that are not numbers, in the order in which they were added.
+    /// The non-numeric keys with their values, in insertion order. A removed key stays for a while with the value
+    /// `nil`, so that `next` can continue from it.
     pub(super) entries: Vec<(Value, Value)>,
     /// The number of entries whose value is `nil`.
     removed: u32,
-    /// The positions of entries by their keys, once there are more than a few.
+    /// A hash index into `entries`, once there are more than [`MAX_LINEAR_ENTRIES`].
     index: Option<Box<HashTable<u32>>>,
     /// A Bloom filter with the [`filter_bit`] of each key that is a string. Most searches for a missing one end here.
     filter: u32,
@@ -41,7 +43,8 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    /// Creates parts with memory for some elements and entries, and with the sizes of the array and the hash part.
+    /// Creates empty parts. `list` and `entries` are the capacities to allocate. `array` and `hash` are the sizes that
+    /// the array and the hash part have in C Lua.
     #[inline(always)]
     pub(super) fn new(
         list: usize,
@@ -66,9 +69,9 @@ impl Parts {
         }
     }
 
-    /// Reports a changed size.
+    /// Recomputes the allocated bytes, and reports the difference to the meter.
     #[inline]
-    pub(super) fn measure(&mut self, meter: &Meter) {
+    pub(super) fn report_size(&mut self, meter: &Meter) {
         let size = self.list.capacity() * size_of::<Value>()
             + self.entries.capacity() * size_of::<(Value, Value)>()
             + self.nodes.as_ref().map_or(0, |nodes| nodes.bytes())
@@ -109,9 +112,9 @@ impl Parts {
         meter: &Meter,
     ) -> Result<Value, BadKey> {
         match key {
-            Value::Number(number) => match position(number.get()) {
+            Value::Number(number) => match array_position(number.get()) {
                 at if at < self.array_size as usize => Ok(self.set_element(at, value, meter)),
-                _ if number.get().is_nan() => Err(BadKey::NotANumber),
+                _ if number.get().is_nan() => Err(BadKey::Nan),
                 _ => Ok(self.set_outside(number.get(), value, meter)),
             },
             Value::Nil => Err(BadKey::Nil),
@@ -129,6 +132,7 @@ impl Parts {
         self.change_element(at, value, meter)
     }
 
+    /// The slow path of [`set_element`](Self::set_element): everything but appending a value.
     #[inline(never)]
     fn change_element(&mut self, at: usize, value: Value, meter: &Meter) -> Value {
         if value.is_nil() && at + 1 >= self.list.len() {
@@ -141,10 +145,10 @@ impl Parts {
 
         self.has_holes |= value.is_nil();
         if at >= self.list.len() {
-            meter.count((at - self.list.len()) / 4);
+            meter.add_steps((at - self.list.len()) / 4);
             self.list.resize_with(at + 1, Value::default);
             self.has_holes = true;
-            self.measure(meter);
+            self.report_size(meter);
         }
         std::mem::replace(&mut self.list[at], value)
     }
@@ -162,10 +166,11 @@ impl Parts {
     #[inline(never)]
     pub(super) fn reserve(&mut self, elements: usize, meter: &Meter) {
         self.list.reserve(elements);
-        self.measure(meter);
+        self.report_size(meter);
     }
 
-    /// Sets the value of a number outside the array. As in Lua, even `nil` adds the key.
+    /// Sets the value of a numeric key outside the array, and returns the old one. As in Lua, even `nil` adds the key.
+    /// A rehash can move the key into the array.
     #[inline]
     fn set_outside(&mut self, key: f64, value: Value, meter: &Meter) -> Value {
         if let Some(nodes) = &mut self.nodes {
@@ -181,19 +186,19 @@ impl Parts {
         if self.room == 0 {
             self.rehash(Some(key), meter);
         }
-        match position(key) {
+        match array_position(key) {
             at if at < self.array_size as usize => self.set_element(at, value, meter).discard(),
             _ => self.add_node(key, value, meter),
         }
         Value::Nil
     }
 
-    /// Adds a missing number outside the array. There must be room.
+    /// Adds a numeric key that is missing and does not belong in the array. `room` must not be 0.
     #[inline]
     pub(super) fn add_node(&mut self, key: f64, value: Value, meter: &Meter) {
         if self.nodes.is_none() {
             self.nodes = Some(Box::new(Nodes::new(self.room as usize)));
-            self.measure(meter);
+            self.report_size(meter);
         }
         if let Some(nodes) = &mut self.nodes {
             self.room -= u32::from(nodes.insert(key, value));
@@ -215,7 +220,8 @@ impl Parts {
         Value::Nil
     }
 
-    /// Adds an entry. Before the entries grow, those without a value are removed if they are many.
+    /// Adds a key that is missing. When `entries` is full, it is compacted if more than a quarter of its keys are
+    /// removed, and grows otherwise.
     #[inline]
     fn add_entry(&mut self, key: &Value, value: Value, meter: &Meter) {
         if self.room == 0 {
@@ -231,7 +237,7 @@ impl Parts {
                 self.entries.reserve(1);
             }
             self.index = None;
-            self.measure(meter);
+            self.report_size(meter);
         }
 
         if let Value::Text(text) = key {
@@ -244,11 +250,11 @@ impl Parts {
         }
     }
 
-    /// Adds the entries that the index lacks. It has room for as many as `entries`.
+    /// Builds the index if there is none, and adds the entries that it lacks.
     fn extend_index(&mut self, meter: &Meter) {
         if self.index.is_none() {
             self.index = Some(Box::new(HashTable::with_capacity(self.entries.capacity())));
-            self.measure(meter);
+            self.report_size(meter);
         }
 
         let Self {
@@ -289,7 +295,7 @@ impl Parts {
     /// Returns the value of a key that is a number.
     #[inline(always)]
     pub(super) fn number(&self, key: f64, meter: &Meter) -> &Value {
-        match (self.list.get(position(key)), &self.nodes) {
+        match (self.list.get(array_position(key)), &self.nodes) {
             (Some(element), _) => element,
             (None, Some(nodes)) => nodes
                 .find(key, meter)
@@ -298,6 +304,7 @@ impl Parts {
         }
     }
 
+    /// Returns the value of a string key, or `nil`.
     #[inline(always)]
     pub(super) fn field(&self, key: &Text) -> &Value {
         if let Some(at) = self.find_text(key) {
@@ -307,9 +314,9 @@ impl Parts {
         }
     }
 
-    /// Returns the value of the text with these bytes.
-    pub(super) fn field_with(&self, key: &[u8], meter: &Meter) -> &Value {
-        let is_key = |known: &Value| matches!(known, Value::Text(text) if text.has_bytes(key));
+    /// Returns the value of the string key with these bytes, or `nil`.
+    pub(super) fn field_by_bytes(&self, key: &[u8], meter: &Meter) -> &Value {
+        let is_key = |stored: &Value| matches!(stored, Value::Text(text) if text.has_bytes(key));
         self.position_of(|| spread(meter.hash_text(key)), is_key)
             .map_or(&Value::Nil, |at| &self.entries[at].1)
     }
@@ -319,10 +326,11 @@ impl Parts {
     #[inline]
     pub(super) fn hinted(&self, key: &Text) -> Option<usize> {
         let at = key.hint();
-        matches!(self.entries.get(at), Some((Value::Text(known), _)) if known.is(key)).then_some(at)
+        matches!(self.entries.get(at), Some((Value::Text(stored), _)) if stored.ptr_eq(key))
+            .then_some(at)
     }
 
-    /// Returns the entry with a key that is not a number.
+    /// Returns the position in `entries` of a non-numeric key, which may have been removed.
     #[inline(always)]
     fn find(&self, key: &Value, meter: &Meter) -> Option<usize> {
         match key {
@@ -339,18 +347,20 @@ impl Parts {
         }
     }
 
+    /// Searches for a string key without its hint, and updates the hint.
     fn search_text(&self, key: &Text) -> Option<usize> {
         let hash = key.hash();
-        let is_key = |known: &Value| matches!(known, Value::Text(text) if text.hash() == hash && text.is_same(key));
+        let is_key = |stored: &Value| matches!(stored, Value::Text(text) if text.hash() == hash && text.raw_eq(key));
         self.position_of(|| spread(hash), is_key)
             .inspect(|at| key.set_hint(*at))
     }
 
     #[inline(never)]
     fn search_other(&self, key: &Value, meter: &Meter) -> Option<usize> {
-        self.position_of(|| hash(key, meter), |known| known.is_same(key))
+        self.position_of(|| hash(key, meter), |stored| stored.raw_eq(key))
     }
 
+    /// Returns the position of the entry whose key satisfies `is_key`. `hash` is called only if there is an index.
     #[inline]
     fn position_of(
         &self,
@@ -361,7 +371,7 @@ impl Parts {
             Some(index) => index
                 .find(hash(), |at| is_key(&self.entries[*at as usize].0))
                 .map(|at| *at as usize),
-            None => self.entries.iter().position(|(known, _)| is_key(known)),
+            None => self.entries.iter().position(|(stored, _)| is_key(stored)),
         }
     }
 
@@ -376,7 +386,7 @@ impl Parts {
         let list = self.list.len();
         Some(match key {
             Value::Nil => 0,
-            Value::Number(number) => match position(number.get()) {
+            Value::Number(number) => match array_position(number.get()) {
                 at if at < self.array_size as usize => list.min(at + 1),
                 _ => list + self.nodes.as_ref()?.find(number.get(), meter)? + 1,
             },
@@ -384,7 +394,8 @@ impl Parts {
         })
     }
 
-    /// Returns the first key with a value from a slot on, and moves the slot behind it. Both are `nil` at the end.
+    /// Returns the first key and value at or after `slot`, and advances `slot` past them. Returns two `nil`s at the
+    /// end.
     #[inline(always)]
     pub(super) fn next_from(&self, slot: &mut usize, meter: &Meter) -> (Value, Value) {
         let mut at = *slot;
@@ -420,16 +431,16 @@ impl Parts {
             (Value::Nil, Value::Nil)
         };
 
-        meter.count(1 + (at - *slot) / 4);
+        meter.add_steps(1 + (at - *slot) / 4);
         *slot = at;
         found
     }
 }
 
-/// Returns the position in the array that a key has, or one beyond any array if the key is not a positive
-/// integer.
+/// Returns the 0-based array position of a key. If the key is not a positive 32-bit integer, returns a position beyond
+/// any array.
 #[inline]
-pub(super) fn position(number: f64) -> usize {
+pub(super) fn array_position(number: f64) -> usize {
     // A cast would also handle overflow and NaN, in several more instructions.
     let index = (number + ROUNDER).to_bits() as u32;
     if f64::from(index) == number {
@@ -445,6 +456,7 @@ fn filter_bit(key: &Text) -> u32 {
     1 << (key.hash() % u32::BITS)
 }
 
+/// Returns the hash of a non-numeric key. Objects other than strings are hashed by address.
 #[inline]
 fn hash(key: &Value, meter: &Meter) -> u64 {
     let number = match key {
@@ -458,7 +470,7 @@ fn hash(key: &Value, meter: &Meter) -> u64 {
     meter.hasher.hash_one(number)
 }
 
-/// Widens the hash of a string. The index uses the highest bits and the lowest.
+/// Widens the hash of a string to 64 bits, because `hashbrown` uses both the highest and the lowest bits.
 #[inline]
 fn spread(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)

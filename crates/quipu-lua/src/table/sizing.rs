@@ -4,19 +4,19 @@
 //! that were written for Redis rely on what they saw there.
 
 use super::nodes::Node;
-use super::parts::{Parts, position};
+use super::parts::{Parts, array_position};
 use crate::memory::Meter;
 use crate::value::Value;
 
-/// The largest array that a rehash chooses has 2 to the power of this many elements.
+/// The base-2 logarithm of the largest array size that a rehash chooses.
 const MAX_BITS: usize = 26;
 
-/// The number of keys that an array could hold, by the exponent of the smallest such array.
+/// A histogram of the positive integer keys. Bucket `n` counts those above `2^(n-1)` and up to `2^n`.
 #[derive(Default)]
 struct KeyCounts([usize; MAX_BITS + 1]);
 
 impl KeyCounts {
-    /// Counts the key that belongs at a position from 0.
+    /// Counts the key with the 0-based array position `at`, unless it is beyond the largest array.
     #[inline]
     fn add(&mut self, at: usize) {
         if let Some(count) = self.0.get_mut((usize::BITS - at.leading_zeros()) as usize) {
@@ -45,7 +45,7 @@ impl KeyCounts {
     }
 }
 
-/// Returns the size of an array or a hash part for this many keys.
+/// Returns the size of an array or a hash part for this many keys: 0 or a power of two.
 #[inline]
 pub(super) const fn size_for(keys: usize) -> usize {
     if keys == 0 {
@@ -58,7 +58,7 @@ pub(super) const fn size_for(keys: usize) -> usize {
 /// Returns the size of the array for a constructor with this many listed values. Lua keeps
 /// only the four highest bits of the number, and rounds up.
 #[inline]
-pub(super) const fn rounded(items: usize) -> usize {
+pub(super) const fn constructor_array_size(items: usize) -> usize {
     if items < 16 {
         items
     } else {
@@ -70,7 +70,7 @@ impl Parts {
     /// Chooses new sizes for the present keys and one more. `number` is that key, if it is a number.
     #[inline]
     pub(super) fn rehash(&mut self, number: Option<f64>, meter: &Meter) {
-        let appends = number.is_some_and(|number| position(number) == self.list.len());
+        let appends = number.is_some_and(|number| array_position(number) == self.list.len());
         if self.has_holes || self.nodes.is_some() || number.is_some() && !appends {
             return self.rehash_scattered(number, meter);
         }
@@ -81,12 +81,13 @@ impl Parts {
         self.room = (size_for(others + usize::from(!appends)) - others) as u32;
     }
 
+    /// The general case of [`rehash`](Self::rehash), for a table whose numeric keys are not exactly 1 to n.
     #[inline(never)]
     fn rehash_scattered(&mut self, number: Option<f64>, meter: &Meter) {
         let mut counts = KeyCounts::default();
         let mut keys = 0;
         if self.has_holes {
-            meter.count(self.list.len() / 2);
+            meter.add_steps(self.list.len() / 2);
             for (at, _) in self
                 .list
                 .iter()
@@ -101,10 +102,10 @@ impl Parts {
             keys += self.list.len();
         }
         for node in self.nodes().iter().filter(|node| !node.value.is_nil()) {
-            counts.add(position(node.key));
+            counts.add(array_position(node.key));
             keys += 1;
         }
-        counts.add(number.map_or(usize::MAX, position));
+        counts.add(number.map_or(usize::MAX, array_position));
 
         let (array_size, in_array) = counts.best_array();
         let others = self.live_entries();
@@ -123,14 +124,15 @@ impl Parts {
         }
     }
 
-    /// Moves each number to the part in which it now belongs. `room` is that of a hash part without numbers.
+    /// Sets the size of the array, and moves each numeric key to the part in which it now belongs. `room` is the free
+    /// room of the hash part before any numeric key is added to it.
     fn resize(&mut self, array_size: usize, room: usize, meter: &Meter) {
         let nodes = self
             .nodes
             .take()
             .map_or_else(Vec::new, |nodes| nodes.into_vec());
-        let cut = self.list.split_off(array_size.min(self.list.len()));
-        meter.count(nodes.len() + cut.len());
+        let overflow = self.list.split_off(array_size.min(self.list.len()));
+        meter.add_steps(nodes.len() + overflow.len());
         if array_size < self.array_size as usize {
             self.list.shrink_to(array_size);
         }
@@ -139,13 +141,13 @@ impl Parts {
 
         // The order of insertion decides the order of the nodes.
         for (index, value) in (array_size + 1..)
-            .zip(cut)
+            .zip(overflow)
             .filter(|(_, value)| !value.is_nil())
         {
             self.add_node(index as f64, value, meter);
         }
         for Node { key, value, .. } in nodes.into_iter().rev().filter(|node| !node.value.is_nil()) {
-            match position(key) {
+            match array_position(key) {
                 at if at < array_size => self.set_element(at, value, meter).discard(),
                 _ => self.add_node(key, value, meter),
             }
@@ -153,10 +155,10 @@ impl Parts {
 
         if self.has_holes {
             while self.list.pop_if(|last| last.is_nil()).is_some() {}
-            meter.count(self.list.len() / 4);
+            meter.add_steps(self.list.len() / 4);
             self.has_holes = self.list.iter().any(Value::is_nil);
         }
-        self.measure(meter);
+        self.report_size(meter);
     }
 
     /// Returns a border: an index with a value that is followed by `nil`, or 0.
@@ -186,7 +188,7 @@ impl Parts {
             if high > i32::MAX as usize {
                 // Only adversarial keys get here. Like Lua, fall back to a linear search.
                 let length = (1..high).take_while(|index| has_value(*index)).count();
-                meter.count(length);
+                meter.add_steps(length);
                 return length;
             }
         }

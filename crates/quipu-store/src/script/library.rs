@@ -152,7 +152,7 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     globals.set(&machine.name("os"), Value::Table(os));
 
     let libraries: Vec<_> = globals.entries().map(|(_, value)| value).collect();
-    let own = [&meta, globals, machine.strings(), &for_libraries];
+    let own = [&meta, globals, machine.string_metatable(), &for_libraries];
     own.into_iter()
         .chain(libraries.iter().filter_map(Value::table))
         .for_each(quipu_lua::Table::set_readonly);
