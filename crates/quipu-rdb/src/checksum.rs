@@ -1,4 +1,4 @@
-//! The checksum of Redis: CRC-64 with the polynomial of Jones.
+//! The checksum of RDB files and dumps: CRC-64 with the Jones polynomial.
 
 /// The checksum of bytes that arrive in pieces.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,7 +29,7 @@ pub(crate) fn checksum(bytes: &[u8]) -> u64 {
     sum.0
 }
 
-/// The checksum of each byte, when 0 to 7 zeros follow it.
+/// The lookup tables: `TABLES[n][byte]` is the checksum of `byte` followed by `n` zero bytes.
 static TABLES: [[u64; 256]; 8] = {
     let mut table = [[0; 256]; 8];
     let mut byte = 0;

@@ -1,18 +1,18 @@
-//! The replies of `DUMP` and `FUNCTION DUMP`: a value or libraries, then a version and a checksum.
+//! The payloads of `DUMP` and `FUNCTION DUMP`: a value or function libraries, then the RDB version and a checksum.
 
 use crate::checksum::checksum;
 use crate::reader::opcode;
 use crate::text::Cursor;
 use crate::write::{REDIS_7_0, put_library};
 
-/// Adds the version of the format and the checksum.
+/// Turns `content` into a dump by appending the RDB version and the checksum.
 pub fn seal_dump(mut content: Vec<u8>, version: u16) -> Vec<u8> {
     content.extend(version.to_le_bytes());
     content.extend(checksum(&content).to_le_bytes());
     content
 }
 
-/// Returns the bytes before the version and the checksum, and the version. Returns `None` if the checksum is wrong.
+/// Splits a dump into its content and its RDB version. Returns `None` if it is too short or its checksum is wrong.
 pub fn open_dump(dump: &[u8]) -> Option<(&[u8], u32)> {
     let (checked, sum) = dump.split_last_chunk()?;
     let (content, version) = checked.split_last_chunk()?;
@@ -29,7 +29,7 @@ pub fn seal_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
     seal_dump(bytes, REDIS_7_0)
 }
 
-/// Decodes the source code of function libraries. Returns `None` if the bytes are corrupt.
+/// Decodes the payload of `FUNCTION DUMP` into the source code of each library. Returns `None` if it is corrupt.
 pub fn libraries(dump: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut rest = Cursor(open_dump(dump)?.0);
     let mut codes = Vec::new();
@@ -47,11 +47,11 @@ mod tests {
     use super::*;
 
     /// The reply of Redis 7.0.15 to `FUNCTION DUMP` with one library.
-    const OF_REDIS: &[u8] = include_bytes!("dump_of_redis.bin");
+    const REDIS_DUMP: &[u8] = include_bytes!("dump_of_redis.bin");
 
     #[test]
     fn libraries_of_redis_are_read_and_corrupt_ones_rejected() {
-        let codes = libraries(OF_REDIS).unwrap();
+        let codes = libraries(REDIS_DUMP).unwrap();
         assert!(
             codes.len() == 1
                 && codes[0].starts_with(b"#!lua name=mylib\n")
@@ -61,11 +61,11 @@ mod tests {
             libraries(&seal_libraries(codes.iter().map(Vec::as_slice))),
             Some(codes)
         );
-        for at in 0..OF_REDIS.len() {
-            let mut corrupt = OF_REDIS.to_vec();
+        for at in 0..REDIS_DUMP.len() {
+            let mut corrupt = REDIS_DUMP.to_vec();
             corrupt[at] ^= 1;
             assert_eq!(libraries(&corrupt), None);
-            assert_eq!(libraries(&OF_REDIS[..at]), None);
+            assert_eq!(libraries(&REDIS_DUMP[..at]), None);
         }
     }
 }

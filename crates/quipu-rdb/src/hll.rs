@@ -1,6 +1,7 @@
 //! `HyperLogLog`s, which Redis stores as strings.
 //!
-//! There are 16,384 registers with a rank of up to 51. The dense encoding has 6 bits for each, the sparse one has runs of equal ranks.
+//! A sketch has 16,384 registers. Each holds a *rank* of up to 51: the highest position of the first 1 bit among the
+//! hashes that selected it. The dense encoding has 6 bits for each register; the sparse one has runs of equal ranks.
 
 /// The number of registers.
 pub const REGISTERS: usize = 1 << 14;
@@ -15,10 +16,11 @@ const MAX_RANK: u8 = 51;
 /// The maximum size of the sparse encoding, as in Redis with its default settings.
 const MAX_SPARSE_SIZE: usize = 3000;
 
-/// Returns the hash of an element: the first 14 bits select the register, and the position of the first 1 in the others is the rank.
+/// Returns Redis's hash of an element, with its bits reordered: the highest 14 select the register, and the position of
+/// the highest 1 among the others is the rank.
 pub fn hash_for_hll(element: &[u8]) -> u64 {
     let hash = murmur(element);
-    // Redis begins with the lowest bits.
+    // Redis takes the register from the lowest 14 bits, and counts the trailing zeros of the others.
     hash << 50 | (hash >> 14).reverse_bits() >> 14
 }
 
@@ -70,6 +72,7 @@ pub fn read_hll(string: &[u8]) -> Option<Vec<u8>> {
     ranks.iter().all(|rank| *rank <= MAX_RANK).then_some(ranks)
 }
 
+/// Decodes Redis's opcodes `ZERO`, `XZERO` and `VAL`. Returns `None` unless they cover exactly all registers.
 fn read_sparse(mut runs: &[u8]) -> Option<Vec<u8>> {
     let mut ranks = Vec::with_capacity(REGISTERS);
     while let Some((first, mut rest)) = runs.split_first() {
@@ -91,10 +94,10 @@ fn read_sparse(mut runs: &[u8]) -> Option<Vec<u8>> {
     (ranks.len() == REGISTERS).then_some(ranks)
 }
 
-/// Writes the ranks of all registers as Redis does.
+/// Encodes the ranks of all registers as a Redis string: sparse if possible, otherwise dense.
 pub fn write_hll(ranks: &[u8]) -> Vec<u8> {
     let mut string = [MAGIC, &[SPARSE, 0, 0, 0], &[0; 7]].concat();
-    // There is no valid estimate yet.
+    // The highest bit marks the cached estimate as stale.
     string.push(0x80);
 
     if !write_sparse(ranks, &mut string) {
@@ -114,7 +117,7 @@ pub fn write_hll(ranks: &[u8]) -> Vec<u8> {
     string
 }
 
-/// Returns false if the sparse encoding is too large, or cannot represent a rank.
+/// Appends the sparse encoding. Returns false, after a partial write, if it grows too large or a rank exceeds 32.
 fn write_sparse(ranks: &[u8], string: &mut Vec<u8>) -> bool {
     for run in ranks.chunk_by(|one, next| one == next) {
         if run[0] > 32 || string.len() > MAX_SPARSE_SIZE {

@@ -1,4 +1,7 @@
-//! A source of bytes, of which only the current item is in memory.
+//! A buffered reader for RDB files, append-only files and connections to Redis.
+//!
+//! An *item* is the unit that is being parsed, such as a line, a command or a piece of a value. The buffer keeps the
+//! current item whole, and drops everything before it.
 
 use std::fmt;
 use std::io::{self, Read};
@@ -13,7 +16,7 @@ const MIN_READ: usize = 64 << 10;
 /// The maximum length of a header line in a command.
 const MAX_LINE: usize = 4 << 10;
 
-/// The reason for which reading has ended.
+/// An error while reading an RDB file or a command.
 #[derive(Debug)]
 pub enum Error {
     /// The source cannot be read.
@@ -98,7 +101,7 @@ impl From<io::Error> for Error {
     }
 }
 
-/// Bytes of a file or a connection.
+/// A buffered reader that tracks its offset and a running checksum.
 pub struct Input<R> {
     source: R,
     buffer: Vec<u8>,
@@ -127,7 +130,7 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Returns the number of bytes that were read as items.
+    /// Returns the number of bytes consumed so far. Bytes that are only buffered do not count.
     pub const fn offset(&self) -> u64 {
         self.offset + self.at as u64
     }
@@ -147,12 +150,12 @@ impl<R: Read> Input<R> {
         &self.buffer[self.begin..self.at]
     }
 
-    /// Returns to the beginning of a command that has not arrived yet.
+    /// Returns to the start of the current item, so that an incomplete command can be read again later.
     pub const fn rewind(&mut self) {
         self.at = self.begin;
     }
 
-    /// Returns true if more has arrived than was read.
+    /// Returns true if the buffer has unconsumed bytes. It does not read from the source.
     pub const fn has_more(&self) -> bool {
         self.buffer.len() > self.at
     }
@@ -163,7 +166,7 @@ impl<R: Read> Input<R> {
         self.summed = self.at;
     }
 
-    /// Returns the checksum of everything that was read since its beginning.
+    /// Returns the checksum of the bytes consumed since [`begin_checksum`](Self::begin_checksum).
     pub(crate) fn checksum(&mut self) -> u64 {
         // After `rewind`, `at` is before `summed`. Only commands are rewound, and they have no checksum.
         self.sum
@@ -172,7 +175,8 @@ impl<R: Read> Input<R> {
         self.sum.0
     }
 
-    /// Reads more from the source. Returns false at its end.
+    /// Drops the bytes before the current item, and reads from the source once. `wanted` is a hint for the size of that
+    /// read. Returns false at the end of the source.
     fn fill(&mut self, wanted: usize) -> Result<bool, Error> {
         self.checksum();
         self.buffer.drain(..self.begin);
@@ -182,7 +186,7 @@ impl<R: Read> Input<R> {
         self.begin = 0;
 
         let length = self.buffer.len();
-        // A wrong length in a corrupt item takes no memory: the buffer grows with what has arrived.
+        // The buffer at most doubles, so a corrupt length cannot cause a huge allocation.
         self.buffer
             .resize(length + wanted.clamp(MIN_READ, length.max(MIN_READ)), 0);
         let read = loop {
@@ -196,14 +200,15 @@ impl<R: Read> Input<R> {
         Ok(read? > 0)
     }
 
-    /// Returns true if these bytes come next.
-    pub fn is_before(&mut self, begin: &[u8]) -> Result<bool, Error> {
-        while self.buffer.len() - self.at < begin.len() {
+    /// Returns true if the unconsumed input starts with `prefix`. It reads from the source if needed, but consumes
+    /// nothing.
+    pub fn is_before(&mut self, prefix: &[u8]) -> Result<bool, Error> {
+        while self.buffer.len() - self.at < prefix.len() {
             if !self.fill(1)? {
                 return Ok(false);
             }
         }
-        Ok(self.buffer[self.at..].starts_with(begin))
+        Ok(self.buffer[self.at..].starts_with(prefix))
     }
 
     /// Reads exactly `length` bytes.
@@ -223,6 +228,7 @@ impl<R: Read> Input<R> {
         Ok(bytes)
     }
 
+    /// Returns an error for corruption at the current offset.
     pub(crate) fn corrupt<T>(&self, corruption: Corruption) -> Result<T, Error> {
         Err(Error::Corrupt(self.offset(), corruption))
     }
@@ -237,6 +243,7 @@ impl<R: Read> Input<R> {
         }
     }
 
+    /// Reads an unsigned integer in RDB's length encoding.
     pub(crate) fn number(&mut self) -> Result<u64, Error> {
         match self.length()? {
             Length::Plain(number) => Ok(number),
@@ -259,6 +266,7 @@ impl<R: Read> Input<R> {
             .map(|_| ())
     }
 
+    /// Reads a string, and decodes it if it is compressed or stored as an integer.
     pub(crate) fn text(&mut self) -> Result<Vec<u8>, Error> {
         let from = self.at - self.begin;
         self.skip_text()?;
@@ -268,7 +276,7 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Reads a line without its end, as a new item. Returns `None` if the source has ended before it.
+    /// Reads a line as a new item, and returns it without its terminator. Returns `None` at the end of the source.
     pub fn line(&mut self) -> Result<Option<&[u8]>, Error> {
         self.begin();
         self.next_line()
@@ -300,8 +308,8 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Reads a command, as it is in an append-only file and on a replica's connection. It has at least a name. Returns `None` at
-    /// the end of the source.
+    /// Reads a command in RESP, as in an append-only file or a replication stream. Returns its name and arguments, or
+    /// `None` at the end of the source. Skips empty lines and annotations before it.
     pub fn command(&mut self) -> Result<Option<Texts>, Error> {
         let count = loop {
             match self.line()? {
@@ -337,6 +345,7 @@ impl<R: Read> Input<R> {
     }
 }
 
+/// Parses a count or a length in a command. Returns `None` if it is invalid or above 2^30.
 fn parse(number: &[u8]) -> Option<usize> {
     std::str::from_utf8(number)
         .ok()?

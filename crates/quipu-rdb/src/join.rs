@@ -1,4 +1,4 @@
-//! One RDB file from several that a [`Writer`] has written.
+//! Merges several RDB files that a [`Writer`] has written into one.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 
@@ -9,10 +9,11 @@ use crate::write::{REDIS_7_0, Writer, put_library};
 /// The size of the end marker and the checksum at the end of a file.
 const TRAILER_SIZE: u64 = 9;
 
-/// Writes the keys of all files, and the libraries of the first one. No key may be in two files.
+/// Writes the keys of all files, and the function libraries of the first one, to `out`. No key may be in two files. The
+/// result has the newest RDB version among them. The checksums of the files are not verified.
 ///
 /// # Errors
-/// The error of a file, or [`ErrorKind::InvalidData`] if one is not from a [`Writer`].
+/// An I/O error, or [`ErrorKind::InvalidData`] if a file's header or length shows that it is not from a [`Writer`].
 pub fn join<W: Write>(files: Vec<impl Read + Seek>, out: W) -> io::Result<W> {
     let mut files: Vec<_> = files.into_iter().map(BufReader::new).collect();
     let heads = files
@@ -55,10 +56,10 @@ fn read_head(file: &mut impl BufRead) -> io::Result<(u16, Vec<u8>)> {
     let version = version.ok_or(ErrorKind::InvalidData)?;
 
     let mut libraries = Vec::new();
-    while let Some(&mark @ (opcode::AUX | opcode::LIBRARY)) = file.fill_buf()?.first() {
+    while let Some(&code @ (opcode::AUX | opcode::LIBRARY)) = file.fill_buf()?.first() {
         file.consume(1);
         let text = read_text(file)?;
-        if mark == opcode::LIBRARY {
+        if code == opcode::LIBRARY {
             put_library(&mut libraries, &text);
         } else {
             read_text(file)?;

@@ -2,8 +2,8 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! It reads what Redis 6.2 to 8.8 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. It uses no files or sockets of its
-//! own. Lengths in the input are not trusted: memory grows with what has been read.
+//! It reads what Redis 6.2 to 8.8 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. It uses no files or
+//! sockets of its own. Lengths in the input are not trusted: memory grows with what has been read.
 //!
 //! ```
 //! use quipu_rdb::{Value, open_dump};
@@ -16,11 +16,11 @@
 //! ```
 //!
 //! # Code map
-//! - `dump.rs`: what `DUMP` returns: a value, or libraries. `checksum.rs`: its checksum.
-//! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact encodings of small collections. `write.rs`:
-//!   writing files and streams.
-//! - `text.rs`: lengths and texts.
-//! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: one file from several.
+//! - `dump.rs`: the payloads of `DUMP` and `FUNCTION DUMP`. `checksum.rs`: CRC-64.
+//! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact encodings of small collections.
+//! - `write.rs`: writing files and streams.
+//! - `text.rs`: the encodings of lengths and strings.
+//! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files. `join.rs`: merging RDB files.
 
 mod checksum;
 mod dump;

@@ -2,7 +2,7 @@
 
 use crate::text::{Cursor, integer};
 
-/// An element of a pack.
+/// An element of a listpack, a ziplist or an intset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Element<'a> {
     Integer(i64),
@@ -10,6 +10,7 @@ pub(crate) enum Element<'a> {
 }
 
 impl Element<'_> {
+    /// Returns the element as an integer, and parses a string if needed.
     pub(crate) fn integer(self) -> Option<i64> {
         match self {
             Self::Integer(number) => Some(number),
@@ -17,6 +18,7 @@ impl Element<'_> {
         }
     }
 
+    /// Returns the element as the score of a sorted set, or `None` if it is not a number or is NaN.
     pub(crate) fn score(self) -> Option<f64> {
         match self {
             Self::Integer(number) => Some(number as f64),
@@ -67,13 +69,13 @@ pub(crate) fn listpack(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
             _ => return None,
         };
         // The length of the element follows it, for readers that go backwards.
-        rest.take(back_size(before - rest.0.len()))?;
+        rest.take(backlen_size(before - rest.0.len()))?;
         elements.push(element);
     }
 }
 
-/// Returns the size of the length that follows an element.
-pub(crate) const fn back_size(length: usize) -> usize {
+/// Returns the size of the *backlen*: the field after a listpack element that repeats its `length`.
+pub(crate) const fn backlen_size(length: usize) -> usize {
     match length {
         0..=127 => 1,
         128..16_383 => 2,

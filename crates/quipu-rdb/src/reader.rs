@@ -1,7 +1,7 @@
-//! RDB files.
+//! A streaming reader of RDB files.
 //!
-//! A value is not decoded here: its bytes are the content of a dump, which `RESTORE` takes. A large collection comes in several
-//! pieces, so a file needs little memory.
+//! It does not decode values: it returns their bytes as the content of a dump, as for `RESTORE`. A large collection is
+//! split into *pieces*, each a valid collection with some of the elements, so that reading needs little memory.
 
 use std::io::Read;
 
@@ -9,7 +9,7 @@ use crate::input::{Corruption, Error, Input};
 use crate::text::put_number;
 use crate::value::{VALKEY, type_byte};
 
-/// Size of a piece of a large collection, in bytes.
+/// The size in bytes from which a piece of a large collection takes no more elements.
 const PIECE_SIZE: usize = 1 << 20;
 
 /// The opcodes between keys.
@@ -34,11 +34,11 @@ pub enum Item {
     Library(Vec<u8>),
     /// A value, or a piece of one.
     Value(Piece),
-    /// Something that only a module or a newer server can use.
+    /// Data that Quipu does not support and that was skipped: a module's data, or a type of a newer server.
     Foreign {
         /// The database and the key, if it is a value.
         key: Option<(u64, Vec<u8>)>,
-        /// Its kind.
+        /// A description for messages, such as `array`.
         kind: String,
     },
 }
@@ -56,22 +56,24 @@ pub struct Piece {
     pub content: Vec<u8>,
     /// True if the stream has IDs with which it deduplicates `XADD`.
     pub has_producers: bool,
-    /// True if the value has had earlier pieces.
+    /// True unless this is the first piece of its value.
     pub continues: bool,
-    /// True if the value has more pieces.
+    /// True unless this is the last piece of its value.
     pub has_more: bool,
 }
 
 /// The elements of a collection that are still to be read.
 struct PartialCollection {
+    /// The type byte.
     kind: u8,
     /// The bytes before the number of elements.
     head: Vec<u8>,
+    /// The layout of each element.
     element: &'static [Part],
     remaining: u64,
 }
 
-/// A part of an element.
+/// One encoded field, for describing a layout to skip.
 #[derive(Clone, Copy)]
 enum Part {
     Text,
@@ -86,12 +88,13 @@ pub struct Reader<R> {
     version: u32,
     precedes_commands: bool,
     stream_database: u64,
+    /// The database, key and expiry of the value that is being read or comes next.
     next: Piece,
     partial: Option<PartialCollection>,
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads the beginning of a file.
+    /// Reads the magic string and the version at the start of a file.
     pub fn new(mut input: Input<R>) -> Result<Self, Error> {
         input.begin();
         input.begin_checksum();
@@ -119,7 +122,8 @@ impl<R: Read> Reader<R> {
         self.version
     }
 
-    /// Returns true if the file is the beginning of an append-only file. It is known with the first item.
+    /// Returns true if the file is the RDB preamble or the base of an append-only file. This is valid once the first
+    /// item has been read.
     pub const fn precedes_commands(&self) -> bool {
         self.precedes_commands
     }
@@ -139,7 +143,7 @@ impl<R: Read> Reader<R> {
         self.input.offset()
     }
 
-    /// Returns the next part, or `None` at the end.
+    /// Returns the next item. At the end of the file, verifies the checksum and returns `None`.
     pub fn next_item(&mut self) -> Result<Option<Item>, Error> {
         if let Some(partial) = self.partial.take() {
             self.next.continues = true;
@@ -149,7 +153,7 @@ impl<R: Read> Reader<R> {
         loop {
             self.input.begin();
             match self.input.array()? {
-                [opcode::END] => return self.end().map(|()| None),
+                [opcode::END] => return self.verify_checksum().map(|()| None),
                 [opcode::DATABASE] => self.next.database = self.input.number()?,
                 [opcode::EXPIRY] => {
                     self.next.expiry = Some(u64::from_le_bytes(self.input.array()?));
@@ -186,8 +190,8 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// Checks the checksum. 0 means that the file has none.
-    fn end(&mut self) -> Result<(), Error> {
+    /// Reads and verifies the checksum at the end of the file. 0 means that the file has none.
+    fn verify_checksum(&mut self) -> Result<(), Error> {
         let sum = self.input.checksum();
         let written = u64::from_le_bytes(self.input.array()?);
         if written == 0 || written == sum {
@@ -197,6 +201,7 @@ impl<R: Read> Reader<R> {
         }
     }
 
+    /// Reads a key, and its value or the first piece of it. `kind` is the type byte that was just read.
     fn read_value(&mut self, kind: u8) -> Result<Item, Error> {
         let offset = self.input.offset() - 1;
         self.next.key = self.input.text()?;
@@ -204,7 +209,7 @@ impl<R: Read> Reader<R> {
         self.next.has_producers = false;
 
         self.input.begin();
-        let (head, element): (_, &'static [Part]) = match kind {
+        let (head_len, element): (_, &'static [Part]) = match kind {
             type_byte::LIST | type_byte::SET | type_byte::LIST_OF_ZIPLISTS => (0, &[Text]),
             type_byte::HASH => (0, &[Text, Text]),
             type_byte::SCORES => (0, &[Text, Bytes(8)]),
@@ -214,7 +219,7 @@ impl<R: Read> Reader<R> {
             _ => return self.read_whole(kind, offset),
         };
 
-        let head = self.input.take(head)?.to_vec();
+        let head = self.input.take(head_len)?.to_vec();
         let remaining = self.input.number()?;
         self.read_elements(PartialCollection {
             kind,
@@ -224,7 +229,7 @@ impl<R: Read> Reader<R> {
         })
     }
 
-    /// Reads elements until the piece is large enough.
+    /// Reads the next piece of a collection, and stores `partial` again if elements remain.
     fn read_elements(&mut self, mut partial: PartialCollection) -> Result<Item, Error> {
         self.input.begin();
         let mut count = 0;
@@ -239,10 +244,10 @@ impl<R: Read> Reader<R> {
         put_number(&mut content, count);
         content.extend_from_slice(self.input.item());
         self.partial = (partial.remaining > 0).then_some(partial);
-        Ok(self.piece(content))
+        Ok(self.finish_piece(content))
     }
 
-    /// Reads a value that is not divided.
+    /// Reads a value that is never split into pieces. `offset` is that of its type byte, for the error.
     fn read_whole(&mut self, kind: u8, offset: u64) -> Result<Item, Error> {
         match kind {
             type_byte::STRING
@@ -261,20 +266,21 @@ impl<R: Read> Reader<R> {
             type_byte::MODULE => {
                 let name = module_name(self.input.number()?);
                 self.skip_module()?;
-                return Ok(self.foreign(format!("type of the module {name}")));
+                return Ok(self.finish_foreign(format!("type of the module {name}")));
             }
             type_byte::ARRAY => {
                 self.skip_array()?;
-                return Ok(self.foreign("array".to_owned()));
+                return Ok(self.finish_foreign("array".to_owned()));
             }
             _ => return Err(Error::Unknown(offset, kind)),
         }
 
         let content = [&[kind], self.input.item()].concat();
-        Ok(self.piece(content))
+        Ok(self.finish_piece(content))
     }
 
-    fn piece(&mut self, content: Vec<u8>) -> Item {
+    /// Returns the item for `content`. After a value's last piece, clears the expiry for the next key.
+    fn finish_piece(&mut self, content: Vec<u8>) -> Item {
         let piece = Piece {
             content,
             has_more: self.partial.is_some(),
@@ -286,7 +292,8 @@ impl<R: Read> Reader<R> {
         Item::Value(piece)
     }
 
-    fn foreign(&mut self, kind: String) -> Item {
+    /// Returns the item for an unsupported value, and clears the expiry for the next key.
+    fn finish_foreign(&mut self, kind: String) -> Item {
         self.next.expiry = None;
         Item::Foreign {
             key: Some((self.next.database, std::mem::take(&mut self.next.key))),
@@ -305,14 +312,16 @@ impl<R: Read> Reader<R> {
         Ok(())
     }
 
-    /// Skips a number of equal elements after their number.
+    /// Reads a count, and skips that many elements with the layout `parts`.
     fn skip_all(&mut self, parts: &[Part]) -> Result<(), Error> {
         (0..self.input.number()?).try_for_each(|_| self.skip(parts))
     }
 
+    /// Skips a stream, and records in `next` whether it has producers.
     fn skip_stream(&mut self, kind: u8) -> Result<(), Error> {
         let has_history = kind >= type_byte::STREAM_2;
-        // The listpacks, then the length, the last ID and the history.
+        // The listpacks, then the length and the last ID. The history is the first ID, the highest deleted ID and the
+        // number of entries ever added.
         self.skip_all(&[Text, Text])?;
         self.skip(&[Number; 8][..if has_history { 8 } else { 3 }])?;
 
@@ -358,7 +367,7 @@ impl<R: Read> Reader<R> {
         Ok(())
     }
 
-    /// Skips a value of a module: parts, each after its kind, and a zero.
+    /// Skips a module's data: values that each follow an opcode for their type, up to the opcode 0.
     fn skip_module(&mut self) -> Result<(), Error> {
         loop {
             match self.input.number()? {

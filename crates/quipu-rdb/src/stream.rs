@@ -1,4 +1,4 @@
-//! Streams.
+//! Redis streams, and their decoding. `write.rs` encodes them.
 //!
 //! The entries are stored in listpacks of up to a hundred. Each listpack starts with the field names of its
 //! first entry. Entries with the same field names store only their values.
@@ -9,20 +9,20 @@ use crate::packs::{Element, listpack};
 use crate::text::Cursor;
 use crate::value::{Texts, type_byte};
 
-/// The id of an entry: milliseconds since 1970, and a count.
+/// The ID of an entry: milliseconds since 1970, and a sequence number.
 pub type Id = (u64, u64);
 
-/// The entry is removed.
+/// The flag of an entry that was deleted but is still in its listpack.
 const REMOVED: i64 = 1;
-/// The entry has the same field names as the first entry of its listpack.
+/// The flag of an entry that has the same field names as the first entry of its listpack.
 const SAME_NAMES: i64 = 2;
 
 /// The content of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stream {
-    /// The ids of the entries, each with the number of its texts: names and values alternating.
+    /// The ID of each entry, with the number of its strings in `texts`.
     pub entries: Vec<(Id, usize)>,
-    /// The texts of all entries.
+    /// The field names and values of all entries, alternating.
     pub texts: Texts,
     /// The highest id that was ever assigned.
     pub last: Id,
@@ -93,9 +93,10 @@ impl Stream {
         stream.entries.iter().all(is_valid).then_some(stream)
     }
 
+    /// Appends the live entries of one listpack. Their IDs are stored as differences from `first`.
     fn read_entries(&mut self, first: Id, elements: &[Element<'_>]) -> Option<()> {
         let mut elements = elements.iter();
-        // Two numbers of entries.
+        // The numbers of live and of deleted entries.
         elements.nth(1)?;
         let count = usize::try_from(elements.next()?.integer()?).ok()?;
         let names = elements.as_slice().get(..count)?;
@@ -195,7 +196,7 @@ impl Group {
 
 /// Skips the producers, with the IDs that deduplicate their entries.
 fn skip_producers(rest: &mut Cursor<'_>) -> Option<()> {
-    // Two limits.
+    // Two limits, which are encoded like an ID.
     id(rest)?;
     for _ in 0..rest.count()? {
         rest.text()?;
@@ -204,14 +205,16 @@ fn skip_producers(rest: &mut Cursor<'_>) -> Option<()> {
             id(rest)?;
         }
     }
-    // Two counts.
+    // Two counts, which are encoded like an ID.
     id(rest).map(|_| ())
 }
 
+/// Reads an ID as two length-encoded numbers.
 fn id(rest: &mut Cursor<'_>) -> Option<Id> {
     Some((rest.number()?, rest.number()?))
 }
 
+/// Reads an ID as 16 big-endian bytes.
 fn raw_id(rest: &mut Cursor<'_>) -> Option<Id> {
     Some((
         u64::from_be_bytes(rest.array()?),

@@ -1,11 +1,11 @@
-//! Lengths and texts.
+//! RDB's encodings of lengths and strings. A *text* in this crate is a Redis string: any sequence of bytes.
 
 use std::borrow::Cow;
 
 /// The maximum length of a decompressed string, in bytes, as in Redis.
 const MAX_DECOMPRESSED: usize = 512 << 20;
 
-/// The beginning of a text.
+/// The header of a string, which gives its length or its special encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Length {
     /// The number of bytes that follow.
@@ -68,6 +68,7 @@ impl<'a> Cursor<'a> {
         Length::read(self.take(size)?)
     }
 
+    /// Reads an unsigned integer in the length encoding.
     pub(crate) fn number(&mut self) -> Option<u64> {
         match self.length()? {
             Length::Plain(number) => Some(number),
@@ -75,13 +76,15 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Reads a number of parts. Each takes at least a byte, so a wrong number cannot cause a long loop.
+    /// Reads an element count. Each element takes at least a byte, so a count above the remaining bytes is invalid. A
+    /// corrupt count thus cannot cause a long loop.
     pub(crate) fn count(&mut self) -> Option<usize> {
         usize::try_from(self.number()?)
             .ok()
             .filter(|count| *count <= self.0.len())
     }
 
+    /// Reads a string, and decodes it if it is compressed or stored as an integer.
     pub(crate) fn text(&mut self) -> Option<Cow<'a, [u8]>> {
         match self.length()? {
             Length::Plain(length) => self.take(usize::try_from(length).ok()?).map(Cow::Borrowed),
@@ -101,7 +104,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Reads a signed integer of up to 8 bytes, the lowest first.
+/// Decodes a signed little-endian integer of 1 to 8 bytes.
 pub(crate) fn integer(bytes: &[u8]) -> Option<i64> {
     let negative = *bytes.last()? >= 0x80;
     let mut all = [if negative { 0xff } else { 0 }; 8];
@@ -109,7 +112,7 @@ pub(crate) fn integer(bytes: &[u8]) -> Option<i64> {
     Some(i64::from_le_bytes(all))
 }
 
-/// Decompresses the LZF format: runs of literal bytes, and copies of earlier ones.
+/// Decompresses LZF: runs of literal bytes, and back references. Returns `None` unless the result has `length` bytes.
 fn decompress(compressed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut text = Vec::new();
     let mut rest = Cursor(compressed);
@@ -138,7 +141,7 @@ fn decompress(compressed: &[u8], length: usize) -> Option<Vec<u8>> {
     (text.len() == length).then_some(text)
 }
 
-/// Adds a length in one, two, five or nine bytes.
+/// Appends an unsigned integer in the length encoding: one, two, five or nine bytes.
 pub fn put_number(bytes: &mut Vec<u8>, number: u64) {
     match number.to_be_bytes() {
         [0, 0, 0, 0, 0, 0, 0, low @ 0..0x40] => bytes.push(low),
@@ -154,7 +157,7 @@ pub fn put_number(bytes: &mut Vec<u8>, number: u64) {
     }
 }
 
-/// Adds a text after its length.
+/// Appends a string's length and its bytes, without compression.
 pub fn put_text(bytes: &mut Vec<u8>, text: &[u8]) {
     put_number(bytes, text.len() as u64);
     bytes.extend_from_slice(text);

@@ -1,4 +1,4 @@
-//! The value of one key.
+//! Decodes the value of one key from any of its RDB encodings.
 
 use std::borrow::Cow;
 
@@ -20,7 +20,7 @@ pub mod type_byte {
     pub const SCORES: u8 = 5;
     /// A type of a module.
     pub const MODULE: u8 = 7;
-    /// A set of integers.
+    /// A set of integers, as an intset.
     pub const SET_OF_INTEGERS: u8 = 11;
     /// A small sorted set of Redis 6.2.
     pub const SCORES_AS_ZIPLIST: u8 = 12;
@@ -34,9 +34,9 @@ pub mod type_byte {
     pub const HASH_AS_LISTPACK: u8 = 16;
     /// A small sorted set.
     pub const SCORES_AS_LISTPACK: u8 = 17;
-    /// A list in packs.
+    /// A list, as a quicklist of listpacks.
     pub const LIST_OF_LISTPACKS: u8 = 18;
-    /// A stream with its history.
+    /// A stream that also has its first ID, its highest deleted ID and its number of entries ever added.
     pub const STREAM_2: u8 = 19;
     /// A small set.
     pub const SET_AS_LISTPACK: u8 = 20;
@@ -56,7 +56,7 @@ pub mod type_byte {
     pub const ARRAY: u8 = 28;
 }
 
-/// The first version of Valkey's own format.
+/// The first RDB version of Valkey's own format.
 pub const VALKEY: u32 = 80;
 
 /// A list of texts in one buffer.
@@ -105,7 +105,7 @@ impl Texts {
     }
 }
 
-/// The value of a key, as readers see it.
+/// The decoded value of a key, independent of its encoding.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// A string. A `HyperLogLog` is one, too.
@@ -114,8 +114,8 @@ pub enum Value {
     List(Texts),
     /// The members of a set.
     Set(Texts),
-    /// The fields of a hash, each before its value, and the expiry of each field in milliseconds since 1970, or 0.
-    /// The second list is empty if the hash is of a kind without expiries.
+    /// A hash. The first list has its field names and values, alternating. The second has each field's expiry in
+    /// milliseconds since 1970, or 0 for none; it is empty if the encoding has no expiries.
     Hash(Texts, Vec<u64>),
     /// The members of a sorted set, and their scores.
     SortedSet(Texts, Vec<f64>),
@@ -124,8 +124,8 @@ pub enum Value {
 }
 
 impl Value {
-    /// Reads the content of a [dump](crate::open_dump). `now` is the time in milliseconds since 1970: fields that have expired are
-    /// left out. Returns `None` if the bytes are corrupt, or if the type is unknown.
+    /// Decodes the content of a [dump](crate::open_dump). Hash fields that have expired at `now`, in milliseconds since
+    /// 1970, are omitted. Returns `None` if the bytes are corrupt, or if the type is unknown.
     pub fn read(content: &[u8], version: u32, now: u64) -> Option<Self> {
         let (&kind, rest) = content.split_first()?;
         let mut rest = Cursor(rest);
@@ -159,6 +159,7 @@ impl Value {
                 })?
             }
             type_byte::HASH_WITH_EXPIRIES => {
+                // Each expiry is stored as 1 plus its distance from the earliest one. 0 means no expiry.
                 let first = u64::from_le_bytes(rest.array()?);
                 unexpired_fields(&mut rest, now, |rest| {
                     let after = rest.number()?;
@@ -181,19 +182,20 @@ impl Value {
     }
 }
 
-fn texts(rest: &mut Cursor<'_>, each: usize) -> Option<Texts> {
+/// Reads a count, and that many elements of `texts_per_element` strings each.
+fn texts(rest: &mut Cursor<'_>, texts_per_element: usize) -> Option<Texts> {
     let mut texts = Texts::default();
-    for _ in 0..rest.count()? * each {
+    for _ in 0..rest.count()? * texts_per_element {
         texts.push(&rest.text()?);
     }
     Some(texts)
 }
 
-/// Reads a list that consists of packs.
+/// Reads a quicklist: a list whose nodes are ziplists, listpacks or single large elements.
 fn quicklist(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
     let mut texts = Texts::default();
     for _ in 0..rest.count()? {
-        // A large element is not in a pack.
+        // Container type 1 is a plain node, which holds one large element.
         let is_plain = kind == type_byte::LIST_OF_LISTPACKS && rest.number()? == 1;
         let node = rest.text()?;
         if is_plain {
@@ -210,7 +212,7 @@ fn quicklist(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
     Some(texts)
 }
 
-/// Reads fields, each with its expiry or 0, and leaves out those that have expired.
+/// Reads a hash, and omits the fields that have expired. `read` returns one field's expiry (or 0), name and value.
 fn unexpired_fields<'a>(
     rest: &mut Cursor<'a>,
     now: u64,
@@ -229,10 +231,10 @@ fn unexpired_fields<'a>(
     Some(Value::Hash(fields, expiries))
 }
 
-/// Reads a collection that is one pack.
+/// Reads a collection that is stored as one listpack, ziplist or intset. Returns `None` for any other type.
 fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
     if kind == type_byte::HASH_WITH_EXPIRIES_AS_LISTPACK {
-        // The first expiry.
+        // The earliest expiry.
         rest.take(8)?;
     }
     let pack = rest.text()?;

@@ -1,9 +1,9 @@
-//! RDB files and streams in the format of Redis 7.0, or in that of Redis 7.4 if fields of hashes have expiries.
+//! Writes RDB files and streams in the format of Redis 7.0, or in that of Redis 7.4 if hash fields have expiries.
 
 use std::io::{self, Write};
 
 use crate::checksum::Checksum;
-use crate::packs::back_size;
+use crate::packs::backlen_size;
 use crate::reader::opcode;
 use crate::stream::{Group, Id, Stream};
 use crate::text::{put_number, put_text};
@@ -14,14 +14,17 @@ pub const REDIS_7_0: u16 = 10;
 /// The version of the format that Redis 7.4 writes. It is the first with expiries of fields.
 pub const REDIS_7_4: u16 = 12;
 
-/// A writer of an RDB file. Between its keys, it has [databases](put_database), [expiries](put_expiry) and
-/// [libraries](put_library). Each key is written between the type byte and the content of its value.
+/// A writer of an RDB file. It writes the header, the end marker and the checksum.
+///
+/// The caller encodes the content: [databases](put_database), [expiries](put_expiry), [libraries](put_library), and
+/// each key as its type byte, its name and its value.
 pub struct Writer<W> {
     file: W,
     sum: Checksum,
 }
 
-/// Returns true if the beginning of a file is that of Redis or Valkey. They record its creation time, and a [`Writer`] does not.
+/// Returns true if `head`, the start of an RDB file, was written by Redis or Valkey. They record the creation time, and
+/// a [`Writer`] does not.
 pub fn is_from_redis(head: &[u8]) -> bool {
     let mut field = vec![opcode::AUX];
     put_text(&mut field, b"ctime");
@@ -31,12 +34,12 @@ pub fn is_from_redis(head: &[u8]) -> bool {
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the beginning of a file.
+    /// Writes the header of a file in the format of Redis 7.0.
     pub fn new(file: W) -> io::Result<Self> {
         Self::with_version(file, REDIS_7_0)
     }
 
-    /// Writes the beginning of a file with a version of the format.
+    /// Writes the header of a file with this RDB version.
     pub fn with_version(file: W, version: u16) -> io::Result<Self> {
         let mut writer = Self {
             file,
@@ -58,13 +61,13 @@ impl<W: Write> Writer<W> {
         Ok(writer)
     }
 
-    /// Adds a part of the content.
+    /// Writes encoded content, and adds it to the checksum.
     pub fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.sum.add(bytes);
         self.file.write_all(bytes)
     }
 
-    /// Writes the end.
+    /// Writes the end marker and the checksum, and returns the file without flushing it.
     pub fn finish(mut self) -> io::Result<W> {
         self.add(&[opcode::END])?;
         self.file.write_all(&self.sum.0.to_le_bytes())?;
@@ -115,7 +118,7 @@ impl Stream {
 
         put_number(bytes, nodes.len() as u64);
         for (id, pack) in nodes {
-            put_text(bytes, &raw(id));
+            put_text(bytes, &raw_id(id));
             put_text(bytes, &pack.finish());
         }
 
@@ -138,7 +141,7 @@ impl Group {
 
         put_number(bytes, self.pending.len() as u64);
         for pending in &self.pending {
-            bytes.extend(raw(pending.id));
+            bytes.extend(raw_id(pending.id));
             bytes.extend(pending.time.to_le_bytes());
             put_number(bytes, pending.count);
         }
@@ -154,17 +157,19 @@ impl Group {
             put_text(bytes, name);
             bytes.extend(time.to_le_bytes());
             put_number(bytes, own.len() as u64);
-            bytes.extend(own.iter().flat_map(|pending| raw(pending.id)));
+            bytes.extend(own.iter().flat_map(|pending| raw_id(pending.id)));
         }
     }
 }
 
+/// Appends an ID as two length-encoded numbers.
 fn put_id(bytes: &mut Vec<u8>, (ms, count): Id) {
     put_number(bytes, ms);
     put_number(bytes, count);
 }
 
-fn raw((ms, count): Id) -> Vec<u8> {
+/// Returns an ID as 16 big-endian bytes.
+fn raw_id((ms, count): Id) -> Vec<u8> {
     [ms.to_be_bytes(), count.to_be_bytes()].concat()
 }
 
@@ -172,6 +177,7 @@ fn raw((ms, count): Id) -> Vec<u8> {
 /// own.
 #[derive(Default)]
 struct Pack {
+    /// The field names of the first entry.
     names: Vec<Vec<u8>>,
     /// The elements after the head of the pack.
     bytes: Vec<u8>,
@@ -180,18 +186,20 @@ struct Pack {
 }
 
 impl Pack {
+    /// Appends an entry with its field names and values. `first` is the ID of the listpack's first entry.
     fn add(&mut self, first: Id, (ms, count): Id, texts: &[&[u8]]) {
         if self.entries == 0 {
             self.names = texts.iter().step_by(2).map(|name| name.to_vec()).collect();
         }
         self.entries += 1;
 
-        let is_same = texts.iter().step_by(2).eq(&self.names);
+        let has_same_names = texts.iter().step_by(2).eq(&self.names);
         let before = self.elements;
-        self.integer(if is_same { 2 } else { 0 });
+        // The entry's flags: 2 means that it shares the field names of the first entry.
+        self.integer(if has_same_names { 2 } else { 0 });
         self.integer(ms.wrapping_sub(first.0).cast_signed());
         self.integer(count.wrapping_sub(first.1).cast_signed());
-        if is_same {
+        if has_same_names {
             for value in texts.iter().skip(1).step_by(2) {
                 self.text(value);
             }
@@ -232,11 +240,11 @@ impl Pack {
         self.end_element(begin);
     }
 
-    /// Adds the length of an element, which readers find from its end: groups of 7 bits, the highest first. All but the first have
-    /// the highest bit.
+    /// Appends the backlen of the element that starts at `begin`: its length in groups of 7 bits, the highest first.
+    /// All groups but the first have the top bit set.
     fn end_element(&mut self, begin: usize) {
         let length = self.bytes.len() - begin;
-        let size = back_size(length);
+        let size = backlen_size(length);
         for at in (0..size).rev() {
             let group = (length >> (7 * at) & 0x7f).to_le_bytes()[0];
             self.bytes
@@ -245,7 +253,7 @@ impl Pack {
         self.elements += 1;
     }
 
-    /// Returns the pack with its head and the names.
+    /// Returns the complete listpack: its header, the master entry with the shared field names, and the entries.
     fn finish(self) -> Vec<u8> {
         let mut head = Self::default();
         head.integer(self.entries.cast_signed() as i64);
@@ -255,6 +263,7 @@ impl Pack {
         self.names.iter().for_each(|name| head.text(name));
         head.integer(0);
 
+        // The header has 6 bytes, and the terminator 1.
         let length = 6 + head.bytes.len() + self.bytes.len() + 1;
         let elements = u16::try_from(head.elements + self.elements).unwrap_or(u16::MAX);
         let length = u32::try_from(length).unwrap_or(u32::MAX);

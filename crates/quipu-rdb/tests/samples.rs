@@ -1,4 +1,4 @@
-//! Files of Redis and Valkey, whole and corrupt.
+//! Tests against RDB files that real Redis and Valkey servers have written, both intact and corrupted.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -38,8 +38,8 @@ fn read(file: &[u8]) -> Result<Vec<(Piece, Option<Value>)>, Error> {
     Ok(values)
 }
 
-/// Returns what does not depend on times and on the order in a set.
-fn text(value: Value) -> String {
+/// Formats a value without the parts that differ between servers: timestamps, expiries of fields and element order.
+fn canonical_text(value: Value) -> String {
     match value {
         Value::Set(texts) => {
             let mut texts: Vec<_> = texts
@@ -93,8 +93,9 @@ fn the_files_of_all_versions_have_the_same_values() {
     let mut first: Option<BTreeMap<_, _>> = None;
     for (name, file) in samples() {
         let values = read(&file).unwrap().into_iter().map(|(piece, value)| {
-            let value =
-                text(value.unwrap_or_else(|| panic!("{name}: {}", piece.key.escape_ascii())));
+            let value = canonical_text(
+                value.unwrap_or_else(|| panic!("{name}: {}", piece.key.escape_ascii())),
+            );
             (
                 (piece.database, String::from_utf8(piece.key).unwrap()),
                 (piece.expiry, value),
@@ -114,20 +115,20 @@ fn the_files_of_all_versions_have_the_same_values() {
 }
 
 #[test]
-fn damage_is_found() {
+fn corruption_is_detected() {
     let mut rng = fastrand::Rng::with_seed(1);
     for (name, file) in samples() {
         for at in (0..file.len()).step_by(7) {
             let mut corrupt = file.clone();
             corrupt[at] ^= 1 << rng.u8(..8);
-            // The versions of the format at the beginning can differ.
+            // The first nine bytes hold the version, and another version can be valid too.
             assert!(read(&corrupt).is_err() || at < 9, "{name}: byte {at}");
             assert!(
                 matches!(read(&file[..at]), Err(Error::Incomplete(_))),
                 "{name}: the first {at} bytes"
             );
         }
-        // The content of a value can be anything.
+        // Decoding a corrupt value must not panic.
         for (piece, _) in read(&file).unwrap() {
             for _ in 0..300 {
                 let mut content = piece.content.clone();
@@ -159,7 +160,7 @@ fn streams_are_written_as_they_were_read() {
             );
         }
     }
-    // Several packs.
+    // A stream that needs several listpacks.
     let mut stream = Stream {
         last: (900, 0),
         added: 900,
@@ -203,14 +204,14 @@ fn a_large_collection_comes_in_pieces() {
 }
 
 #[test]
-fn commands_are_read_between_notes() {
+fn commands_are_read_between_annotations() {
     let file = b"#TS:1700000000\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n\r\n\r\n";
     let mut input = Input::new(&file[..]);
     let mut next = || {
         input
             .command()
             .unwrap()
-            .map(|words| words.iter().map(<[u8]>::to_vec).collect::<Vec<_>>())
+            .map(|args| args.iter().map(<[u8]>::to_vec).collect::<Vec<_>>())
     };
     assert_eq!(next().unwrap(), [b"SELECT".to_vec(), b"0".to_vec()]);
     assert_eq!(
@@ -218,8 +219,10 @@ fn commands_are_read_between_notes() {
         [b"SET".to_vec(), b"k".to_vec(), b"\r\n\r\n".to_vec()]
     );
     assert_eq!(next(), None);
-    let mut cut = Input::new(&file[..file.len() - 3]);
-    assert!(cut.command().is_ok() && matches!(cut.command(), Err(Error::Incomplete(40))));
+    let mut truncated = Input::new(&file[..file.len() - 3]);
+    assert!(
+        truncated.command().is_ok() && matches!(truncated.command(), Err(Error::Incomplete(40)))
+    );
     assert!(matches!(
         Input::new(&b"GET / HTTP/1.1\r\n"[..]).command(),
         Err(Error::Corrupt(..))
