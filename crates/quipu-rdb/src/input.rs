@@ -202,7 +202,7 @@ impl<R: Read> Input<R> {
 
     /// Returns true if the unconsumed input starts with `prefix`. It reads from the source if needed, but consumes
     /// nothing.
-    pub fn is_before(&mut self, prefix: &[u8]) -> Result<bool, Error> {
+    pub fn starts_with(&mut self, prefix: &[u8]) -> Result<bool, Error> {
         while self.buffer.len() - self.at < prefix.len() {
             if !self.fill(1)? {
                 return Ok(false);

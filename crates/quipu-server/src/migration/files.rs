@@ -84,7 +84,7 @@ fn has_only_commands(path: &Path) -> bool {
 }
 
 fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
-    Ok(input.is_before(b"REDIS")? || input.is_before(b"VALKEY")?)
+    Ok(input.starts_with(b"REDIS")? || input.starts_with(b"VALKEY")?)
 }
 
 /// Returns the path itself for a file, or the files in a directory's manifest, in the order of their import.

@@ -265,7 +265,7 @@ impl RemoteConnection {
         self.0.source().0.flush()?;
 
         // A TLS alert has no line ending, so reading a line would wait for ever.
-        if self.0.is_before(&[ALERT]).map_err(to_io_error)? {
+        if self.0.starts_with(&[ALERT]).map_err(to_io_error)? {
             return Err(io::Error::new(ErrorKind::InvalidData, TLS_REQUIRED));
         }
         self.read(MAX_DEPTH)
