@@ -1,6 +1,6 @@
-//! Packed files: gzip, zip and tar, as people attach them.
+//! Unpacks gzip, zip and tar files, so that users can pass a compressed history or a whole archived store.
 //!
-//! Everything is unpacked into memory, and nothing beyond [`MAX_UNPACKED_BYTES`].
+//! Everything is unpacked into memory, and no file beyond [`MAX_UNPACKED_BYTES`].
 
 use std::borrow::Cow;
 
@@ -19,7 +19,7 @@ pub const MAX_UNPACKED_BYTES: u64 = 512 << 20;
 pub enum Content {
     /// One file.
     File(File),
-    /// Several files, or one with a name.
+    /// A zip or tar archive, which may hold any number of files.
     Archive(Archive),
 }
 
@@ -82,6 +82,7 @@ pub fn unpack(bytes: Vec<u8>) -> Result<Content, UnpackError> {
         bytes,
         is_cut_off: false,
     })?;
+    // A tar header has its magic number at offset 257.
     if file.bytes.get(257..262) == Some(b"ustar") {
         return Archive::from_tar(file.bytes).map(Content::Archive);
     }
@@ -96,7 +97,8 @@ fn gunzip(file: File) -> Result<File, UnpackError> {
     read_limited(MultiGzDecoder::new(&*file.bytes), None, MAX_UNPACKED_BYTES)
 }
 
-/// Reads all bytes up to the limit. `size` is the size that the archive states.
+/// Reads all bytes, and fails if there are more than `limit`. `size` is the size that the archive states, if any. A
+/// truncated input is not an error if some bytes were read; the file is marked as cut off.
 fn read_limited(mut reader: impl Read, size: Option<u64>, limit: u64) -> Result<File, UnpackError> {
     if size.is_some_and(|size| size > limit) {
         return Err(UnpackError::TooLarge(limit));
@@ -128,7 +130,7 @@ pub struct Archive {
     packed: Packed,
 }
 
-/// The files of an archive, in the order of their names.
+/// The still packed files of an archive. The lists are parallel to [`Archive::names`].
 #[derive(Debug)]
 enum Packed {
     /// The archive, and the number of each file in it.
@@ -186,7 +188,7 @@ impl Archive {
         &self.names
     }
 
-    /// Unpacks the file with this name. `None` if there is none.
+    /// Unpacks the file with this name, and decompresses it too if it is a gzip file. `None` if there is no such file.
     pub fn read(&mut self, name: &str) -> Option<Result<File, UnpackError>> {
         let position = self.names.iter().position(|known| known == name)?;
         let file = match &mut self.packed {

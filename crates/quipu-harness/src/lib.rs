@@ -35,15 +35,15 @@
 //! | [`check`] | the parts of a verdict that several workloads share |
 //! | [`workload`] | for each workload, the mix of operations, their requests, and its own check |
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
-//! | [`run`] | one run, many seeds, a failing run made shorter, a saved run repeated, every short execution |
+//! | [`run`] | running one test or many seeds, shrinking, replay, and exhaustive search |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, page, results, and the directory with all of them |
 //!
-//! The files beside the layers are helpers that know no layer: [`archive`] unpacks and [`text_file`] decodes what users
-//! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`text`] plurals.
+//! The other modules are helpers that import no layer. [`archive`] unpacks input files, and [`text_file`] decodes them.
+//! [`statistics`] computes quantiles, [`zipf`] draws skewed keys, and [`text`] forms plurals.
 //!
-//! `tests/golden` has scripts of small runs with their expected stories, `tests/integration/verdicts` small nodes with a known verdict,
-//! and `tests/integration/exploring` the built-in nodes over many seeds.
+//! `tests/golden` has scripts of small runs with their expected stories. `tests/integration/verdicts` has small nodes
+//! with a known verdict, and `tests/integration/exploring` runs the built-in nodes over many seeds.
 
 #[cfg(not(target_family = "wasm"))]
 pub mod archive;

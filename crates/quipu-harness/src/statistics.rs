@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn no_failure_in_2000_tries_still_leaves_two_in_a_thousand_possible() {
+    fn no_failure_in_2000_trials_bounds_the_rate_at_two_in_a_thousand() {
         let (low, high) = wilson_interval(0, 2000);
         assert!(
             low.abs() < 1e-12 && (0.0018..0.0020).contains(&high),
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_of_66_percent_of_2000_is_the_one_in_the_tables() {
+    fn the_interval_of_66_percent_of_2000_matches_the_reference_value() {
         let (low, high) = wilson_interval(1319, 2000);
         assert!(
             (0.637..0.640).contains(&low) && (0.679..0.682).contains(&high),

@@ -18,16 +18,21 @@ pub fn are(count: usize) -> &'static str {
     if count == 1 { "is" } else { "are" }
 }
 
-/// Shortens text to `max_chars` characters, and escapes control characters, which would garble a terminal.
+/// Truncates text to `max_chars` characters, with `...` appended if it was longer. Escapes control characters, which
+/// would garble a terminal.
 pub fn printable(text: &str, max_chars: usize) -> String {
-    let mut printable: String = text.chars().take(max_chars).flat_map(visible).collect();
+    let mut printable: String = text
+        .chars()
+        .take(max_chars)
+        .flat_map(escape_control)
+        .collect();
     if text.chars().nth(max_chars).is_some() {
         printable.push_str("...");
     }
     printable
 }
 
-fn visible(character: char) -> impl Iterator<Item = char> {
+fn escape_control(character: char) -> impl Iterator<Item = char> {
     let escaped = character.is_control().then(|| character.escape_default());
     let plain = escaped.is_none().then_some(character);
     escaped.into_iter().flatten().chain(plain)

@@ -61,16 +61,16 @@ pub struct NotText {
     pub line: usize,
 }
 
-/// Returns the text of a file without its byte order mark. Lines that end with a carriage return alone get line feeds.
+/// Returns the text of a file without its byte order mark. If it has no line feed, carriage returns become line feeds.
 ///
 /// UTF-16 is recognized by its mark, or by a zero byte beside the first character.
 ///
 /// # Errors
 /// [`NotText`] if the bytes are neither UTF-8 nor UTF-16.
 pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
-    let text = match as_utf16(&bytes) {
-        Some((text, unit)) => utf16(text, unit),
-        None => utf8(bytes),
+    let text = match detect_utf16(&bytes) {
+        Some((text, unit)) => decode_utf16(text, unit),
+        None => decode_utf8(bytes),
     }?;
 
     Ok(if text.contains('\n') {
@@ -82,10 +82,10 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
 
 /// Removes the last character if its end is missing, as in a file that was cut off.
 pub(crate) fn remove_cut_character(bytes: &mut Vec<u8>) {
-    let length = match as_utf16(bytes) {
+    let length = match detect_utf16(bytes) {
         Some((text, unit)) => {
             let last = text.as_chunks::<2>().0.last();
-            // The first half of a character outside the basic plane.
+            // A high surrogate, whose low surrogate is missing.
             let is_half = last.is_some_and(|pair| (0xd800..0xdc00).contains(&unit(*pair)));
             bytes.len() - text.len() % 2 - if is_half { 2 } else { 0 }
         }
@@ -98,7 +98,7 @@ pub(crate) fn remove_cut_character(bytes: &mut Vec<u8>) {
     bytes.truncate(length);
 }
 
-/// Reads a text file that the user has named. `-` is stdin.
+/// Reads a text file that the user has named, after unpacking it and removing a Markdown fence. `-` is stdin.
 ///
 /// # Errors
 /// If the file cannot be read or unpacked, or is not text.
@@ -140,7 +140,8 @@ pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     STDIN.get_or_init(read).clone().map_err(io::Error::from)
 }
 
-/// Blanks all lines outside the only fenced block of a Markdown text, which preserves line numbers.
+/// Blanks all lines outside the only fenced block of a Markdown text, which preserves line numbers. A text with no
+/// such block, or with several, is returned unchanged.
 pub(crate) fn without_fence(text: String) -> String {
     const FENCES: [&str; 2] = ["```", "~~~"];
     if !FENCES.iter().any(|fence| text.contains(fence)) {
@@ -177,8 +178,8 @@ pub(crate) fn without_fence(text: String) -> String {
 /// Converts two bytes to a UTF-16 code unit, in either byte order.
 type DecodeUnit = fn([u8; 2]) -> u16;
 
-/// Returns the bytes after the byte order mark, and their byte order. `None` if they are not UTF-16.
-fn as_utf16(bytes: &[u8]) -> Option<(&[u8], DecodeUnit)> {
+/// Returns the bytes without a byte order mark, and the decoder for their byte order. `None` if they are not UTF-16.
+fn detect_utf16(bytes: &[u8]) -> Option<(&[u8], DecodeUnit)> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => Some((rest, u16::from_le_bytes)),
         [0xfe, 0xff, rest @ ..] => Some((rest, u16::from_be_bytes)),
@@ -188,7 +189,7 @@ fn as_utf16(bytes: &[u8]) -> Option<(&[u8], DecodeUnit)> {
     }
 }
 
-fn utf8(bytes: Vec<u8>) -> Result<String, NotText> {
+fn decode_utf8(bytes: Vec<u8>) -> Result<String, NotText> {
     let mut text = String::from_utf8(bytes).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         NotText {
@@ -202,7 +203,7 @@ fn utf8(bytes: Vec<u8>) -> Result<String, NotText> {
     Ok(text)
 }
 
-fn utf16(bytes: &[u8], unit: DecodeUnit) -> Result<String, NotText> {
+fn decode_utf16(bytes: &[u8], unit: DecodeUnit) -> Result<String, NotText> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
     let invalid = |text: &str| NotText {

@@ -1,11 +1,11 @@
-//! Zipf's law: few keys are used often, and many rarely.
+//! The Zipf distribution, for workloads with a few hot keys and many rarely used ones.
 
 use quipu_node::Rng;
 
 /// The probabilities of keys, and draws from them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Zipf {
-    /// The sums of the probabilities up to each key.
+    /// The cumulative probabilities, by key.
     sums: Vec<f64>,
 }
 
@@ -27,7 +27,7 @@ impl Zipf {
         }
     }
 
-    /// Finds, by bisection, the exponent at which the hottest of `keys` keys has this share.
+    /// Finds, by bisection, the exponent at which the hottest of `keys` keys has the probability `share`.
     pub fn exponent(keys: u64, share: f64) -> f64 {
         let mut low = 0.0;
         let mut high = 12.0;
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_exponent_of_zero_is_even_and_of_one_halves_the_second() {
+    fn exponent_zero_is_uniform_and_exponent_one_halves_the_second_key() {
         assert!(
             Zipf::new(4, 0.0)
                 .probabilities()
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn the_share_of_the_hottest_key_is_found_again() {
+    fn the_exponent_gives_the_hottest_key_its_share() {
         for share in [0.01, 0.2, 0.9] {
             let found = Zipf::new(1024, Zipf::exponent(1024, share)).probabilities()[0];
             assert!((found - share).abs() < 1e-6, "{share}: {found}");

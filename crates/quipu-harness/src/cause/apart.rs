@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use quipu_node::{MicroKind, Time, Value};
 use quipu_sim::{Endpoint, LossCause};
 
-use super::flow::{Reach, loss_reason};
+use super::flow::{CausalPast, loss_reason};
 use super::timeline::Timeline;
 use super::{Cause, CauseKind};
 use crate::history::{Action, Operation};
@@ -22,9 +22,10 @@ const MAX_OPERATIONS: usize = 16;
 /// Maximum length of an operation in a sentence, in characters.
 const ACTION_CHARS: usize = 80;
 
-/// An operation that a node carried out, and its time there.
+/// An operation that a node carried out and answered. `received` and `replied` are positions in the trace, and `reply`
+/// is the id of the reply.
 #[derive(Clone, Copy, Debug)]
-struct Answered {
+struct CompletedOperation {
     operation: usize,
     node: u16,
     received: usize,
@@ -34,16 +35,16 @@ struct Answered {
 
 /// Explains a contradiction among `operations` by a node that did not know another node's change. `lesson` names the
 /// lesson about the data type.
-pub(super) fn of_separate_nodes(
+pub(super) fn explain_missed_change(
     timeline: &Timeline<'_>,
     operations: impl IntoIterator<Item = usize>,
     lesson: &'static str,
 ) -> Option<Cause> {
     let history = &timeline.run.history;
     let operations: BTreeSet<usize> = operations.into_iter().take(MAX_OPERATIONS).collect();
-    let answered: Vec<Answered> = operations
+    let answered: Vec<CompletedOperation> = operations
         .into_iter()
-        .filter_map(|operation| Answered::of(timeline, operation))
+        .filter_map(|operation| CompletedOperation::new(timeline, operation))
         .collect();
 
     let changes = || {
@@ -52,7 +53,7 @@ pub(super) fn of_separate_nodes(
             .rev()
             .filter(|one| is_change(&history[one.operation]))
     };
-    let before = |later: &Answered| {
+    let earlier_changes = |later: &CompletedOperation| {
         let later = *later;
         changes().copied().filter(move |earlier| {
             let one = &history[earlier.operation];
@@ -63,43 +64,46 @@ pub(super) fn of_separate_nodes(
         })
     };
     // A blind write does not depend on the previous value, so it cannot have missed a change.
-    let sees =
-        |later: &&Answered| !matches!(history[later.operation].action, Action::WriteKey { .. });
+    let depends_on_state = |later: &&CompletedOperation| {
+        !matches!(history[later.operation].action, Action::WriteKey { .. })
+    };
 
-    for later in answered.iter().filter(sees) {
-        let reach = Reach::back_from(timeline, later.node, later.replied);
-        let mut unknown = before(later).filter(|it| !reach.covers(timeline, it.node, it.received));
-        if let Some(earlier) = unknown.next() {
-            return Some(without_knowing(timeline, &earlier, later, lesson));
+    for later in answered.iter().filter(depends_on_state) {
+        let past = CausalPast::back_from(timeline, later.node, later.replied);
+        let mut unseen =
+            earlier_changes(later).filter(|it| !past.covers(timeline, it.node, it.received));
+        if let Some(earlier) = unseen.next() {
+            return Some(unseen_change_cause(timeline, &earlier, later, lesson));
         }
     }
 
     answered
         .iter()
-        .filter(sees)
+        .filter(depends_on_state)
         .filter(|later| later.is_from_memory(timeline))
         .find_map(|later| {
-            let mut elsewhere =
-                before(later).filter(|it| it.node != later.node && it.replied < later.received);
+            let mut elsewhere = earlier_changes(later)
+                .filter(|it| it.node != later.node && it.replied < later.received);
             elsewhere
                 .next()
-                .map(|earlier| from_memory(timeline, &earlier, later, lesson))
+                .map(|earlier| answered_from_memory_cause(timeline, &earlier, later, lesson))
         })
 }
 
-impl Answered {
-    fn of(timeline: &Timeline<'_>, operation: usize) -> Option<Self> {
+impl CompletedOperation {
+    /// Returns `None` unless the operation completed, and the trace has both its request and its reply.
+    fn new(timeline: &Timeline<'_>, operation: usize) -> Option<Self> {
         // A read of an absent register ends with an error.
         let is_done = |op: &&Operation| {
             op.is_ok() || matches!(op.action, Action::ReadKey(_)) && op.is_rejected()
         };
         let op = timeline.run.history.get(operation).filter(is_done)?;
-        let asked = timeline.operations[operation];
-        let (reply, replied) = asked.reply?;
+        let op_messages = timeline.operations[operation];
+        let (reply, replied) = op_messages.reply?;
         Some(Self {
             operation,
             node: op.node,
-            received: asked.received?,
+            received: op_messages.received?,
             reply,
             replied,
         })
@@ -107,27 +111,27 @@ impl Answered {
 
     /// True if the node sent nothing to other nodes and services between the request and its reply.
     fn is_from_memory(&self, timeline: &Timeline<'_>) -> bool {
-        let asks = |at: usize| {
+        let is_sent_to_peer_or_service = |at: usize| {
             let event = &timeline.run.trace[at];
             event.from == Endpoint::Node(self.node)
                 && !event.to.is_client()
                 && event.to != event.from
         };
-        !(self.received..self.replied).any(asks)
+        !(self.received..self.replied).any(is_sent_to_peer_or_service)
     }
 }
 
 /// Builds the cause for a change that no path of messages carried to the `later` operation.
-fn without_knowing(
+fn unseen_change_cause(
     timeline: &Timeline<'_>,
-    earlier: &Answered,
-    later: &Answered,
+    earlier: &CompletedOperation,
+    later: &CompletedOperation,
     lesson: &'static str,
 ) -> Cause {
     let from = earlier.node;
     let to = later.node;
     let sent = || {
-        timeline.passages.iter().filter(|(_, it)| {
+        timeline.transmissions.iter().filter(|(_, it)| {
             it.from == Endpoint::Node(from) && !it.to.is_client() && it.sent < later.replied
         })
     };
@@ -173,7 +177,7 @@ fn without_knowing(
         "{}: {reason}",
         describe_pair(timeline, earlier, later, "without knowing")
     );
-    cause(
+    build_cause(
         timeline,
         kind,
         sentence,
@@ -184,10 +188,10 @@ fn without_knowing(
 }
 
 /// Builds the possible cause for a node that could have known the change, but answered without sending a request.
-fn from_memory(
+fn answered_from_memory_cause(
     timeline: &Timeline<'_>,
-    earlier: &Answered,
-    later: &Answered,
+    earlier: &CompletedOperation,
+    later: &CompletedOperation,
     lesson: &'static str,
 ) -> Cause {
     let sentence = describe_pair(
@@ -196,7 +200,7 @@ fn from_memory(
         later,
         "from its own memory, and asked nobody about",
     );
-    let cause = cause(
+    let cause = build_cause(
         timeline,
         CauseKind::NeverSent,
         sentence,
@@ -210,17 +214,19 @@ fn from_memory(
     }
 }
 
-/// Both operations: `n1 answered "read 3" without knowing "write 3 = 4", which n0 had acknowledged 2.0 ms earlier`.
+/// Describes both operations, for example:
+/// `n1 answered "read 3" without knowing "write 3 = 4", which n0 had acknowledged 2.0 ms earlier`.
 fn describe_pair(
     timeline: &Timeline<'_>,
-    earlier: &Answered,
-    later: &Answered,
+    earlier: &CompletedOperation,
+    later: &CompletedOperation,
     how: &str,
 ) -> String {
     let history = &timeline.run.history;
-    let action =
-        |one: &Answered| printable(&history[one.operation].action.to_string(), ACTION_CHARS);
-    let completed = |one: &Answered| history[one.operation].completed;
+    let action = |one: &CompletedOperation| {
+        printable(&history[one.operation].action.to_string(), ACTION_CHARS)
+    };
+    let completed = |one: &CompletedOperation| history[one.operation].completed;
     let milliseconds = |from: Time, to: Time| to.since(from).as_secs_f64() * 1000.0;
 
     let when = match completed(earlier).cmp(&completed(later)) {
@@ -252,15 +258,18 @@ fn describe_pair(
     )
 }
 
-fn cause(
+/// Builds a verified cause with the messages of both operations as evidence. The decisive message is `message`, or else
+/// the reply to `later`.
+fn build_cause(
     timeline: &Timeline<'_>,
     kind: CauseKind,
     sentence: String,
     lesson: &'static str,
-    (earlier, later): (&Answered, &Answered),
+    (earlier, later): (&CompletedOperation, &CompletedOperation),
     message: Option<u64>,
 ) -> Cause {
-    let messages = |one: &Answered| [timeline.operations[one.operation].request, one.reply];
+    let messages =
+        |one: &CompletedOperation| [timeline.operations[one.operation].request, one.reply];
     Cause {
         kind,
         sentence,
@@ -286,7 +295,7 @@ fn is_change(op: &Operation) -> bool {
     }
 }
 
-/// True if two operations concern the same log or register. Polls concern all logs.
+/// True if two operations concern the same log or register. An operation without a key, such as a poll, concerns all.
 fn share_key(one: &Action, other: &Action) -> bool {
     let keys = |action: &Action| match action {
         Action::Send { key, .. }

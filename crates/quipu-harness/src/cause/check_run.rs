@@ -1,14 +1,14 @@
-//! Checks a run: checks its history and finds the causes of a failure.
+//! The entry point for checking a finished or interrupted run.
 
 use super::find;
 use crate::check::{Checked, ReadCheck, Validity};
 use crate::history::{Options, Run};
 use crate::workload::{check, check_goals, rules};
 
-/// Checks a run. Finds causes only if the trace was recorded.
+/// Checks a run's history and the goals of its challenge. Also finds the causes of a failure if the trace was recorded.
 pub fn check_run(options: &Options, run: &Run) -> Checked {
     let mut checked = if run.interrupted {
-        unfinished(options, run)
+        check_interrupted(options, run)
     } else {
         check(options, &run.history, &run.faults)
     };
@@ -20,14 +20,15 @@ pub fn check_run(options: &Options, run: &Run) -> Checked {
 /// Checks an interrupted run. It is never valid. It is invalid only through violations that later operations could not
 /// have repaired: a wrong final read, a duplicate identifier, a wrong echo, a register that is not linearizable, an
 /// anomaly of transactions or, under `strict`, a wrong read.
-fn unfinished(options: &Options, run: &Run) -> Checked {
+fn check_interrupted(options: &Options, run: &Run) -> Checked {
     let has_final_reads = rules(options.workload).has_final_reads();
     let mut checked = check(options, &run.history, &run.faults);
-    let was_read = !has_final_reads || run.history.iter().any(|op| op.is_final && op.is_ok());
+    let has_final_state =
+        !has_final_reads || run.history.iter().any(|op| op.is_final && op.is_ok());
     for finding in checked
         .findings
         .iter_mut()
-        .filter(|finding| finding.name != "workload" || !was_read)
+        .filter(|finding| finding.name != "workload" || !has_final_state)
     {
         finding.validity = Validity::Unknown;
         finding.sentence = None;
@@ -40,10 +41,10 @@ fn unfinished(options: &Options, run: &Run) -> Checked {
         .max();
     checked.maelstrom = worst.unwrap_or(Validity::Unknown).max(Validity::Unknown);
 
-    let wrong_read =
+    let has_wrong_read =
         |check: &ReadCheck| check.violations > 0 && check.name != "final-reads-present";
-    let strict = options.strict && checked.reads.iter().any(wrong_read);
-    checked.verdict = if strict {
+    let fails_strict = options.strict && checked.reads.iter().any(has_wrong_read);
+    checked.verdict = if fails_strict {
         Validity::Invalid
     } else {
         checked.maelstrom

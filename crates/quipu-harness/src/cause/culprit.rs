@@ -1,4 +1,4 @@
-//! The operation and the node to which a failed run points.
+//! Picks the operation and the node to blame for a failed run, so that reports can show that reply and that node's log.
 
 use quipu_sim::Endpoint;
 
@@ -19,22 +19,22 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
         _ => finding.wrong_reply,
     });
 
-    let mut counted = checked
+    let mut decisive_checks = checked
         .reads
         .iter()
         .filter(|check| options.strict || checked.has_goal(check.name));
-    of_finding.or_else(|| counted.find_map(|check| Some(check.examples.first()?.operation)))
+    of_finding.or_else(|| decisive_checks.find_map(|check| Some(check.examples.first()?.operation)))
 }
 
-/// The log to show for a run that is not valid: that of the node at fault, even if it is empty. If the run points to no
-/// node, it is the first log. `None` if no node wrote anything.
+/// The stderr log to show for a failed run: that of the node at fault, even if it is empty, or else the first log.
+/// `None` if the run is valid, or if no node wrote anything.
 pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<StderrTail> {
     if checked.verdict == Validity::Valid {
         return None;
     }
 
     let first = run.stderr_tails.first()?;
-    let node = node(options, run, checked).unwrap_or_else(|| first.node.clone());
+    let node = node_at_fault(options, run, checked).unwrap_or_else(|| first.node.clone());
     let written = run.stderr_tails.iter().find(|tail| tail.node == node);
     Some(written.cloned().unwrap_or(StderrTail {
         node,
@@ -43,8 +43,8 @@ pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<Std
 }
 
 /// The name of the node at fault: that of the first cause, of a protocol mistake, or of a wrong operation.
-fn node(options: &Options, run: &Run, checked: &Checked) -> Option<String> {
-    let name =
+fn node_at_fault(options: &Options, run: &Run, checked: &Checked) -> Option<String> {
+    let node_name =
         |operation: usize| Some(Endpoint::Node(run.history.get(operation)?.node).to_string());
     let of_cause = checked.causes.first().and_then(|cause| {
         let decisive = run
@@ -58,16 +58,17 @@ fn node(options: &Options, run: &Run, checked: &Checked) -> Option<String> {
         });
         let node = ends.find(|end| matches!(end, Endpoint::Node(_)));
         node.map(|node| node.to_string())
-            .or_else(|| name(cause.operation?))
+            .or_else(|| node_name(cause.operation?))
     });
 
     let of_mistake = || run.mistakes.first().map(|mistake| mistake.node.clone());
     of_cause
         .or_else(of_mistake)
-        .or_else(|| name(wrong_operation(options, run, checked)?))
+        .or_else(|| node_name(wrong_operation(options, run, checked)?))
 }
 
-/// A wrong final read, a wrong reply, a part of a contradiction, or else an operation that did not succeed.
+/// The index of the operation to blame. In order of preference, it is a wrong final read, a wrong reply, a part of a
+/// contradiction, or the first operation that did not succeed.
 pub(super) fn wrong_operation(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
     let wrong_finals = &checked.workload().wrong_finals;
     let is_wrong_final = |op: &Operation| op.is_final && wrong_finals.contains(&op.process);

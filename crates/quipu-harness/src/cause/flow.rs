@@ -8,34 +8,35 @@ use std::collections::BTreeMap;
 
 use quipu_sim::{Endpoint, LossCause};
 
-use super::timeline::{Passage, Timeline};
+use super::timeline::{Timeline, Transmission};
 use super::{Cause, CauseKind};
 
-/// One incarnation of a node, or a service.
+/// A node with the number of its incarnation, or a service with 0.
 type Participant = (Endpoint, usize);
 
 /// The causal past of a node at some position in the trace.
 #[derive(Debug)]
-pub(super) struct Reach {
+pub(super) struct CausalPast {
     /// For each participant, the last position in the trace that is in the causal past.
     until: BTreeMap<Participant, usize>,
 }
 
-impl Reach {
-    /// Follows the messages backwards from `node` at `moment`.
+impl CausalPast {
+    /// Computes the causal past of `node` at the position `moment`, by following messages backwards. Messages from and
+    /// to clients do not count.
     pub(super) fn back_from(timeline: &Timeline<'_>, node: u16, moment: usize) -> Self {
         let end = (Endpoint::Node(node), timeline.incarnation(node, moment));
         let mut until = BTreeMap::new();
         until.insert(end, moment);
 
-        let mut arrivals: Vec<(usize, &Passage)> = Vec::new();
-        for passage in timeline.passages.values() {
-            let clients = passage.from.is_client() || passage.to.is_client();
-            let received = passage
+        let mut arrivals: Vec<(usize, &Transmission)> = Vec::new();
+        for transmission in timeline.transmissions.values() {
+            let involves_client = transmission.from.is_client() || transmission.to.is_client();
+            let received = transmission
                 .received
                 .iter()
-                .filter(|at| !clients && **at < moment);
-            arrivals.extend(received.map(|at| (*at, passage)));
+                .filter(|at| !involves_client && **at < moment);
+            arrivals.extend(received.map(|at| (*at, transmission)));
         }
 
         // Latest first, so that one pass finds all paths that end at the node.
@@ -44,15 +45,15 @@ impl Reach {
             Endpoint::Node(node) => (endpoint, timeline.incarnation(node, at)),
             Endpoint::Client(_) | Endpoint::Service(_) => (endpoint, 0),
         };
-        for (at, passage) in arrivals {
+        for (at, transmission) in arrivals {
             if until
-                .get(&participant(passage.to, at))
+                .get(&participant(transmission.to, at))
                 .is_some_and(|until| *until >= at)
             {
-                let known = until
-                    .entry(participant(passage.from, passage.sent))
+                let last_position = until
+                    .entry(participant(transmission.from, transmission.sent))
                     .or_default();
-                *known = (*known).max(passage.sent);
+                *last_position = (*last_position).max(transmission.sent);
             }
         }
 
@@ -68,16 +69,18 @@ impl Reach {
     }
 }
 
-/// An acknowledged operation that cannot have reached the reader.
+/// An acknowledged operation other than a read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Unreached {
+pub(super) struct AckedChange {
+    /// Its index in the history.
     pub(super) operation: usize,
     pub(super) node: u16,
+    /// The position at which its request reached the node.
     pub(super) received: usize,
 }
 
 /// All acknowledged changes, in the order of the history.
-fn acknowledged(timeline: &Timeline<'_>) -> impl Iterator<Item = Unreached> {
+fn acked_changes(timeline: &Timeline<'_>) -> impl Iterator<Item = AckedChange> {
     let changes = timeline
         .run
         .history
@@ -85,34 +88,36 @@ fn acknowledged(timeline: &Timeline<'_>) -> impl Iterator<Item = Unreached> {
         .zip(&timeline.operations)
         .enumerate();
     let changes = changes.filter(|(_, (op, _))| op.is_ok() && op.action.name() != "read");
-    changes.filter_map(|(operation, (op, asked))| {
-        Some(Unreached {
+    changes.filter_map(|(operation, (op, op_messages))| {
+        Some(AckedChange {
             operation,
             node: op.node,
-            received: asked.received?,
+            received: op_messages.received?,
         })
     })
 }
 
-/// The acknowledged changes that cannot have reached a read, in the order of the history.
-pub(super) fn unreached(timeline: &Timeline<'_>, read: usize) -> Vec<Unreached> {
+/// The acknowledged changes outside the causal past of a read's reply, in the order of the history. Empty if the read
+/// has no reply.
+pub(super) fn unreached(timeline: &Timeline<'_>, read: usize) -> Vec<AckedChange> {
     let Some((_, replied)) = timeline.operations[read].reply else {
         return Vec::new();
     };
-    let reach = Reach::back_from(timeline, timeline.run.history[read].node, replied);
-    acknowledged(timeline)
-        .filter(|it| !reach.covers(timeline, it.node, it.received))
+    let past = CausalPast::back_from(timeline, timeline.run.history[read].node, replied);
+    acked_changes(timeline)
+        .filter(|it| !past.covers(timeline, it.node, it.received))
         .collect()
 }
 
-/// The last changes of nodes that were then killed: one list per incarnation, newest first. A message sent after a change need
-/// not have contained it, so a node may have lost more than [`unreached`] reports.
-pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>> {
-    let mut by_incarnation: BTreeMap<(u16, usize), Vec<Unreached>> = BTreeMap::new();
-    for change in acknowledged(timeline) {
+/// The changes that nodes received within [`SPREAD_SECONDS`] before they were killed: one list per incarnation, newest
+/// first. A message sent after a change need not have contained it, so a node may have lost more than [`unreached`]
+/// reports.
+pub(super) fn changes_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<AckedChange>> {
+    let mut by_incarnation: BTreeMap<(u16, usize), Vec<AckedChange>> = BTreeMap::new();
+    for change in acked_changes(timeline) {
         let crash = timeline.crash_after(change.node, change.received);
         if let Some(crash) =
-            crash.filter(|crash| timeline.seconds(change.received, *crash) < TAIL_SECONDS)
+            crash.filter(|crash| timeline.seconds(change.received, *crash) < SPREAD_SECONDS)
         {
             by_incarnation
                 .entry((change.node, crash))
@@ -121,7 +126,7 @@ pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>
         }
     }
 
-    let newest_first = |mut changes: Vec<Unreached>| {
+    let newest_first = |mut changes: Vec<AckedChange>| {
         changes.sort_by_key(|change| std::cmp::Reverse(change.received));
         changes
     };
@@ -132,31 +137,32 @@ pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>
 pub(super) const MAX_SENT: usize = 4;
 
 /// Changes that are older than this when their node is killed have usually spread.
-const TAIL_SECONDS: f64 = 3.0;
+const SPREAD_SECONDS: f64 = 3.0;
 
-/// Explains why some changes never reached a read. `what` describes them, for example `3 adds (sum 7)`.
+/// Explains why the `missing` changes never reached a read. They are grouped by node and reason, and the unverified
+/// cause is about the largest group. `describe` names a group, for example `3 adds (sum 7)`.
 pub(super) fn explain(
     timeline: &Timeline<'_>,
     read: usize,
-    missing: &[Unreached],
-    what: impl Fn(&[Unreached]) -> String,
+    missing: &[AckedChange],
+    describe: impl Fn(&[AckedChange]) -> String,
 ) -> Option<Cause> {
-    let mut groups: BTreeMap<(CauseKind, u16), Vec<Unreached>> = BTreeMap::new();
+    let mut groups: BTreeMap<(CauseKind, u16), Vec<AckedChange>> = BTreeMap::new();
     for change in missing {
         groups
-            .entry((kind(timeline, change), change.node))
+            .entry((loss_kind(timeline, change), change.node))
             .or_default()
             .push(*change);
     }
 
     let ((kind, source), group) = groups.into_iter().max_by_key(|(_, group)| group.len())?;
     let reader = timeline.run.history[read].node;
-    let changes = what(&group);
+    let changes = describe(&group);
     let last = group.last()?;
-    let missing = lost_after(timeline, last, reader);
+    let lost_message = lost_after(timeline, last, reader);
     let seconds_left = timeline.seconds(last.received, timeline.operations[read].reply?.1);
     let is_counter = timeline.run.history[last.operation].delta().is_some();
-    let spreading = if is_counter { "g-counter" } else { "gossip" };
+    let spread_lesson = if is_counter { "g-counter" } else { "gossip" };
 
     let (lesson, sentence) = match kind {
         CauseKind::Forgotten => {
@@ -169,32 +175,32 @@ pub(super) fn explain(
             ("amnesia", sentence)
         }
         CauseKind::MessageLost => {
-            let (_, cause) = missing?;
+            let (_, cause) = lost_message?;
             let sentence = format!(
                 "n{reader} never received {changes} from n{source}: a message sent after them was lost ({}), and no \
                  later one arrived within the {seconds_left:.1} s until the read",
                 loss_reason(cause)
             );
-            (spreading, sentence)
+            (spread_lesson, sentence)
         }
         _ => {
             let sentence = format!(
                 "n{reader} did not receive {changes} from n{source} in time: {}",
-                too_late(timeline, last, seconds_left)
+                describe_delay(timeline, last, seconds_left)
             );
-            (spreading, sentence)
+            (spread_lesson, sentence)
         }
     };
 
-    let message = match missing {
+    let message = match lost_message {
         Some((id, _)) if kind == CauseKind::MessageLost => Some(id),
         _ => None,
     };
-    let asked = timeline.operations[last.operation];
-    let reply = asked.reply.map(|(id, _)| id);
+    let op_messages = timeline.operations[last.operation];
+    let reply = op_messages.reply.map(|(id, _)| id);
     let read_messages = timeline.operations[read];
     let evidence = [
-        Some(asked.request),
+        Some(op_messages.request),
         reply,
         message,
         Some(read_messages.request),
@@ -222,13 +228,14 @@ pub(super) fn explain(
     })
 }
 
-/// The reason why a change did not spread from its node.
-fn kind(timeline: &Timeline<'_>, change: &Unreached) -> CauseKind {
+/// Guesses why a change did not spread: its node crashed at any later time, one of the node's later messages to a peer
+/// was lost, or else the node did not send it.
+fn loss_kind(timeline: &Timeline<'_>, change: &AckedChange) -> CauseKind {
     let crash = timeline
         .crash_after(change.node, change.received)
         .unwrap_or(usize::MAX);
     let from = Endpoint::Node(change.node);
-    let sent = |it: &&Passage| {
+    let sent = |it: &&Transmission| {
         it.from == from
             && matches!(it.to, Endpoint::Node(_))
             && (change.received..crash).contains(&it.sent)
@@ -237,22 +244,23 @@ fn kind(timeline: &Timeline<'_>, change: &Unreached) -> CauseKind {
     if crash < usize::MAX {
         return CauseKind::Forgotten;
     }
-    let is_lost = |it: &Passage| it.lost.is_some() && it.received.is_empty();
-    if timeline.passages.values().filter(sent).any(is_lost) {
+    let is_lost = |it: &Transmission| it.lost.is_some() && it.received.is_empty();
+    if timeline.transmissions.values().filter(sent).any(is_lost) {
         CauseKind::MessageLost
     } else {
         CauseKind::NeverSent
     }
 }
 
-/// The first message that a node sent after a change and that was lost, preferably one to the reader.
+/// The id of the first lost message that a node sent to a peer after a change, and why it was lost. A message to
+/// `reader` is preferred.
 fn lost_after(
     timeline: &Timeline<'_>,
-    change: &Unreached,
+    change: &AckedChange,
     reader: u16,
 ) -> Option<(u64, LossCause)> {
     let from = Endpoint::Node(change.node);
-    let lost = timeline.passages.iter().filter_map(|(id, it)| {
+    let lost = timeline.transmissions.iter().filter_map(|(id, it)| {
         let is_lost = it.from == from && it.sent > change.received && it.received.is_empty();
         let to_node = matches!(it.to, Endpoint::Node(_));
         if !is_lost || !to_node {
@@ -265,7 +273,7 @@ fn lost_after(
 }
 
 /// Describes the messages of a node whose change did not arrive. The trace cannot tell a slow timer from a missing one.
-fn too_late(timeline: &Timeline<'_>, change: &Unreached, seconds_left: f64) -> String {
+fn describe_delay(timeline: &Timeline<'_>, change: &AckedChange, seconds_left: f64) -> String {
     let node = change.node;
     let within = format!("within the {seconds_left:.1} s between the last of them and the read");
     match timeline

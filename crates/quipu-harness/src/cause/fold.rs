@@ -1,7 +1,8 @@
-//! Folds the idle and repeated steps of a story, such as polls, retries and gossip on a timer.
+//! Shortens a story by *folding* repeated steps, such as polls, retries and gossip on a timer: a repeat is left out and
+//! counted at an earlier step with the same text.
 //!
-//! A step that is left out is counted at an earlier step with the same text. In a long stretch without clients and
-//! faults, steps that differ only in their numbers count as the same.
+//! Only *idle* steps are folded, which are those that the caller does not need to show. In a long stretch of idle
+//! steps, those that differ only in their numbers count as the same.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +12,16 @@ use super::story::Sentence;
 use crate::text::counted;
 
 /// Stories up to this length are not folded.
-const SHORT: usize = 30;
+const MAX_UNFOLDED_STEPS: usize = 30;
 
-/// Stories up to this length keep the steps that differ in their numbers.
-const MEDIUM: usize = 80;
+/// In stories up to this length, only steps with exactly the same text are folded.
+const MAX_EXACTLY_FOLDED_STEPS: usize = 80;
 
 /// Minimum number of equal steps that are folded.
 const MIN_REPEATS: usize = 8;
 
-/// Number of steps at the beginning of a stretch in which numbers matter.
-const STRETCH: usize = 16;
+/// Number of steps that a stretch of idle steps shows before those that differ only in their numbers are folded too.
+const EXACT_STEPS_PER_STRETCH: usize = 16;
 
 /// Folds the steps for which `is_idle` holds, and adds a sentence for each gap of at least a second.
 pub(super) fn fold(
@@ -29,10 +30,11 @@ pub(super) fn fold(
 ) -> Vec<Sentence> {
     let idle: Vec<bool> = sentences
         .iter()
-        .map(|sentence| sentences.len() > SHORT && is_idle(sentence))
+        .map(|sentence| sentences.len() > MAX_UNFOLDED_STEPS && is_idle(sentence))
         .collect();
     let folded_into = folded_into(&sentences, &idle);
 
+    // For each step that stays: how many were folded into it, and whether any of them has a different text.
     let mut counts: BTreeMap<usize, (usize, bool)> = BTreeMap::new();
     for (index, first) in folded_into.iter().enumerate() {
         let Some(first) = *first else { continue };
@@ -73,7 +75,7 @@ pub(super) fn fold(
     story
 }
 
-/// For each folded step, the index of the earlier step whose repeat count includes it.
+/// For each step, the index of the earlier step into which it is folded; `None` if it stays.
 fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for sentence in sentences {
@@ -95,7 +97,10 @@ fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
         if counts[&**text] >= MIN_REPEATS {
             first = by_text.get(&**text).copied();
         }
-        if first.is_none() && stretch >= STRETCH && sentences.len() > MEDIUM {
+        if first.is_none()
+            && stretch >= EXACT_STEPS_PER_STRETCH
+            && sentences.len() > MAX_EXACTLY_FOLDED_STEPS
+        {
             first = by_shape.get(&shape(text)).copied();
         }
         folded[index] = first;
@@ -108,7 +113,7 @@ fn folded_into(sentences: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
     folded
 }
 
-/// The words of a step that have no digits, after its sender and receiver.
+/// The text of a step without the words of its message that contain digits. Sender and receiver are kept.
 fn shape(text: &str) -> String {
     let (parties, message) = text.split_once(": ").unwrap_or_default();
     let words = message.split(|c: char| !c.is_alphanumeric() && c != '_');

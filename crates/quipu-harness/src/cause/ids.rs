@@ -4,24 +4,25 @@ use std::collections::BTreeMap;
 
 use quipu_node::{Reply, Value};
 
-use super::flow::Reach;
+use super::flow::CausalPast;
 use super::timeline::Timeline;
-use super::{Cause, CauseKind, first_of};
+use super::{Cause, CauseKind, first_of_suffix};
 use crate::history::{Operation, Outcome};
 
 /// An identifier and the two operations that got it.
 type Duplicate<'a> = (&'a Value, usize, usize);
 
-/// Finds the reason for the first identifier that was made twice. A restart comes first, because it explains most.
-pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
+/// Returns at most one cause: for the first duplicate from two incarnations of one node, or else for the first
+/// duplicate. The former is verified only if restarts explain all duplicates.
+pub(super) fn explain_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
     let history = &timeline.run.history;
-    let mut made: BTreeMap<&Value, usize> = BTreeMap::new();
-    let mut twice: Vec<Duplicate<'_>> = Vec::new();
+    let mut made_by: BTreeMap<&Value, usize> = BTreeMap::new();
+    let mut duplicates: Vec<Duplicate<'_>> = Vec::new();
     for (operation, op) in history.iter().enumerate() {
         if let Some(id) = id_of(op)
-            && let Some(first) = made.insert(id, operation)
+            && let Some(first) = made_by.insert(id, operation)
         {
-            twice.push((id, first, operation));
+            duplicates.push((id, first, operation));
         }
     }
 
@@ -32,42 +33,46 @@ pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
             timeline.incarnation(node, timeline.operations[operation].received?),
         ))
     };
-    let restarted =
+    let spans_restart =
         |(_, first, second): &&Duplicate<'_>| match (incarnation(*first), incarnation(*second)) {
             (Some(one), Some(other)) => one.0 == other.0 && one.1 != other.1,
             _ => false,
         };
-    let again: Vec<_> = twice.iter().filter(restarted).collect();
+    let after_restart: Vec<_> = duplicates.iter().filter(spans_restart).collect();
 
-    let cause = match (&*again, &*twice) {
+    let cause = match (&*after_restart, &*duplicates) {
         ([first, ..], _) => {
             let sentence = format!(
                 "n{} generated {} again after a restart, because it had forgotten which ids it had used{}",
                 history[first.2].node,
                 first.0,
-                first_of(again.len())
+                first_of_suffix(after_restart.len())
             );
-            Some(cause(
+            Some(build_cause(
                 timeline,
                 first,
                 CauseKind::Forgotten,
                 sentence,
-                again.len() == twice.len(),
+                after_restart.len() == duplicates.len(),
             ))
         }
-        (_, [first, ..]) => Some(without_restart(timeline, first, twice.len())),
+        (_, [first, ..]) => Some(explain_without_restart(timeline, first, duplicates.len())),
         _ => None,
     };
     cause.into_iter().collect()
 }
 
-/// Explains an identifier that was made twice by running nodes.
-fn without_restart(timeline: &Timeline<'_>, twice: &Duplicate<'_>, count: usize) -> Cause {
-    let (id, first, second) = *twice;
+/// Explains a duplicate that no restart caused. `count` is the number of duplicates in the run.
+fn explain_without_restart(
+    timeline: &Timeline<'_>,
+    duplicate: &Duplicate<'_>,
+    count: usize,
+) -> Cause {
+    let (id, first, second) = *duplicate;
     let history = &timeline.run.history;
     let one = history[first].node;
     let other = history[second].node;
-    let apart = history[second]
+    let apart_ms = history[second]
         .invoked
         .since(history[first].invoked)
         .as_secs_f64()
@@ -77,34 +82,41 @@ fn without_restart(timeline: &Timeline<'_>, twice: &Duplicate<'_>, count: usize)
     } else {
         format!("n{one} and n{other} both generated {id}")
     };
-    let count = first_of(count);
+    let count = first_of_suffix(count);
 
     if let Some(unit) = clock_unit(history) {
         let sentence = format!(
-            "{both}, {apart:.3} ms apart: the ids are the time of a clock in {unit}{count}"
+            "{both}, {apart_ms:.3} ms apart: the ids are the time of a clock in {unit}{count}"
         );
-        return cause(timeline, twice, CauseKind::SameClock, sentence, true);
+        return build_cause(timeline, duplicate, CauseKind::SameClock, sentence, true);
     }
     if one == other {
-        let sentence = format!("{both}, {apart:.3} ms apart and without a restart{count}");
-        return cause(timeline, twice, CauseKind::DoneTwice, sentence, false);
+        let sentence = format!("{both}, {apart_ms:.3} ms apart and without a restart{count}");
+        return build_cause(timeline, duplicate, CauseKind::DoneTwice, sentence, false);
     }
 
-    let asked = timeline.operations[first].received;
-    let answered = timeline.operations[second].reply;
-    let could_know = match (asked, answered) {
-        (Some(asked), Some((_, replied))) => {
-            Reach::back_from(timeline, other, replied).covers(timeline, one, asked)
+    let received_at = timeline.operations[first].received;
+    let second_reply = timeline.operations[second].reply;
+    let could_know = match (received_at, second_reply) {
+        (Some(received_at), Some((_, replied))) => {
+            CausalPast::back_from(timeline, other, replied).covers(timeline, one, received_at)
         }
         _ => true,
     };
     let sentence = format!(
         "{both}: each node makes ids on its own, and the id does not contain the node's name{count}"
     );
-    cause(timeline, twice, CauseKind::NeverSent, sentence, !could_know)
+    build_cause(
+        timeline,
+        duplicate,
+        CauseKind::NeverSent,
+        sentence,
+        !could_know,
+    )
 }
 
-fn cause(
+/// Builds a cause with the messages of both operations as evidence.
+fn build_cause(
     timeline: &Timeline<'_>,
     (_, first, second): &Duplicate<'_>,
     kind: CauseKind,
@@ -112,10 +124,13 @@ fn cause(
     sure: bool,
 ) -> Cause {
     let messages = |operation: usize| {
-        let asked = timeline.operations[operation];
-        [Some(asked.request), asked.reply.map(|(id, _)| id)]
-            .into_iter()
-            .flatten()
+        let op_messages = timeline.operations[operation];
+        [
+            Some(op_messages.request),
+            op_messages.reply.map(|(id, _)| id),
+        ]
+        .into_iter()
+        .flatten()
     };
     Cause {
         kind,
@@ -144,10 +159,11 @@ const UNITS: [(&str, f64); 4] = [
     ("nanoseconds", 1e9),
 ];
 
-/// Seconds since 1970, in a range that lasts until the year 2286.
+/// The plausible values of a Unix time in seconds: the years 2001 to 2286.
 const EPOCH_SECONDS: std::ops::Range<f64> = 1e9..1e10;
 
-/// The unit of time in which the ids grow, if they are the time of a clock, perhaps with something around it.
+/// The unit of the clock, if the ids are Unix times, perhaps with text around them. They count as such if the first and
+/// the last id differ by the time that elapsed between them, give or take a second and 10 %.
 fn clock_unit(history: &[Operation]) -> Option<&'static str> {
     let mut made = history
         .iter()
@@ -164,7 +180,7 @@ fn clock_unit(history: &[Operation]) -> Option<&'static str> {
     UNITS.iter().find(is_clock).map(|(unit, _)| *unit)
 }
 
-/// The number in an id: itself, or the longest one in a text.
+/// The number in an id: the id itself, or the longest run of digits in a text.
 #[expect(clippy::cast_precision_loss, reason = "a clock is compared in seconds")]
 fn number(id: &Value) -> Option<f64> {
     match id {

@@ -1,68 +1,66 @@
-//! Messages and committed offsets that are missing because a node wrote a value back without them.
+//! Lost updates in the `kafka` workload: messages and committed offsets that are missing because a node overwrote a
+//! stored value with one that lacks them.
 
 use quipu_node::{KvRequest, Value};
 
 use super::stale::key_of;
-use super::timeline::{Exchange, Timeline};
+use super::timeline::{ServedRpc, Timeline};
 use super::{Cause, CauseKind};
 use crate::history::Action;
 
-/// The cause of a lost message, if one of these operations has sent it.
-pub(super) fn of_lost_messages(
+/// Explains the first send among `operations` whose message was overwritten in a stored log.
+pub(super) fn explain_lost_messages(
     timeline: &Timeline<'_>,
     operations: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
     operations
         .into_iter()
-        .find_map(|operation| overwritten(timeline, operation))
+        .find_map(|operation| find_overwriting_write(timeline, operation))
 }
 
-/// Finds the write that removed the message of a send from its log.
-fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
+/// Finds the write that removed the message of a send from its log. Returns `None` unless the writer's last read of the
+/// log came before the message was appended.
+fn find_overwriting_write(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     let send = &timeline.run.history[operation];
     let Action::Send { message, .. } = send.action else {
         return None;
     };
-    let asked = timeline.operations[operation];
-    let received = asked.received?;
+    let op_messages = timeline.operations[operation];
+    let received = op_messages.received?;
 
-    let has_message = |exchange: &&Exchange<'_>| {
-        exchange
-            .put()
+    let has_message = |rpc: &&ServedRpc<'_>| {
+        rpc.written_value()
             .is_some_and(|log| contains(log, &message.into()))
     };
     let since = timeline
-        .exchanges
-        .partition_point(|exchange| exchange.served < received);
-    let mut changes = timeline.exchanges[since..]
+        .rpcs
+        .partition_point(|rpc| rpc.served_at < received);
+    let mut changes = timeline.rpcs[since..]
         .iter()
-        .filter(|exchange| exchange.seen.changed);
-    let added = changes.find(|exchange| exchange.node == send.node && has_message(exchange))?;
+        .filter(|rpc| rpc.observation.changed);
+    let added = changes.find(|rpc| rpc.node == send.node && has_message(rpc))?;
     let key = key_of(added)?;
-    let is_same_key = |exchange: &&Exchange<'_>| {
-        exchange.service == added.service && key_of(exchange) == Some(key)
-    };
-    let write = changes
-        .filter(is_same_key)
-        .find(|exchange| !has_message(exchange))?;
+    let is_same_key =
+        |rpc: &&ServedRpc<'_>| rpc.service == added.service && key_of(rpc) == Some(key);
+    let write = changes.filter(is_same_key).find(|rpc| !has_message(rpc))?;
 
     // Find the last state of the log that the writer had received before it sent the write.
-    let asked_at = timeline.request_sent_at(write);
-    let is_known = |exchange: &&Exchange<'_>| {
+    let write_sent_at = timeline.request_sent_at(write);
+    let has_arrived = |rpc: &&ServedRpc<'_>| {
         timeline
-            .answer_received_at(exchange)
-            .is_some_and(|known| known < asked_at)
+            .answer_received_at(rpc)
+            .is_some_and(|arrived_at| arrived_at < write_sent_at)
     };
     let earlier = timeline
-        .exchanges
+        .rpcs
         .iter()
         .rev()
-        .filter(|exchange| exchange.node == write.node);
+        .filter(|rpc| rpc.node == write.node);
     let read = earlier
         .filter(is_same_key)
-        .filter(is_known)
-        .find(|exchange| matches!(exchange.seen.request, KvRequest::Read { .. }))
-        .filter(|read| read.served < added.served)?;
+        .filter(has_arrived)
+        .find(|rpc| matches!(rpc.observation.request, KvRequest::Read { .. }))
+        .filter(|read| read.served_at < added.served_at)?;
 
     let writer = write.node;
     let sender = send.node;
@@ -77,7 +75,7 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
 
     let evidence = [read, added, write]
         .into_iter()
-        .flat_map(Exchange::messages);
+        .flat_map(ServedRpc::messages);
     Some(Cause {
         kind: CauseKind::LostUpdate,
         sentence,
@@ -86,15 +84,16 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         operation: Some(operation),
         message: Some(write.request_id),
         evidence: evidence
-            .chain([asked.request])
-            .chain(asked.reply.map(|(id, _)| id))
+            .chain([op_messages.request])
+            .chain(op_messages.reply.map(|(id, _)| id))
             .collect(),
         requests: Vec::new(),
     })
 }
 
-/// The cause of a missing or low offset in one of these listings, if a write removed or lowered it in a stored map.
-pub(super) fn of_lost_commits(
+/// Explains a missing or low offset in the reply to one of `listings`, which are `list_committed_offsets` operations,
+/// if a write removed or lowered it in a stored map.
+pub(super) fn explain_lost_commits(
     timeline: &Timeline<'_>,
     listings: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
@@ -106,50 +105,51 @@ pub(super) fn of_lost_commits(
         let mut pairs = answers
             .iter()
             .flat_map(|read| logs.iter().map(move |log| (read, log)));
-        pairs.find_map(|(read, log)| lost_commit(timeline, listing, read, *log))
+        pairs.find_map(|(read, log)| find_lost_commit(timeline, listing, read, *log))
     })
 }
 
-fn lost_commit(
+/// Finds the last write before `read` that replaced a higher offset of `log` than the one that `read` returned.
+fn find_lost_commit(
     timeline: &Timeline<'_>,
     listing: usize,
-    read: &Exchange<'_>,
+    read: &ServedRpc<'_>,
     log: u64,
 ) -> Option<Cause> {
     let key = key_of(read)?;
     let field = log.to_string();
     let offset = |offsets: Option<&Value>| offsets?.get(&field)?.as_int();
     let earlier = timeline
-        .exchanges
+        .rpcs
         .iter()
         .rev()
-        .filter(|it| it.served < read.served && it.seen.changed);
+        .filter(|it| it.served_at < read.served_at && it.observation.changed);
     let mut changes = earlier.filter(|it| (it.service, key_of(it)) == (read.service, Some(key)));
-    let write =
-        changes.find(|it| offset(it.seen.held.as_ref()) > offset(read.seen.held.as_ref()))?;
+    let write = changes
+        .find(|it| offset(it.observation.held.as_ref()) > offset(read.observation.held.as_ref()))?;
     let before = changes.next()?;
 
-    let what =
-        offset(write.put()).map_or_else(|| "no offset".into(), |low| format!("the offset {low}"));
+    let what = offset(write.written_value())
+        .map_or_else(|| "no offset".into(), |low| format!("the offset {low}"));
     let sentence = format!(
         "Commit overwritten: key {key} in {} held the offset {} for log {log}, until n{} replaced its value by one \
          with {what} for that log",
         read.service,
-        offset(write.seen.held.as_ref())?,
+        offset(write.observation.held.as_ref())?,
         write.node
     );
 
-    let asked = timeline.operations[listing];
+    let op_messages = timeline.operations[listing];
     let evidence = [before, write, read]
         .into_iter()
-        .flat_map(Exchange::messages);
+        .flat_map(ServedRpc::messages);
     Some(Cause {
         sure: true,
         operation: Some(listing),
         message: Some(write.request_id),
         evidence: evidence
-            .chain([asked.request])
-            .chain(asked.reply.map(|(id, _)| id))
+            .chain([op_messages.request])
+            .chain(op_messages.reply.map(|(id, _)| id))
             .collect(),
         ..Cause::possible(CauseKind::LostUpdate, "logs", sentence)
     })

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use quipu_sim::Endpoint;
 
-use super::flow::{Unreached, explain, last_before_crashes, loss_reason, unreached};
+use super::flow::{AckedChange, changes_before_crashes, explain, loss_reason, unreached};
 use super::timeline::Timeline;
-use super::{Cause, CauseKind, first_of, totals};
+use super::{Cause, CauseKind, first_of_suffix, totals};
 use crate::check::AcceptableSums;
 use crate::text::counted;
 
 /// Maximum number of wrong reads examined. The others usually have the same cause.
 const MAX_READS: usize = 5;
 
-/// Explains the first wrong final read whose sums match.
+/// Returns at most one cause: for the first of the `wrong` final reads that a known mistake explains.
 pub(super) fn find(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,
@@ -21,15 +21,15 @@ pub(super) fn find(
 ) -> Vec<Cause> {
     let cause = |read: &usize| {
         let value = timeline.run.history[*read].counter()?;
-        let received = ReceivedNumbers::of(timeline, *read, value)
+        let received = ReceivedNumbers::find(timeline, *read, value)
             .and_then(|received| received.cause(timeline, acceptable));
         received.or_else(
-            || match never_received(timeline, acceptable, *read, value) {
+            || match explain_unreached_adds(timeline, acceptable, *read, value) {
                 Some(cause) if cause.sure => Some(cause),
                 guess => totals::find(timeline, *read, value)
-                    .or_else(|| lost_decrements(timeline, acceptable, *read, value))
+                    .or_else(|| explain_lost_decrements(timeline, acceptable, *read, value))
                     .or(guess)
-                    .or_else(|| peaks_kept(timeline, *read, value)),
+                    .or_else(|| explain_kept_peaks(timeline, *read, value)),
             },
         )
     };
@@ -42,23 +42,23 @@ pub(super) fn find(
 }
 
 /// Explains a read that lacks adds which cannot have reached its node.
-fn never_received(
+fn explain_unreached_adds(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,
     read: usize,
     value: i128,
 ) -> Option<Cause> {
-    let delta = |change: &Unreached| {
+    let delta = |change: &AckedChange| {
         i128::from(timeline.run.history[change.operation].delta().unwrap_or(0))
     };
-    let sum = |changes: &[Unreached]| changes.iter().map(delta).sum::<i128>();
+    let sum = |changes: &[AckedChange]| changes.iter().map(delta).sum::<i128>();
     let certain = unreached(timeline, read);
-    let fits = |changes: &[Unreached]| acceptable.contains(value + sum(changes));
+    let fits = |changes: &[AckedChange]| acceptable.contains(value + sum(changes));
 
     let (missing, sure) = if fits(&certain) {
         (certain, true)
     } else {
-        let longer = last_before_crashes(timeline)
+        let longer = changes_before_crashes(timeline)
             .into_iter()
             .find_map(|last| extend_until_fits(&certain, &last, fits));
         let sure = longer.is_some() && !certain.is_empty();
@@ -75,7 +75,7 @@ fn never_received(
 }
 
 /// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes.
-fn lost_decrements(
+fn explain_lost_decrements(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,
     read: usize,
@@ -98,12 +98,15 @@ fn lost_decrements(
         .find(|it| !it.is_empty() && acceptable.contains(value + sum(it)))?;
 
     let first = timeline.operations[missing[0]];
-    let asked = timeline.operations[read];
-    let made = first.received?;
-    let (reply, replied) = asked.reply?;
-    let (message, passage) = timeline.passages.iter().find(|(_, it)| {
+    let op_messages = timeline.operations[read];
+    let decremented_at = first.received?;
+    let (reply, replied) = op_messages.reply?;
+    let (message, transmission) = timeline.transmissions.iter().find(|(_, it)| {
         let is_merged = it.received.first().is_some_and(|at| *at < replied);
-        it.is_between_nodes() && it.to == Endpoint::Node(reader) && it.sent > made && is_merged
+        it.is_between_nodes()
+            && it.to == Endpoint::Node(reader)
+            && it.sent > decremented_at
+            && is_merged
     })?;
 
     let sentence = format!(
@@ -111,20 +114,22 @@ fn lost_decrements(
          its merge leaves decrements out, or takes the maximum of a count that went down",
         counted(missing.len(), "decrement"),
         sum(&missing),
-        passage.from
+        transmission.from
     );
     Some(Cause {
         sure: true,
         operation: Some(read),
         message: Some(*message),
-        evidence: vec![first.request, *message, asked.request, reply],
+        evidence: vec![first.request, *message, op_messages.request, reply],
         ..Cause::possible(CauseKind::TotalsMerged, "pn-counter", sentence)
     })
 }
 
-/// Explains a read that adds up the largest count that each node ever had, with or without its sign.
-fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
+/// Explains a read that equals the sum of each node's peak count. The peak is the count with the largest value, or with
+/// the largest absolute value. This happens if nodes merge by a maximum although counts also decrease.
+fn explain_kept_peaks(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
     let history = &timeline.run.history;
+    // For each node, its running count after each add, with the index of that add.
     let mut counts: BTreeMap<u16, Vec<(i128, usize)>> = BTreeMap::new();
     for (operation, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok()) {
         let Some(delta) = op.delta() else { continue };
@@ -135,7 +140,7 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
         ));
     }
 
-    // Of equal counts, the first one stays.
+    // Of counts with equal `size`, the first one is the peak.
     let peak = |counts: &[(i128, usize)], size: fn(i128) -> i128| {
         counts
             .iter()
@@ -162,12 +167,12 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
         "Older count kept in a merge: the adds of n{node} come to {last}, but the read fits its earlier count of {peak}; \
          a merge that keeps the larger count cannot tell a newer one from an older one, unless counts only grow"
     );
-    let asked = timeline.operations[read];
-    let reply = asked.reply.map(|(id, _)| id);
+    let op_messages = timeline.operations[read];
+    let reply = op_messages.reply.map(|(id, _)| id);
     Some(Cause {
         operation: Some(read),
         message: reply,
-        evidence: [timeline.operations[add].request, asked.request]
+        evidence: [timeline.operations[add].request, op_messages.request]
             .into_iter()
             .chain(reply)
             .collect(),
@@ -178,10 +183,10 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
 /// Extends the `certain` losses with changes from `last`, the final ones before a crash, until `fits` accepts the list.
 /// Returns `None` if it never does.
 fn extend_until_fits(
-    certain: &[Unreached],
-    last: &[Unreached],
-    fits: impl Fn(&[Unreached]) -> bool,
-) -> Option<Vec<Unreached>> {
+    certain: &[AckedChange],
+    last: &[AckedChange],
+    fits: impl Fn(&[AckedChange]) -> bool,
+) -> Option<Vec<AckedChange>> {
     let mut changes = certain.to_vec();
     for change in last {
         if !certain
@@ -201,41 +206,42 @@ fn extend_until_fits(
 /// A numeric field of a kind of message: the message's type and the field's name.
 type Field = (String, String);
 
-/// A read at a node that adds up numbers from other nodes, and the numbers it received.
+/// The numbers that a reader received from its peers in one field of one type of message. It is used for nodes that
+/// send deltas and add up whatever arrives.
 #[derive(Debug)]
 struct ReceivedNumbers {
     read: usize,
     value: i128,
     /// The messages that arrived, by sender and number. A message that arrived twice is listed twice.
     arrived: BTreeMap<(u16, i128), Vec<u64>>,
-    /// The messages that were lost.
+    /// The messages that were lost, by sender and number.
     lost: BTreeMap<(u16, i128), Vec<u64>>,
 }
 
 impl ReceivedNumbers {
     /// Finds the field whose sum over all messages, together with the node's own adds, equals the value read.
-    fn of(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Self> {
+    fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Self> {
         let node = timeline.run.history[read].node;
         let (_, replied) = timeline.operations[read].reply?;
         let incarnation = timeline.incarnation(node, replied);
         let in_incarnation =
             |at: &usize| *at < replied && timeline.incarnation(node, *at) == incarnation;
         let adds = timeline.run.history.iter().zip(&timeline.operations);
-        let own = adds.filter(|(op, asked)| {
-            op.node == node && asked.received.is_some_and(|at| in_incarnation(&at))
+        let own = adds.filter(|(op, op_messages)| {
+            op.node == node && op_messages.received.is_some_and(|at| in_incarnation(&at))
         });
         let own: i128 = own.filter_map(|(op, _)| op.delta()).map(i128::from).sum();
 
         let mut by_field: BTreeMap<Field, Self> = BTreeMap::new();
-        for (id, passage) in &timeline.passages {
-            let Endpoint::Node(from) = passage.from else {
+        for (id, transmission) in &timeline.transmissions {
+            let Endpoint::Node(from) = transmission.from else {
                 continue;
             };
-            if passage.to != Endpoint::Node(node) {
+            if transmission.to != Endpoint::Node(node) {
                 continue;
             }
             let (kind, numbers) = timeline.run.bodies.integer_fields(*id)?;
-            let arrivals = passage
+            let arrivals = transmission
                 .received
                 .iter()
                 .filter(|at| in_incarnation(at))
@@ -255,7 +261,7 @@ impl ReceivedNumbers {
                     .entry((from, number))
                     .or_default()
                     .extend(copies);
-                if passage.lost.is_some() {
+                if transmission.lost.is_some() {
                     received.lost.entry((from, number)).or_default().push(*id);
                 }
             }
@@ -277,7 +283,8 @@ impl ReceivedNumbers {
     /// acknowledged.
     fn cause(&self, timeline: &Timeline<'_>, acceptable: &AcceptableSums) -> Option<Cause> {
         let reader = timeline.run.history[self.read].node;
-        let mut due: BTreeMap<(u16, i128), i128> = BTreeMap::new();
+        // How often each delta of each sender should have arrived.
+        let mut expected: BTreeMap<(u16, i128), i128> = BTreeMap::new();
         for op in timeline
             .run
             .history
@@ -285,22 +292,23 @@ impl ReceivedNumbers {
             .filter(|op| op.is_ok() && op.node != reader)
         {
             if let Some(delta) = op.delta().filter(|delta| *delta != 0) {
-                *due.entry((op.node, delta.into())).or_default() += 1;
+                *expected.entry((op.node, delta.into())).or_default() += 1;
             }
         }
         for key in self.arrived.keys().filter(|(_, number)| *number != 0) {
-            due.entry(*key).or_default();
+            expected.entry(*key).or_default();
         }
 
         let surplus =
-            |key: &(u16, i128)| self.arrived.get(key).map_or(0, Vec::len) as i128 - due[key];
-        let difference: i128 = due.keys().map(|key| surplus(key) * key.1).sum();
+            |key: &(u16, i128)| self.arrived.get(key).map_or(0, Vec::len) as i128 - expected[key];
+        let difference: i128 = expected.keys().map(|key| surplus(key) * key.1).sum();
         if difference == 0 || !acceptable.contains(self.value - difference) {
             return None;
         }
 
         let total = |sign: i128| {
-            due.keys()
+            expected
+                .keys()
                 .map(|key| (sign * surplus(key)).max(0))
                 .sum::<i128>()
         };
@@ -308,46 +316,48 @@ impl ReceivedNumbers {
         let extra = total(1);
         let count = |number: i128| usize::try_from(number).unwrap_or(usize::MAX);
         if missing > extra {
-            let lost = due
+            let lost = expected
                 .keys()
                 .filter(|key| surplus(key) < 0)
                 .find_map(|key| self.lost.get(key)?.first())?;
             return self.message_lost(timeline, *lost, count(missing));
         }
 
-        let mut often = due.keys().filter(|key| surplus(key) > 0);
-        let twice = often
+        let mut in_surplus = expected.keys().filter(|key| surplus(key) > 0);
+        let twice = in_surplus
             .clone()
-            .filter_map(|key| copies(timeline, self.arrived.get(key)?));
+            .filter_map(|key| first_duplicate(timeline, self.arrived.get(key)?));
         match twice.min_by_key(|(_, second)| *second) {
             Some(twice) => self.counted_twice(timeline, twice, count(extra)),
-            None => often
+            None => in_surplus
                 .next()
-                .and_then(|key| self.received_too_often(timeline, *key, due[key])),
+                .and_then(|key| self.received_too_often(timeline, *key, expected[key])),
         }
     }
 
+    /// Builds the cause for a lost `message`. `count` is the number of missing deltas.
     fn message_lost(&self, timeline: &Timeline<'_>, message: u64, count: usize) -> Option<Cause> {
-        let passage = timeline.passages.get(&message)?;
+        let transmission = timeline.transmissions.get(&message)?;
         let sentence = format!(
             "{} adds up the numbers it receives, but `{}` from {} never arrived ({}) and was not sent again{}",
-            passage.to,
-            timeline.run.trace[passage.sent].label,
-            passage.from,
-            loss_reason(passage.lost?),
-            first_of(count)
+            transmission.to,
+            timeline.run.trace[transmission.sent].label,
+            transmission.from,
+            loss_reason(transmission.lost?),
+            first_of_suffix(count)
         );
-        Some(self.found(timeline, CauseKind::MessageLost, sentence, &[message]))
+        Some(self.build_cause(timeline, CauseKind::MessageLost, sentence, &[message]))
     }
 
+    /// Builds the cause for a delta that arrived in both messages. `count` is the number of surplus deltas.
     fn counted_twice(
         &self,
         timeline: &Timeline<'_>,
         (first, second): (u64, u64),
         count: usize,
     ) -> Option<Cause> {
-        let one = timeline.passages.get(&first)?;
-        let other = timeline.passages.get(&second)?;
+        let one = timeline.transmissions.get(&first)?;
+        let other = timeline.transmissions.get(&second)?;
         let how = if first == second {
             "the network delivered it twice".to_owned()
         } else {
@@ -361,21 +371,21 @@ impl ReceivedNumbers {
             "{} counted `{label}` from {} twice: {how}{}",
             one.to,
             one.from,
-            first_of(count)
+            first_of_suffix(count)
         );
-        Some(self.found(timeline, CauseKind::DoneTwice, sentence, &[first, second]))
+        Some(self.build_cause(timeline, CauseKind::DoneTwice, sentence, &[first, second]))
     }
 
-    /// Builds the cause for a delta that arrived more than `due` times, if its duplicates cannot be told from other
-    /// messages.
+    /// Builds the cause for a delta that arrived more than `expected` times, if its duplicates cannot be told from
+    /// other messages.
     fn received_too_often(
         &self,
         timeline: &Timeline<'_>,
         key: (u16, i128),
-        due: i128,
+        expected: i128,
     ) -> Option<Cause> {
         let messages = self.arrived.get(&key)?;
-        let first = timeline.passages.get(messages.first()?)?;
+        let first = timeline.transmissions.get(messages.first()?)?;
         let sentence = format!(
             "{} counted `{}` from {} {} times, but {} acknowledged only {}",
             first.to,
@@ -383,9 +393,9 @@ impl ReceivedNumbers {
             first.from,
             messages.len(),
             first.from,
-            counted(usize::try_from(due).unwrap_or_default(), "such add")
+            counted(usize::try_from(expected).unwrap_or_default(), "such add")
         );
-        Some(self.found(
+        Some(self.build_cause(
             timeline,
             CauseKind::DoneTwice,
             sentence,
@@ -393,15 +403,16 @@ impl ReceivedNumbers {
         ))
     }
 
-    fn found(
+    /// Builds a verified cause whose decisive message is the last of `messages`.
+    fn build_cause(
         &self,
         timeline: &Timeline<'_>,
         kind: CauseKind,
         sentence: String,
         messages: &[u64],
     ) -> Cause {
-        let asked = timeline.operations[self.read];
-        let reply = asked.reply.map(|(id, _)| id);
+        let op_messages = timeline.operations[self.read];
+        let reply = op_messages.reply.map(|(id, _)| id);
         Cause {
             kind,
             sentence,
@@ -412,7 +423,7 @@ impl ReceivedNumbers {
             evidence: messages
                 .iter()
                 .copied()
-                .chain([asked.request])
+                .chain([op_messages.request])
                 .chain(reply)
                 .collect(),
             requests: Vec::new(),
@@ -420,8 +431,8 @@ impl ReceivedNumbers {
     }
 }
 
-/// The first two arrivals of one message, which was delivered twice or sent again unchanged.
-fn copies(timeline: &Timeline<'_>, messages: &[u64]) -> Option<(u64, u64)> {
+/// The ids of the earliest pair of equal messages. They are the same id if the network delivered a message twice.
+fn first_duplicate(timeline: &Timeline<'_>, messages: &[u64]) -> Option<(u64, u64)> {
     let bodies = &timeline.run.bodies;
     let again = messages.iter().enumerate().filter_map(|(index, second)| {
         let first = messages[..index]

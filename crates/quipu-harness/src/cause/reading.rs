@@ -1,4 +1,4 @@
-//! The numbers that a counter's read can have derived from a stored value.
+//! Finds numbers in stored values. A node may store a count in any form, so the search for causes tries the usual ones.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use quipu_node::Value;
 /// A way to derive a number from a value. Two values are compared by using the same extractor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Extractor {
-    /// The value is the number, or text that spells it; a missing key is 0.
+    /// The value is the number, or its decimal text; a missing key is 0.
     Itself,
     /// One field of a map.
     Field(Arc<str>),
@@ -15,7 +15,7 @@ pub(super) enum Extractor {
     Sum,
 }
 
-/// The integer that a value is; 0 for a missing key.
+/// Reads an integer or its decimal text. A missing key (`None`) counts as 0; other values return `None`.
 pub(super) fn number(value: Option<&Value>) -> Option<i128> {
     match value {
         None => Some(0),
@@ -27,19 +27,20 @@ pub(super) fn number(value: Option<&Value>) -> Option<i128> {
 
 impl Extractor {
     /// The extractor that derives `wanted` from `value`, if there is one.
-    pub(super) fn to(wanted: i128, value: Option<&Value>) -> Option<Self> {
+    pub(super) fn find(wanted: i128, value: Option<&Value>) -> Option<Self> {
         if let Some(Value::Map(fields)) = value {
             let field = fields
                 .iter()
                 .find(|(_, value)| value.as_int() == Some(wanted));
             let found = field.map(|(key, _)| Self::Field(Arc::clone(key)));
-            return found.or_else(|| (Self::Sum.take(value) == Some(wanted)).then_some(Self::Sum));
+            return found
+                .or_else(|| (Self::Sum.extract(value) == Some(wanted)).then_some(Self::Sum));
         }
         (number(value) == Some(wanted)).then_some(Self::Itself)
     }
 
     /// The number that this extractor derives from a value.
-    pub(super) fn take(&self, value: Option<&Value>) -> Option<i128> {
+    pub(super) fn extract(&self, value: Option<&Value>) -> Option<i128> {
         match (self, value) {
             (Self::Itself, _) => number(value),
             // A missing key counts as 0.
@@ -71,13 +72,16 @@ mod tests {
     #[test]
     fn a_sum_is_found_as_itself_as_a_field_or_over_all_fields() {
         let map = Value::map([("n0", Value::from(3_i64)), ("n1", Value::from(4_i64))]);
-        assert_eq!(Extractor::to(0, None), Some(Extractor::Itself));
-        assert_eq!(Extractor::to(7, Some(&"7".into())), Some(Extractor::Itself));
+        assert_eq!(Extractor::find(0, None), Some(Extractor::Itself));
         assert_eq!(
-            Extractor::to(4, Some(&map)),
+            Extractor::find(7, Some(&"7".into())),
+            Some(Extractor::Itself)
+        );
+        assert_eq!(
+            Extractor::find(4, Some(&map)),
             Some(Extractor::Field("n1".into()))
         );
-        assert_eq!(Extractor::to(7, Some(&map)), Some(Extractor::Sum));
-        assert_eq!(Extractor::to(8, Some(&map)), None);
+        assert_eq!(Extractor::find(7, Some(&map)), Some(Extractor::Sum));
+        assert_eq!(Extractor::find(8, Some(&map)), None);
     }
 }

@@ -19,12 +19,12 @@ const MAX_EXACT: u128 = 1 << 53;
 const MAX_MESSAGES: usize = 2000;
 
 /// Explains a wrong final read that is nearly acceptable.
-pub(super) fn of_final_read(
+pub(super) fn explain_final_read(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,
     read: usize,
 ) -> Option<Cause> {
-    find(
+    explain_near_miss(
         timeline,
         read,
         acceptable
@@ -35,7 +35,7 @@ pub(super) fn of_final_read(
 }
 
 /// Explains a wrong read during the load that is nearly the sum of its node's adds, or of all adds.
-pub(super) fn of_read(timeline: &Timeline<'_>, read: usize) -> Option<Cause> {
+pub(super) fn explain_read(timeline: &Timeline<'_>, read: usize) -> Option<Cause> {
     let history = &timeline.run.history;
     let sum = |node: Option<u16>| -> i128 {
         let adds = history[..read]
@@ -43,39 +43,43 @@ pub(super) fn of_read(timeline: &Timeline<'_>, read: usize) -> Option<Cause> {
             .filter(|op| op.is_ok() && node.is_none_or(|node| node == op.node));
         adds.filter_map(Operation::delta).map(i128::from).sum()
     };
-    find(
+    explain_near_miss(
         timeline,
         read,
         [sum(Some(history[read].node)), sum(None)].into_iter(),
     )
 }
 
-/// Explains a read that is nearly one of the right sums.
-fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) -> Option<Cause> {
+/// Explains a read that differs from the nearest of `sums` by at most 2, or by at most a billionth of that sum.
+fn explain_near_miss(
+    timeline: &Timeline<'_>,
+    read: usize,
+    sums: impl Iterator<Item = i128>,
+) -> Option<Cause> {
     let value = timeline.run.history[read].counter()?;
-    let right = sums.min_by_key(|sum| sum.abs_diff(value))?;
-    let error = value.abs_diff(right);
-    if error == 0 || error > (right.unsigned_abs() / 1_000_000_000).max(2) {
+    let expected = sums.min_by_key(|sum| sum.abs_diff(value))?;
+    let error = value.abs_diff(expected);
+    if error == 0 || error > (expected.unsigned_abs() / 1_000_000_000).max(2) {
         return None;
     }
 
     let history = &timeline.run.history;
     let node = history[read].node;
-    let (reason, message, sure) = if let Some((id, fraction)) = fraction(timeline) {
-        let from = timeline.passages.get(&id)?.from;
+    let (reason, message, sure) = if let Some((id, fraction)) = find_fraction(timeline) {
+        let from = timeline.transmissions.get(&id)?.from;
         (
             format!("{from} keeps amounts as floating-point numbers, such as {fraction}"),
             Some(id),
             true,
         )
-    } else if right.unsigned_abs() > MAX_EXACT {
+    } else if expected.unsigned_abs() > MAX_EXACT {
         (
             "a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(),
             None,
             false,
         )
     } else if timeline
-        .passages
+        .transmissions
         .values()
         .any(|it| !it.from.is_client() && !it.to.is_client())
     {
@@ -85,7 +89,7 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
     } else {
         let scale = SCALES
             .into_iter()
-            .find(|scale| truncated(history, read, *scale) == value)?;
+            .find(|scale| truncated_float_sum(history, read, *scale) == value)?;
         (
             format!(
                 "adding the amounts divided by {scale} as floating-point numbers gives that value"
@@ -95,14 +99,14 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
         )
     };
 
-    let asked = timeline.operations[read];
-    let reply = asked.reply.map(|(id, _)| id);
-    let sentence = format!("Rounding error: n{node} read {value} instead of {right}; {reason}");
+    let op_messages = timeline.operations[read];
+    let reply = op_messages.reply.map(|(id, _)| id);
+    let sentence = format!("Rounding error: n{node} read {value} instead of {expected}; {reason}");
     Some(Cause {
         sure,
         operation: Some(read),
         message: reply,
-        evidence: [message, Some(asked.request), reply]
+        evidence: [message, Some(op_messages.request), reply]
             .into_iter()
             .flatten()
             .collect(),
@@ -110,12 +114,13 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
     })
 }
 
-/// The first message with a fraction that is a scaled add or sum of adds, and that fraction.
+/// Finds the first message without a client that contains an add or a running sum, divided by one of [`SCALES`].
+/// Returns its id and the fractional number.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the number is rounded, and a cast saturates"
 )]
-fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
+fn find_fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
     let mut amounts: BTreeSet<i128> = BTreeSet::new();
     let mut sums: BTreeMap<Option<u16>, i128> = BTreeMap::new();
     for op in &timeline.run.history {
@@ -135,11 +140,11 @@ fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
             is_whole && amounts.contains(&(scaled.round() as i128))
         })
     };
-    let of_nodes = timeline
-        .passages
+    let internal_messages = timeline
+        .transmissions
         .iter()
         .filter(|(_, it)| !it.from.is_client() && !it.to.is_client());
-    of_nodes.take(MAX_MESSAGES).find_map(|(id, _)| {
+    internal_messages.take(MAX_MESSAGES).find_map(|(id, _)| {
         let body = quipu_maelstrom::from_json(timeline.run.bodies.get(*id)?).ok()?;
         Some((*id, fractions(&body).into_iter().find(is_amount)?))
     })
@@ -160,7 +165,7 @@ fn fractions(value: &Value) -> Vec<f64> {
     clippy::cast_possible_truncation,
     reason = "the node's mistake is repeated"
 )]
-fn truncated(history: &[Operation], read: usize, scale: f64) -> i128 {
+fn truncated_float_sum(history: &[Operation], read: usize, scale: f64) -> i128 {
     let adds = history[..read]
         .iter()
         .filter(|op| op.is_ok())

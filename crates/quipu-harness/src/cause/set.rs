@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quipu_node::Value;
 use quipu_sim::Endpoint;
 
-use super::flow::{MAX_SENT, Unreached, explain, loss_reason, unreached};
+use super::flow::{AckedChange, MAX_SENT, explain, loss_reason, unreached};
 use super::reading::mentions;
-use super::stale::{key_of, stale_read};
-use super::timeline::{Exchange, Passage, Timeline};
+use super::stale::{describe_stale_read, key_of};
+use super::timeline::{ServedRpc, Timeline, Transmission};
 use super::{Cause, CauseKind};
 use crate::history::Operation;
 use crate::text::counted;
@@ -19,19 +19,20 @@ const MAX_ELEMENTS: usize = 64;
 
 /// An acknowledged element that a final read lacks.
 #[derive(Clone, Copy, Debug)]
-struct Missing {
+struct MissingElement {
     element: u64,
     /// The operation that added it.
     operation: usize,
+    /// The final read.
     read: usize,
 }
 
-/// Explains the final read that lacks the most elements.
-pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
+/// Explains the final read that lacks the most elements. Returns at most one cause, of the most frequent kind.
+pub(super) fn explain_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
     let history = &timeline.run.history;
     let finals = (0..history.len()).filter(|index| history[*index].is_final);
     let missing = finals
-        .map(|read| missing(timeline, read))
+        .map(|read| missing_elements(timeline, read))
         .max_by_key(Vec::len)
         .unwrap_or_default();
     let Some(first) = missing.first() else {
@@ -39,11 +40,11 @@ pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
     };
 
     let mut found: BTreeMap<CauseKind, (usize, Cause)> = BTreeMap::new();
-    let plain = sends_plain_elements(timeline, first.read);
+    let has_plain_elements = sends_plain_elements(timeline, first.read);
     for one in missing.iter().take(MAX_ELEMENTS) {
-        let cause = in_store(timeline, one).or_else(|| {
-            if plain {
-                among_peers(timeline, one)
+        let cause = explain_in_store(timeline, one).or_else(|| {
+            if has_plain_elements {
+                explain_among_peers(timeline, one)
             } else {
                 None
             }
@@ -57,7 +58,7 @@ pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
         .into_values()
         .max_by_key(|(count, _)| *count)
         .map(|(_, cause)| cause);
-    let cause = best.or_else(|| never_received(timeline, first.read, &missing));
+    let cause = best.or_else(|| explain_unreached(timeline, first.read, &missing));
     let with_count = |cause: Cause| {
         let more = if missing.len() > 1 {
             format!(
@@ -76,7 +77,7 @@ pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
 }
 
 /// The elements that a read does not show, although they were acknowledged before it began.
-fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
+fn missing_elements(timeline: &Timeline<'_>, read: usize) -> Vec<MissingElement> {
     let history = &timeline.run.history;
     let Some(shown) = history[read].elements() else {
         return Vec::new();
@@ -84,12 +85,15 @@ fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
     let mut shown: Vec<u64> = shown.iter().filter_map(element_of).collect();
     shown.sort_unstable();
 
-    let due = |op: &Operation| op.is_ok() && op.completed < history[read].invoked;
-    let acknowledged = history.iter().enumerate().filter(|(_, op)| due(op));
+    let was_acknowledged = |op: &Operation| op.is_ok() && op.completed < history[read].invoked;
+    let acknowledged = history
+        .iter()
+        .enumerate()
+        .filter(|(_, op)| was_acknowledged(op));
     let acknowledged = acknowledged.filter_map(|(operation, op)| Some((operation, op.element()?)));
     acknowledged
         .filter(|(_, element)| shown.binary_search(element).is_err())
-        .map(|(operation, element)| Missing {
+        .map(|(operation, element)| MissingElement {
             element,
             operation,
             read,
@@ -98,21 +102,20 @@ fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
 }
 
 /// Explains a missing element that a service stored, but later lost or left out of a stale answer.
-fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
-    let Missing { element, read, .. } = *missing;
+fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option<Cause> {
+    let MissingElement { element, read, .. } = *missing;
     let node = timeline.run.history[read].node;
     let (_, replied) = timeline.operations[read].reply?;
-    let has = |value: Option<&Value>| value.is_some_and(|value| mentions(value, element));
-    let before =
-        &timeline.exchanges[..timeline.exchanges.partition_point(|it| it.served < replied)];
-    let found = |kind, lesson, sentence, exchange: &Exchange<'_>, message| Cause {
+    let has_element = |value: Option<&Value>| value.is_some_and(|value| mentions(value, element));
+    let before = &timeline.rpcs[..timeline.rpcs.partition_point(|it| it.served_at < replied)];
+    let build_cause = |kind, lesson, sentence, rpc: &ServedRpc<'_>, message| Cause {
         kind,
         sentence,
         sure: true,
         lesson,
         operation: Some(read),
         message,
-        evidence: exchange
+        evidence: rpc
             .messages()
             .chain(timeline.operations[read].reply.map(|(id, _)| id))
             .collect(),
@@ -120,12 +123,13 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     };
 
     let last = before.iter().rev().find(|it| it.node == node)?;
-    if has(last.seen.latest.as_ref()) && !has(last.seen.held.as_ref()) {
+    if has_element(last.observation.latest.as_ref()) && !has_element(last.observation.held.as_ref())
+    {
         let sentence = format!(
             "{}, so n{node}'s read lacks element {element}",
-            stale_read(last)?
+            describe_stale_read(last)?
         );
-        return Some(found(
+        return Some(build_cause(
             CauseKind::StaleAnswer,
             "stale-reads",
             sentence,
@@ -134,17 +138,19 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         ));
     }
 
-    let overwritten = before
-        .iter()
-        .rev()
-        .find(|it| has(it.seen.held.as_ref()) && it.put().is_some_and(|put| !has(Some(put))))?;
+    let overwritten = before.iter().rev().find(|it| {
+        has_element(it.observation.held.as_ref())
+            && it
+                .written_value()
+                .is_some_and(|put| !has_element(Some(put)))
+    })?;
     let sentence = format!(
         "element {element} is lost: {} held it under key {}, and n{} overwrote it with a value that does not contain it",
         overwritten.service,
         key_of(overwritten)?,
         overwritten.node
     );
-    Some(found(
+    Some(build_cause(
         CauseKind::LostUpdate,
         "lost-update",
         sentence,
@@ -153,9 +159,10 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     ))
 }
 
-/// Explains an element that no message, or only a lost one, carried to the reader.
-fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
-    let Missing {
+/// Explains a missing element by the messages between nodes that mention it: the reader had it and crashed, such a
+/// message was lost, or none was sent to the reader. Returns `None` if the reader had it and kept running.
+fn explain_among_peers(timeline: &Timeline<'_>, missing: &MissingElement) -> Option<Cause> {
+    let MissingElement {
         element,
         operation,
         read,
@@ -166,42 +173,42 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     let (_, replied) = timeline.operations[read].reply?;
 
     let mut carriers: Vec<u64> = Vec::new();
-    for (id, passage) in &timeline.passages {
+    for (id, transmission) in &timeline.transmissions {
         if matches!(
-            (passage.from, passage.to),
+            (transmission.from, transmission.to),
             (Endpoint::Node(_), Endpoint::Node(_))
-        ) && (accepted..replied).contains(&passage.sent)
+        ) && (accepted..replied).contains(&transmission.sent)
             && timeline.run.bodies.mentions(*id, element)?
         {
             carriers.push(*id);
         }
     }
 
-    let passage = |id: &u64| &timeline.passages[id];
-    let to_reader = |id: &&u64| passage(id).to == Endpoint::Node(reader);
+    let transmission = |id: &u64| &timeline.transmissions[id];
+    let to_reader = |id: &&u64| transmission(id).to == Endpoint::Node(reader);
     let arrival = carriers
         .iter()
         .filter(to_reader)
-        .find_map(|id| Some((*id, *passage(id).received.first()?)));
+        .find_map(|id| Some((*id, *transmission(id).received.first()?)));
     let own = (source == reader).then_some((timeline.operations[operation].request, accepted));
 
-    let (kind, lesson, sentence, message) = if let Some((id, known)) = own.or(arrival) {
+    let (kind, lesson, sentence, message) = if let Some((id, received_at)) = own.or(arrival) {
         let crash = timeline
-            .crash_after(reader, known)
+            .crash_after(reader, received_at)
             .filter(|crash| *crash < replied)?;
-        let seconds = timeline.seconds(known, crash);
+        let seconds = timeline.seconds(received_at, crash);
         let sentence = format!(
             "n{reader} had element {element}, was killed {seconds:.1} s later and lost it; no node sent it again"
         );
         (CauseKind::Forgotten, "amnesia", sentence, id)
     } else if let Some(id) = first_lost(timeline, &carriers, reader) {
-        let &Passage { from, to, lost, .. } = passage(&id);
+        let &Transmission { from, to, lost, .. } = transmission(&id);
         let cause = lost?;
         let sentence = format!(
             "n{reader}'s final read lacks element {element}: the message that carried it from {from} to {to} was lost \
              ({}), and no retry arrived within the {:.1} s until the read",
             loss_reason(cause),
-            timeline.seconds(passage(&id).sent, replied)
+            timeline.seconds(transmission(&id).sent, replied)
         );
         (CauseKind::MessageLost, "gossip", sentence, id)
     } else {
@@ -218,16 +225,18 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         )
     };
 
-    let asked = timeline.operations[read];
+    let op_messages = timeline.operations[read];
     let evidence = [
         timeline.operations[operation].request,
         message,
-        asked.request,
+        op_messages.request,
     ];
     let evidence = evidence
         .into_iter()
         .chain(carriers.into_iter().take(MAX_SENT));
-    let evidence = evidence.chain(asked.reply.map(|(id, _)| id)).collect();
+    let evidence = evidence
+        .chain(op_messages.reply.map(|(id, _)| id))
+        .collect();
     Some(Cause {
         kind,
         sentence,
@@ -240,22 +249,27 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     })
 }
 
-/// The first lost message whose receiver never got the content from another one, preferably a message to the reader.
+/// The first lost message among `carriers` whose receiver got no other of them. A message to `reader` is preferred.
 fn first_lost(timeline: &Timeline<'_>, carriers: &[u64], reader: u16) -> Option<u64> {
     let arrived = |to: Endpoint| {
-        carriers
-            .iter()
-            .any(|id| timeline.passages[id].to == to && !timeline.passages[id].received.is_empty())
+        carriers.iter().any(|id| {
+            timeline.transmissions[id].to == to && !timeline.transmissions[id].received.is_empty()
+        })
     };
-    let lost = carriers
-        .iter()
-        .filter(|id| timeline.passages[id].lost.is_some() && !arrived(timeline.passages[id].to));
-    lost.min_by_key(|id| (timeline.passages[id].to != Endpoint::Node(reader), **id))
-        .copied()
+    let lost = carriers.iter().filter(|id| {
+        timeline.transmissions[id].lost.is_some() && !arrived(timeline.transmissions[id].to)
+    });
+    lost.min_by_key(|id| {
+        (
+            timeline.transmissions[id].to != Endpoint::Node(reader),
+            **id,
+        )
+    })
+    .copied()
 }
 
-/// True if each element that a read shows from other nodes appeared literally in a message. Only then does it mean
-/// something that an element is in no message, because nodes may also send ranges or bit sets.
+/// True if the first three elements that a read shows from other nodes each appear literally in a message to its node.
+/// Otherwise the nodes may send ranges or bit sets, and it proves nothing that no message mentions an element.
 fn sends_plain_elements(timeline: &Timeline<'_>, read: usize) -> bool {
     let reader = &timeline.run.history[read];
     let shown: Vec<u64> = reader
@@ -274,19 +288,23 @@ fn sends_plain_elements(timeline: &Timeline<'_>, read: usize) -> bool {
 
     let to_reader = || {
         timeline
-            .passages
+            .transmissions
             .iter()
             .filter(|(_, it)| it.to == Endpoint::Node(reader.node))
     };
-    let named = |element| {
+    let is_mentioned = |element| {
         to_reader().any(|(id, _)| timeline.run.bodies.mentions(*id, element) == Some(true))
     };
-    foreign.into_iter().all(named)
+    foreign.into_iter().all(is_mentioned)
 }
 
 /// Explains missing elements that cannot have reached the reader, or that were lost in a crash. Does not look at
 /// message bodies.
-fn never_received(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Option<Cause> {
+fn explain_unreached(
+    timeline: &Timeline<'_>,
+    read: usize,
+    missing: &[MissingElement],
+) -> Option<Cause> {
     let history = &timeline.run.history;
     let shown_somewhere = |element: u64| {
         let finals = history
@@ -297,14 +315,14 @@ fn never_received(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> 
             .flatten()
             .any(|shown| element_of(shown) == Some(element))
     };
-    let died = missing
+    let lost_in_crash = missing
         .iter()
         .filter(|one| !shown_somewhere(one.element))
         .filter_map(|one| {
             let node = history[one.operation].node;
             let received = timeline.operations[one.operation].received?;
             timeline.crash_after(node, received)?;
-            Some(Unreached {
+            Some(AckedChange {
                 operation: one.operation,
                 node,
                 received,
@@ -312,8 +330,8 @@ fn never_received(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> 
         });
 
     let is_missing =
-        |change: &Unreached| missing.iter().any(|one| one.operation == change.operation);
-    let mut changes: Vec<_> = died.collect();
+        |change: &AckedChange| missing.iter().any(|one| one.operation == change.operation);
+    let mut changes: Vec<_> = lost_in_crash.collect();
     if changes.is_empty() {
         changes = unreached(timeline, read)
             .into_iter()

@@ -2,33 +2,34 @@
 
 use quipu_sim::Endpoint;
 
-use super::stale::{key_of, last_change, stale_read};
-use super::timeline::{Exchange, Timeline, quoted};
+use super::stale::{describe_stale_read, key_of, last_change};
+use super::timeline::{ServedRpc, Timeline, quoted};
 use super::{Cause, CauseKind};
 use crate::history::Answer;
 
 /// Maximum number of messages with peers, and of requests to services, that the cause shows.
 const MAX_SHOWN: usize = 4;
 
-/// States what the node learned between a request and its reply.
-pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
+/// Returns an unverified cause that states what a reply was based on: an answer of a service, or else the node's memory
+/// and the last message from a peer. `None` if the reply is missing or malformed.
+pub(super) fn explain_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     let op = &timeline.run.history[operation];
-    let asked = timeline.operations[operation];
-    let received = asked.received?;
-    let (reply, replied) = asked.reply?;
+    let op_messages = timeline.operations[operation];
+    let received = op_messages.received?;
+    let (reply, replied) = op_messages.reply?;
     if op.answer == Answer::Malformed {
         return None;
     }
 
     let me = Endpoint::Node(op.node);
     let from_peers = timeline
-        .passages
+        .transmissions
         .iter()
         .filter(|(_, it)| it.is_between_nodes() && it.to == me);
     let incoming: Vec<_> = from_peers
         .filter(|(_, it)| it.received.first().is_some_and(|at| *at < replied))
         .collect();
-    let mut evidence = vec![asked.request, reply];
+    let mut evidence = vec![op_messages.request, reply];
 
     let answers = timeline.answers_during(operation);
     let source = if let Some(last) = answers
@@ -37,22 +38,22 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
         .or_else(|| answers.last())
     {
         let writer =
-            key_of(last).and_then(|key| last_change(timeline, (last.service, key), last.served));
+            key_of(last).and_then(|key| last_change(timeline, (last.service, key), last.served_at));
         evidence.extend(
             answers
                 .iter()
                 .rev()
                 .take(MAX_SHOWN)
                 .chain(writer)
-                .flat_map(Exchange::messages),
+                .flat_map(ServedRpc::messages),
         );
-        from_service(timeline, last, writer)
+        describe_service_answer(timeline, last, writer)
     } else {
         evidence.extend(incoming.iter().rev().take(MAX_SHOWN).map(|(id, _)| **id));
-        let has_asked = timeline
+        let has_sent = timeline
             .sent_by(op.node)
             .any(|(_, it)| (received..replied).contains(&it.sent));
-        let how = if has_asked {
+        let how = if has_sent {
             "without an answer from a service"
         } else {
             "from its own memory"
@@ -83,22 +84,23 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
     })
 }
 
-fn from_service(
+/// Describes the RPC `last`, and adds that its answer was stale, or else that `writer` last changed its key.
+fn describe_service_answer(
     timeline: &Timeline<'_>,
-    last: &Exchange<'_>,
-    writer: Option<&Exchange<'_>>,
+    last: &ServedRpc<'_>,
+    writer: Option<&ServedRpc<'_>>,
 ) -> String {
-    let request = quoted(&last.seen.request);
+    let request = quoted(&last.observation.request);
     let answer = timeline.label(last.answer);
     let facts = format!(
         "after {} had answered {request} with {answer}",
         last.service
     );
 
-    let stale = if last.seen.held == last.seen.latest {
+    let stale = if last.observation.held == last.observation.latest {
         None
     } else {
-        stale_read(last)
+        describe_stale_read(last)
     };
     match (stale, writer) {
         (Some(stale), _) => format!("{facts}. {stale}"),
@@ -106,7 +108,7 @@ fn from_service(
             format!(
                 "{facts}; the last change of that key was n{}'s {}",
                 writer.node,
-                quoted(&writer.seen.request)
+                quoted(&writer.observation.request)
             )
         }
         (None, None) => facts,

@@ -1,11 +1,12 @@
-//! The answers of a service that a counter's read is based on, and whether they were stale.
+//! Finds the answers of a service from which a node computed a read of a counter or register, and whether they were
+//! stale.
 
 use std::collections::BTreeMap;
 
 use quipu_node::{KvRequest, Service, Value};
 
 use super::reading::{Extractor, number};
-use super::timeline::{Exchange, Timeline, quoted};
+use super::timeline::{ServedRpc, Timeline, quoted};
 use super::{Cause, CauseKind};
 
 /// Maximum length of a value in a sentence, in characters.
@@ -21,7 +22,7 @@ pub(super) type Key<'a> = (Service, &'a Value);
 #[derive(Clone, Debug)]
 pub(super) struct ReadBasis<'a> {
     /// The answers that produce the value read.
-    answers: Vec<Exchange<'a>>,
+    answers: Vec<ServedRpc<'a>>,
     /// The value that the newest state would have produced.
     pub(super) newest: i128,
     /// True if the node did not ask during the read, but repeated a value that it knew.
@@ -29,46 +30,49 @@ pub(super) struct ReadBasis<'a> {
 }
 
 impl<'a> ReadBasis<'a> {
-    /// Finds the answers that explain the value of a successful read: one that shows it, or several keys that add up to
-    /// it.
-    pub(super) fn of(timeline: &Timeline<'a>, operation: usize) -> Option<Self> {
+    /// Finds the answers that explain the value of a successful read: one that shows it, several keys that add up to
+    /// it, or, if the node sent no RPC during the read, its last earlier answer.
+    pub(super) fn find(timeline: &Timeline<'a>, operation: usize) -> Option<Self> {
         let read = &timeline.run.history[operation];
         let value = read.counter()?;
-        let asked = timeline.operations[operation];
-        let received = asked.received?;
-        let (_, replied) = asked.reply?;
+        let op_messages = timeline.operations[operation];
+        let received = op_messages.received?;
+        let (_, replied) = op_messages.reply?;
 
-        let known = |exchange: &&Exchange<'a>| {
+        let has_arrived = |rpc: &&ServedRpc<'a>| {
             timeline
-                .answer_received_at(exchange)
-                .is_some_and(|known| known < replied)
+                .answer_received_at(rpc)
+                .is_some_and(|arrived_at| arrived_at < replied)
         };
         let mut own = timeline
-            .exchanges
+            .rpcs
             .iter()
             .rev()
             .filter(|it| it.node == read.node)
-            .filter(known)
+            .filter(has_arrived)
             .peekable();
-        if own.peek().is_some_and(|last| last.served < received) {
+        if own.peek().is_some_and(|last| last.served_at < received) {
             return own
                 .next()
-                .and_then(|last| Self::remembered(timeline, value, last, replied));
+                .and_then(|last| Self::from_last_answer(timeline, value, last, replied));
         }
 
-        let during: Vec<_> = own.take_while(|it| it.served > received).copied().collect();
-        let single = |exchange: &Exchange<'a>| {
-            let (shown, latest) = shown(exchange)?;
-            let newest = Extractor::to(value, shown)?.take(latest)?;
+        let during: Vec<_> = own
+            .take_while(|it| it.served_at > received)
+            .copied()
+            .collect();
+        let single = |rpc: &ServedRpc<'a>| {
+            let (shown, latest) = shown_and_latest(rpc)?;
+            let newest = Extractor::find(value, shown)?.extract(latest)?;
             Some(Self {
-                answers: vec![*exchange],
+                answers: vec![*rpc],
                 newest,
                 from_memory: false,
             })
         };
 
         let single = during.iter().find_map(single);
-        let sum = Self::sum(value, &during);
+        let sum = Self::from_sum(value, &during);
         // One up-to-date key can equal the whole sum while the other keys were read as a stale 0. Prefer the
         // explanation that involves a stale answer.
         let is_stale = |basis: &Self| basis.newest != value;
@@ -80,16 +84,18 @@ impl<'a> ReadBasis<'a> {
 
     /// The basis of a read that was answered from memory: `last`, the node's last answer from the service, if it shows
     /// `value`. The newest value is the key's value when the node replied.
-    fn remembered(
+    fn from_last_answer(
         timeline: &Timeline<'a>,
         value: i128,
-        last: &Exchange<'a>,
+        last: &ServedRpc<'a>,
         replied: usize,
     ) -> Option<Self> {
-        let extractor = Extractor::to(value, shown(last)?.0)?;
+        let extractor = Extractor::find(value, shown_and_latest(last)?.0)?;
         let key = key_of(last)?;
         let newest = last_change(timeline, (last.service, key), replied)
-            .map_or(Some(value), |change| extractor.take(change.put()));
+            .map_or(Some(value), |change| {
+                extractor.extract(change.written_value())
+            });
         Some(Self {
             answers: vec![*last],
             newest: newest?,
@@ -97,42 +103,42 @@ impl<'a> ReadBasis<'a> {
         })
     }
 
-    /// One answer for each key, such that they add up to `value`. Concurrent reads at one node ask for the same keys,
-    /// so there may be a choice. `during` has the newest answers first, and these are preferred.
-    fn sum(value: i128, during: &[Exchange<'a>]) -> Option<Self> {
-        let mut of_key: BTreeMap<Key<'a>, Vec<Exchange<'a>>> = BTreeMap::new();
-        for exchange in during {
-            if let KvRequest::Read { key } = &exchange.seen.request {
-                let answers = of_key.entry((exchange.service, key)).or_default();
+    /// Chooses one answer for each of two or more keys, such that they add up to `value`. Concurrent reads at one node
+    /// ask for the same keys, so there may be a choice. `during` has the newest answers first, and these are preferred.
+    fn from_sum(value: i128, during: &[ServedRpc<'a>]) -> Option<Self> {
+        let mut by_key: BTreeMap<Key<'a>, Vec<ServedRpc<'a>>> = BTreeMap::new();
+        for rpc in during {
+            if let KvRequest::Read { key } = &rpc.observation.request {
+                let answers = by_key.entry((rpc.service, key)).or_default();
                 if answers
                     .iter()
-                    .all(|newer| newer.seen.held != exchange.seen.held)
+                    .all(|newer| newer.observation.held != rpc.observation.held)
                 {
-                    answers.push(*exchange);
+                    answers.push(*rpc);
                 }
             }
         }
 
         let mut choices = vec![Vec::new()];
-        for answers in of_key.values() {
+        for answers in by_key.values() {
             let extended = answers.iter().flat_map(|answer| {
-                choices
-                    .iter()
-                    .map(move |chosen: &Vec<Exchange<'a>>| [chosen.as_slice(), &[*answer]].concat())
+                choices.iter().map(move |chosen: &Vec<ServedRpc<'a>>| {
+                    [chosen.as_slice(), &[*answer]].concat()
+                })
             });
             choices = extended.take(MAX_CHOICES).collect();
         }
 
-        let sum = |answers: &[Exchange<'a>], of: fn(&Exchange<'a>) -> Option<&'a Value>| {
+        let sum = |answers: &[ServedRpc<'a>], of: fn(&ServedRpc<'a>) -> Option<&'a Value>| {
             answers
                 .iter()
-                .map(|exchange| number(of(exchange)))
+                .map(|rpc| number(of(rpc)))
                 .sum::<Option<i128>>()
         };
         let answers = choices
             .into_iter()
-            .find(|it| sum(it, |answer| answer.seen.held.as_ref()) == Some(value))?;
-        let newest = sum(&answers, |answer| answer.seen.latest.as_ref())?;
+            .find(|it| sum(it, |answer| answer.observation.held.as_ref()) == Some(value))?;
+        let newest = sum(&answers, |answer| answer.observation.latest.as_ref())?;
         (answers.len() > 1).then_some(Self {
             answers,
             newest,
@@ -144,13 +150,13 @@ impl<'a> ReadBasis<'a> {
     pub(super) fn keys(&self) -> Vec<Key<'a>> {
         self.answers
             .iter()
-            .filter_map(|exchange| Some((exchange.service, key_of(exchange)?)))
+            .filter_map(|rpc| Some((rpc.service, key_of(rpc)?)))
             .collect()
     }
 
-    /// Returns a stale-read cause if the store's newest state would have produced another value. `sure` is true if that
-    /// other value is the correct one.
-    pub(super) fn stale(
+    /// Returns a stale-read cause if the store's newest state would have produced another value. The caller sets `sure`
+    /// if that other value is the correct one.
+    pub(super) fn stale_cause(
         &self,
         timeline: &Timeline<'a>,
         operation: usize,
@@ -160,31 +166,33 @@ impl<'a> ReadBasis<'a> {
         let value = read.counter().filter(|value| *value != self.newest)?;
         let (answer, kind, sentence) =
             self.misleading_answer(timeline, read.node, value, operation)?;
-        let lesson = match &answer.seen.request {
+        let lesson = match &answer.observation.request {
             KvRequest::CompareAndSwap { .. } if !self.from_memory => "fences",
             _ if self.answers.len() > 1 => "key-per-node",
             _ => "stale-reads",
         };
 
-        let asked = timeline.operations[operation];
-        let until = asked.reply.map_or(answer.served, |(_, replied)| replied);
+        let op_messages = timeline.operations[operation];
+        let until = op_messages
+            .reply
+            .map_or(answer.served_at, |(_, replied)| replied);
         let before = if self.from_memory {
             until
         } else {
-            answer.served
+            answer.served_at
         };
         let newer = last_change(timeline, (answer.service, key_of(answer)?), before);
         let mut evidence: Vec<u64> = newer
-            .map(Exchange::messages)
+            .map(ServedRpc::messages)
             .into_iter()
             .flatten()
             .collect();
-        evidence.push(asked.request);
-        evidence.extend(self.answers.iter().flat_map(Exchange::messages));
-        evidence.extend(asked.reply.map(|(id, _)| id));
+        evidence.push(op_messages.request);
+        evidence.extend(self.answers.iter().flat_map(ServedRpc::messages));
+        evidence.extend(op_messages.reply.map(|(id, _)| id));
 
         let message = if self.from_memory {
-            asked.reply.map(|(id, _)| id)
+            op_messages.reply.map(|(id, _)| id)
         } else {
             answer.answer
         };
@@ -200,14 +208,14 @@ impl<'a> ReadBasis<'a> {
         })
     }
 
-    /// The answer that misled the node, and a sentence about it.
+    /// Returns the outdated answer that the read is based on, with the kind of the cause and its sentence.
     fn misleading_answer(
         &self,
         timeline: &Timeline<'a>,
         node: u16,
         value: i128,
         operation: usize,
-    ) -> Option<(&Exchange<'a>, CauseKind, String)> {
+    ) -> Option<(&ServedRpc<'a>, CauseKind, String)> {
         if self.from_memory {
             let last = self.answers.first()?;
             let key = key_of(last)?;
@@ -216,7 +224,7 @@ impl<'a> ReadBasis<'a> {
             let sentence = format!(
                 "n{node} answered {value} from memory, although n{} had set key {key} to {} in {} since then",
                 change.node,
-                change.put()?,
+                change.written_value()?,
                 last.service
             );
             return Some((last, CauseKind::NeverSent, sentence));
@@ -225,42 +233,43 @@ impl<'a> ReadBasis<'a> {
         let old = self
             .answers
             .iter()
-            .find(|exchange| exchange.seen.held != exchange.seen.latest)?;
-        Some((old, CauseKind::StaleAnswer, stale_read(old)?))
+            .find(|rpc| rpc.observation.held != rpc.observation.latest)?;
+        Some((old, CauseKind::StaleAnswer, describe_stale_read(old)?))
     }
 }
 
 /// Explains the first of the wrong, non-final `reads` that is based on a stale answer. The acceptable values of such a
 /// read are unknown, so the cause is unverified.
-pub(super) fn of_old_answers(
+pub(super) fn explain_stale_reads(
     timeline: &Timeline<'_>,
     reads: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
     reads
         .into_iter()
-        .find_map(|read| ReadBasis::of(timeline, read)?.stale(timeline, read, false))
+        .find_map(|read| ReadBasis::find(timeline, read)?.stale_cause(timeline, read, false))
 }
 
-/// The value that an answer shows to its node, and the value that the newest state would have shown.
-fn shown<'a>(exchange: &Exchange<'a>) -> Option<(Option<&'a Value>, Option<&'a Value>)> {
-    let seen = exchange.seen;
-    match &seen.request {
-        KvRequest::Read { .. } => Some((seen.held.as_ref(), seen.latest.as_ref())),
+/// The value of the key as an answer reveals it, and as the newest state has it. An inner `None` is a missing key.
+/// Returns `None` if the answer reveals no value.
+fn shown_and_latest<'a>(rpc: &ServedRpc<'a>) -> Option<(Option<&'a Value>, Option<&'a Value>)> {
+    let observation = rpc.observation;
+    match &observation.request {
+        KvRequest::Read { .. } => Some((observation.held.as_ref(), observation.latest.as_ref())),
         KvRequest::Write { value, .. } => Some((Some(value), Some(value))),
-        KvRequest::CompareAndSwap { to, .. } if seen.changed => Some((Some(to), Some(to))),
+        KvRequest::CompareAndSwap { to, .. } if observation.changed => Some((Some(to), Some(to))),
         // Swapping a value for itself succeeds on an old state, and thus reveals that state.
         KvRequest::CompareAndSwap { from, to, .. }
-            if from == to && seen.held.as_ref() == Some(from) =>
+            if from == to && observation.held.as_ref() == Some(from) =>
         {
-            Some((Some(to), seen.latest.as_ref()))
+            Some((Some(to), observation.latest.as_ref()))
         }
         KvRequest::CompareAndSwap { .. } | KvRequest::Timestamp => None,
     }
 }
 
-/// The key of an exchange.
-pub(super) fn key_of<'a>(exchange: &Exchange<'a>) -> Option<&'a Value> {
-    match &exchange.seen.request {
+/// The key of an RPC; `None` for a request for a timestamp.
+pub(super) fn key_of<'a>(rpc: &ServedRpc<'a>) -> Option<&'a Value> {
+    match &rpc.observation.request {
         KvRequest::Read { key }
         | KvRequest::Write { key, .. }
         | KvRequest::CompareAndSwap { key, .. } => Some(key),
@@ -273,36 +282,38 @@ pub(super) fn last_change<'t, 'a>(
     timeline: &'t Timeline<'a>,
     key: Key<'_>,
     before: usize,
-) -> Option<&'t Exchange<'a>> {
-    let earlier = timeline
-        .exchanges
-        .partition_point(|exchange| exchange.served < before);
-    let changes = timeline.exchanges[..earlier]
+) -> Option<&'t ServedRpc<'a>> {
+    let earlier = timeline.rpcs.partition_point(|rpc| rpc.served_at < before);
+    let changes = timeline.rpcs[..earlier]
         .iter()
         .rev()
-        .filter(|exchange| exchange.seen.changed);
+        .filter(|rpc| rpc.observation.changed);
     changes
         .into_iter()
-        .find(|exchange| (exchange.service, key_of(exchange)) == (key.0, Some(key.1)))
+        .find(|rpc| (rpc.service, key_of(rpc)) == (key.0, Some(key.1)))
 }
 
-/// Describes an old answer: `Stale read: seq-kv gave n1 the value 227 for key n2, which n2 had already set to 231`.
-pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
+/// Describes a stale answer: `Stale read: seq-kv gave n1 the value 227 for key n2, which n2 had already set to 231`.
+pub(super) fn describe_stale_read(old: &ServedRpc<'_>) -> Option<String> {
     let key = key_of(old)?;
-    let Exchange { service, node, .. } = *old;
+    let ServedRpc { service, node, .. } = *old;
     let short =
         |value: &Value| Some(value.to_string()).filter(|text| text.chars().count() <= VALUE_CHARS);
 
     // If very many changes were missed, only the newest are listed.
-    let writer = old.seen.missed.iter().rfind(|change| change.key == *key);
+    let writer = old
+        .observation
+        .missed
+        .iter()
+        .rfind(|change| change.key == *key);
     let writer = writer.map_or_else(|| "a node".into(), |change| change.by.to_string());
-    let latest = old.seen.latest.as_ref().and_then(short);
+    let latest = old.observation.latest.as_ref().and_then(short);
     let changed = |it: &str| match &latest {
         Some(latest) => format!("{writer} had already set{it} to {latest}"),
         None => format!("{writer} had already changed{it}"),
     };
 
-    let what = match &old.seen.held {
+    let what = match &old.observation.held {
         None if old.is_read() => {
             format!(
                 "told n{node} that key {key} does not exist, although {}",
@@ -316,7 +327,7 @@ pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
         }
         _ => format!(
             "accepted n{node}'s {} on an old value of key {key}, which {}",
-            quoted(&old.seen.request),
+            quoted(&old.observation.request),
             changed("")
         ),
     };

@@ -10,24 +10,25 @@ use quipu_node::KvRequest;
 
 use super::reading::number;
 use super::stale::{Key, key_of, last_change};
-use super::timeline::{Exchange, Timeline};
+use super::timeline::{ServedRpc, Timeline};
 
-/// The mistakes among the changes of some keys.
+/// The lost updates and repeated adds among the changes of some keys.
 #[derive(Debug, Default)]
-pub(super) struct Changes<'a> {
-    pub(super) lost: Vec<Lost<'a>>,
-    pub(super) again: Vec<RepeatedAdd<'a>>,
+pub(super) struct WriteMistakes<'a> {
+    pub(super) lost: Vec<OverwritingWrite<'a>>,
+    pub(super) repeated: Vec<RepeatedAdd<'a>>,
 }
 
-/// A write that replaced changes unknown to its node, or that repeated the value they had led to.
+/// A write that overwrote changes which its node had not seen. It may have left the value unchanged, if those changes
+/// had led to the same number.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lost<'a> {
-    pub(super) write: Exchange<'a>,
+pub(super) struct OverwritingWrite<'a> {
+    pub(super) write: ServedRpc<'a>,
     /// The last of the changes that it overwrote.
-    pub(super) victim: Exchange<'a>,
-    /// The exchange that showed the writer the value that it started from. None if the writer lost its memory in a
-    /// restart and started from 0.
-    pub(super) seen: Option<Exchange<'a>>,
+    pub(super) overwritten: ServedRpc<'a>,
+    /// The RPC that showed the writer the value that it started from. `None` if the writer lost its memory in a restart
+    /// and started from 0.
+    pub(super) base_rpc: Option<ServedRpc<'a>>,
     /// The value that the write started from.
     pub(super) base: i128,
     /// The sum of the changes that it overwrote.
@@ -38,11 +39,11 @@ pub(super) struct Lost<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RepeatedAdd<'a> {
     pub(super) operation: usize,
-    pub(super) first: Exchange<'a>,
-    pub(super) second: Exchange<'a>,
+    pub(super) first: ServedRpc<'a>,
+    pub(super) second: ServedRpc<'a>,
     pub(super) amount: i128,
     /// False if another add of the same size was in progress at the node, so that the two may be confused.
-    pub(super) clear: bool,
+    pub(super) is_unambiguous: bool,
 }
 
 /// An add, as seen by its node.
@@ -52,21 +53,21 @@ struct PendingAdd<'a> {
     delta: i128,
     received: usize,
     replied: Option<usize>,
-    done: Option<Exchange<'a>>,
+    /// The first change of the store that was matched with this add.
+    first_change: Option<ServedRpc<'a>>,
 }
 
-impl<'a> Changes<'a> {
+impl<'a> WriteMistakes<'a> {
     /// Matches the changes of `keys` with the adds of the history.
-    pub(super) fn of(timeline: &Timeline<'a>, keys: &[Key<'_>]) -> Self {
-        let mut adds = adds(timeline);
+    pub(super) fn find(timeline: &Timeline<'a>, keys: &[Key<'_>]) -> Self {
+        let mut adds = adds_by_node(timeline);
         let mut changes = Self::default();
-        for exchange in &timeline.exchanges {
-            let is_meant =
-                key_of(exchange).is_some_and(|key| keys.contains(&(exchange.service, key)));
+        for rpc in &timeline.rpcs {
+            let is_counter_key = key_of(rpc).is_some_and(|key| keys.contains(&(rpc.service, key)));
             // A write that changes nothing may be a lost add, if another add had produced the same sum.
-            let is_write = matches!(exchange.seen.request, KvRequest::Write { .. });
-            if is_meant && (exchange.seen.changed || is_write) {
-                changes.match_change(timeline, exchange, adds.entry(exchange.node).or_default());
+            let is_write = matches!(rpc.observation.request, KvRequest::Write { .. });
+            if is_counter_key && (rpc.observation.changed || is_write) {
+                changes.match_change(timeline, rpc, adds.entry(rpc.node).or_default());
             }
         }
         changes
@@ -76,21 +77,21 @@ impl<'a> Changes<'a> {
     fn match_change(
         &mut self,
         timeline: &Timeline<'a>,
-        exchange: &Exchange<'a>,
+        rpc: &ServedRpc<'a>,
         adds: &mut [PendingAdd<'a>],
     ) {
-        let held = exchange.seen.held.as_ref();
-        let (Some(from), Some(to)) = (number(held), number(exchange.put().or(held))) else {
+        let held = rpc.observation.held.as_ref();
+        let (Some(from), Some(to)) = (number(held), number(rpc.written_value().or(held))) else {
             return;
         };
 
-        let asked = timeline.request_sent_at(exchange);
-        let begun = adds.partition_point(|add| add.received < asked);
+        let sent_at = timeline.request_sent_at(rpc);
+        let begun = adds.partition_point(|add| add.received < sent_at);
         // Few adds are in progress at a time, and they are among the last that began.
         let recent = &mut adds[begun.saturating_sub(MAX_IN_FLIGHT)..begun];
-        let is_open = |add: &PendingAdd<'_>| add.replied.is_none_or(|replied| replied > asked);
+        let is_open = |add: &PendingAdd<'_>| add.replied.is_none_or(|replied| replied > sent_at);
         // An add of 0 explains only one write of an unchanged value.
-        let is_spent = |add: &PendingAdd<'_>| add.delta == 0 && add.done.is_some();
+        let is_spent = |add: &PendingAdd<'_>| add.delta == 0 && add.first_change.is_some();
 
         if let Some(add) =
             best_matching_add(recent, to - from, |add| is_open(add) && !is_spent(add))
@@ -100,48 +101,50 @@ impl<'a> Changes<'a> {
                 .filter(|add| is_open(add) && add.delta == to - from)
                 .count();
             let add = &mut recent[add];
-            match add.done {
-                None => add.done = Some(*exchange),
-                Some(first) => self.again.push(RepeatedAdd {
+            match add.first_change {
+                None => add.first_change = Some(*rpc),
+                Some(first) => self.repeated.push(RepeatedAdd {
                     operation: add.operation,
                     first,
-                    second: *exchange,
+                    second: *rpc,
                     amount: add.delta,
-                    clear: same == 1,
+                    is_unambiguous: same == 1,
                 }),
             }
             return;
         }
 
-        if !matches!(exchange.seen.request, KvRequest::Write { .. }) {
+        if !matches!(rpc.observation.request, KvRequest::Write { .. }) {
             return;
         }
-        let known = recent
+        let overwrite = recent
             .iter_mut()
             .filter(|add| is_open(add) && !is_spent(add))
             .find_map(|add| {
                 let base = to - add.delta;
-                Some((add, base, base_of(timeline, exchange, base, asked)?))
+                Some((add, base, base_of(timeline, rpc, base, sent_at)?))
             });
 
-        let key = key_of(exchange).map(|key| (exchange.service, key));
-        let victim = key.and_then(|key| last_change(timeline, key, exchange.served));
-        let Some(&victim) = victim else { return };
-        if let Some((add, base, seen)) = known {
-            add.done.get_or_insert(*exchange);
-            self.lost.push(Lost {
-                write: *exchange,
-                victim,
-                seen,
+        let key = key_of(rpc).map(|key| (rpc.service, key));
+        let overwritten = key.and_then(|key| last_change(timeline, key, rpc.served_at));
+        let Some(&overwritten) = overwritten else {
+            return;
+        };
+        if let Some((add, base, base_rpc)) = overwrite {
+            add.first_change.get_or_insert(*rpc);
+            self.lost.push(OverwritingWrite {
+                write: *rpc,
+                overwritten,
+                base_rpc,
                 base,
                 amount: from - base,
             });
-        } else if matches!(base_of(timeline, exchange, 0, asked), Some(None)) {
+        } else if matches!(base_of(timeline, rpc, 0, sent_at), Some(None)) {
             // A restarted node resets the key, or writes what it has counted since.
-            self.lost.push(Lost {
-                write: *exchange,
-                victim,
-                seen: None,
+            self.lost.push(OverwritingWrite {
+                write: *rpc,
+                overwritten,
+                base_rpc: None,
                 base: 0,
                 amount: from,
             });
@@ -153,23 +156,23 @@ impl<'a> Changes<'a> {
 const MAX_IN_FLIGHT: usize = 128;
 
 /// The adds of each node in the order of arrival.
-fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<PendingAdd<'a>>> {
+fn adds_by_node<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<PendingAdd<'a>>> {
     let mut adds: BTreeMap<u16, Vec<PendingAdd<'a>>> = BTreeMap::new();
-    for (operation, (op, asked)) in timeline
+    for (operation, (op, op_messages)) in timeline
         .run
         .history
         .iter()
         .zip(&timeline.operations)
         .enumerate()
     {
-        if let (Some(delta), Some(received)) = (op.delta(), asked.received) {
-            let replied = asked.reply.map(|(_, replied)| replied);
+        if let (Some(delta), Some(received)) = (op.delta(), op_messages.received) {
+            let replied = op_messages.reply.map(|(_, replied)| replied);
             let add = PendingAdd {
                 operation,
                 delta: delta.into(),
                 received,
                 replied,
-                done: None,
+                first_change: None,
             };
             adds.entry(op.node).or_default().push(add);
         }
@@ -190,46 +193,47 @@ fn best_matching_add(
     let fits = |index: &usize| is_open(&adds[*index]) && adds[*index].delta == delta;
     let fresh = (0..adds.len())
         .filter(fits)
-        .find(|index| adds[*index].done.is_none());
+        .find(|index| adds[*index].first_change.is_none());
     fresh.or_else(|| (0..adds.len()).rev().find(fits))
 }
 
-/// The exchange from which a node took `value` as the content of the key: one that showed it or wrote it. `Some(None)`
-/// if `value` is 0 and the node has restarted since it last asked for the key. `None` if nothing explains the value.
+/// Finds the RPC before `moment` from which the node of `rpc` learned that the key holds `value`: one that read or
+/// wrote it. Returns `Some(None)` if `value` is 0 and the node has not used the key since its restart, and `None` if
+/// nothing explains the value.
 #[expect(
     clippy::option_option,
     reason = "unexplained, explained by nothing read, or by an exchange"
 )]
 fn base_of<'a>(
     timeline: &Timeline<'a>,
-    exchange: &Exchange<'a>,
+    rpc: &ServedRpc<'a>,
     value: i128,
     moment: usize,
-) -> Option<Option<Exchange<'a>>> {
+) -> Option<Option<ServedRpc<'a>>> {
     let earlier = timeline
-        .exchanges
-        .partition_point(|other| other.served < moment);
-    let own = timeline.exchanges[..earlier]
+        .rpcs
+        .partition_point(|other| other.served_at < moment);
+    let own = timeline.rpcs[..earlier]
         .iter()
         .rev()
-        .filter(|other| other.node == exchange.node);
-    let incarnation = timeline.incarnation(exchange.node, moment);
+        .filter(|other| other.node == rpc.node);
+    let incarnation = timeline.incarnation(rpc.node, moment);
     let in_incarnation =
-        |other: &&Exchange<'a>| timeline.incarnation(exchange.node, other.served) == incarnation;
+        |other: &&ServedRpc<'a>| timeline.incarnation(rpc.node, other.served_at) == incarnation;
     let same_key = own
-        .filter(|other| key_of(other) == key_of(exchange))
+        .filter(|other| key_of(other) == key_of(rpc))
         .take_while(in_incarnation);
 
-    let mut known = same_key.take(MAX_IN_FLIGHT).peekable();
-    if known.peek().is_none() {
+    let mut candidates = same_key.take(MAX_IN_FLIGHT).peekable();
+    if candidates.peek().is_none() {
         return (incarnation > 0 && value == 0).then_some(None);
     }
-    let shows = |other: &&Exchange<'a>| {
-        let shown = other.put().or(other.seen.held.as_ref());
+    let shows = |other: &&ServedRpc<'a>| {
+        let shown = other.written_value().or(other.observation.held.as_ref());
         number(shown) == Some(value)
             && timeline
                 .answer_received_at(other)
-                .is_some_and(|known| known < moment)
+                .is_some_and(|arrived_at| arrived_at < moment)
     };
-    known.find(shows).copied().map(Some)
+    candidates.find(shows).copied().map(Some)
 }

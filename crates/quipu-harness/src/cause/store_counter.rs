@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::reading::number;
 use super::stale::{ReadBasis, key_of};
-use super::store_changes::{Changes, Lost, RepeatedAdd};
-use super::timeline::{Exchange, Timeline};
-use super::{Cause, CauseKind, first_of, swaps};
+use super::store_changes::{OverwritingWrite, RepeatedAdd, WriteMistakes};
+use super::timeline::{ServedRpc, Timeline};
+use super::{Cause, CauseKind, first_of_suffix, swaps};
 use crate::check::AcceptableSums;
 
 /// Explains the first wrong final read that is based on answers of a service.
@@ -20,36 +20,51 @@ pub(super) fn find(
 ) -> Vec<Cause> {
     let basis = wrong
         .iter()
-        .find_map(|read| Some((*read, ReadBasis::of(timeline, *read)?)));
+        .find_map(|read| Some((*read, ReadBasis::find(timeline, *read)?)));
     let Some((read, basis)) = basis else {
         return Vec::new();
     };
     if acceptable.contains(basis.newest) {
-        return basis.stale(timeline, read, true).into_iter().collect();
+        return basis
+            .stale_cause(timeline, read, true)
+            .into_iter()
+            .collect();
     }
 
-    let changes = Changes::of(timeline, &basis.keys());
-    let lost: i128 = changes.lost.iter().map(|lost| lost.amount).sum();
-    let again: i128 = changes.again.iter().map(|again| again.amount).sum();
-    let sure = acceptable.contains(basis.newest + lost - again);
+    let mistakes = WriteMistakes::find(timeline, &basis.keys());
+    let lost: i128 = mistakes.lost.iter().map(|lost| lost.amount).sum();
+    let repeated: i128 = mistakes
+        .repeated
+        .iter()
+        .map(|repeated| repeated.amount)
+        .sum();
+    let sure = acceptable.contains(basis.newest + lost - repeated);
 
     // Prefer an example whose write changed the stored value. One that rewrote the same value is harder to follow.
-    let has_clear = changes
+    let has_changing_write = mistakes
         .lost
         .iter()
-        .any(|lost| lost.amount != 0 && lost.write.seen.changed);
-    let is_example = |lost: &&Lost<'_>| lost.amount != 0 && (lost.write.seen.changed || !has_clear);
-    let mut examples = changes.lost.iter().filter(is_example);
+        .any(|lost| lost.amount != 0 && lost.write.observation.changed);
+    let is_example = |lost: &&OverwritingWrite<'_>| {
+        lost.amount != 0 && (lost.write.observation.changed || !has_changing_write)
+    };
+    let mut examples = mistakes.lost.iter().filter(is_example);
     let losses = examples.clone().count();
     // The simplest example: both writers had read the same value.
-    let is_plain = |lost: &&Lost<'_>| number(lost.victim.seen.held.as_ref()) == Some(lost.base);
+    let is_plain = |lost: &&OverwritingWrite<'_>| {
+        number(lost.overwritten.observation.held.as_ref()) == Some(lost.base)
+    };
     let example = examples.clone().find(is_plain).or_else(|| examples.next());
-    let lost_update = example.and_then(|example| lost_update(example, read, losses));
+    let lost_update = example.and_then(|example| lost_update_cause(example, read, losses));
 
-    let clear = changes.again.iter().find(|again| again.clear);
-    let twice = clear.and_then(|example| done_twice(timeline, example, read, changes.again.len()));
+    let example = mistakes
+        .repeated
+        .iter()
+        .find(|repeated| repeated.is_unambiguous);
+    let twice = example
+        .and_then(|example| done_twice_cause(timeline, example, read, mistakes.repeated.len()));
     let mut causes: Vec<Cause> = lost_update.into_iter().chain(twice).collect();
-    if again.abs() > lost.abs() {
+    if repeated.abs() > lost.abs() {
         causes.reverse();
     }
     for cause in &mut causes {
@@ -59,55 +74,55 @@ pub(super) fn find(
     if !sure {
         // If some adds have no successful swap, the swaps of other adds can look like repeats. So try the sum both with
         // and without the corrections.
-        let sums = [basis.newest, basis.newest + lost - again];
+        let sums = [basis.newest, basis.newest + lost - repeated];
         let fits = |amount: i128| {
             sums.iter()
                 .any(|sum| acceptable.contains(sum.saturating_add(amount)))
         };
-        match swaps::of_counter(timeline, fits) {
+        match swaps::explain_missing_adds(timeline, fits) {
             Some(ignored) if ignored.sure && lost == 0 => causes = vec![ignored],
             ignored => _ = causes.splice(0..0, ignored),
         }
     }
-    causes.extend(basis.stale(timeline, read, false));
+    causes.extend(basis.stale_cause(timeline, read, false));
     causes
 }
 
 /// Explains a read that lacks exactly the counts under keys which its node has not asked for since it started.
-pub(super) fn of_unread_keys(
+pub(super) fn explain_unread_keys(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,
     read: usize,
 ) -> Option<Cause> {
     let op = &timeline.run.history[read];
-    let asked = timeline.operations[read];
+    let op_messages = timeline.operations[read];
     let node = op.node;
     let value = op.counter()?;
-    let (reply, replied) = asked.reply?;
+    let (reply, replied) = op_messages.reply?;
     let incarnation = timeline.incarnation(node, replied);
     let earlier = || {
         timeline
-            .exchanges
+            .rpcs
             .iter()
-            .take_while(|exchange| exchange.served < replied)
+            .take_while(|rpc| rpc.served_at < replied)
     };
-    let key = |exchange: &Exchange<'_>| Some((exchange.service, key_of(exchange)?.clone()));
+    let key = |rpc: &ServedRpc<'_>| Some((rpc.service, key_of(rpc)?.clone()));
 
     let mut unread: BTreeMap<_, _> = earlier()
-        .filter(|it| it.seen.changed)
+        .filter(|it| it.observation.changed)
         .filter_map(|change| Some((key(change)?, change)))
         .collect();
     for own in earlier()
-        .filter(|it| it.node == node && timeline.incarnation(node, it.served) == incarnation)
+        .filter(|it| it.node == node && timeline.incarnation(node, it.served_at) == incarnation)
     {
         if let Some(key) = key(own) {
             unread.remove(&key);
         }
     }
-    unread.retain(|_, change| number(change.put()).is_some_and(|count| count != 0));
+    unread.retain(|_, change| number(change.written_value()).is_some_and(|count| count != 0));
     let missing = unread
         .values()
-        .filter_map(|change| number(change.put()))
+        .filter_map(|change| number(change.written_value()))
         .try_fold(0, i128::checked_add)?;
     let ((service, first), change) = unread.first_key_value()?;
     if !acceptable.contains(value.checked_add(missing)?) {
@@ -120,35 +135,39 @@ pub(super) fn of_unread_keys(
     };
     let sentence = format!(
         "Key not read: n{node} answered {value}, but has not read key {first}{since}, which holds {} in {service}{}",
-        change.put()?,
-        first_of(unread.len())
+        change.written_value()?,
+        first_of_suffix(unread.len())
     );
     Some(Cause {
         sure: true,
         operation: Some(read),
         message: Some(reply),
-        evidence: change.messages().chain([asked.request, reply]).collect(),
+        evidence: change
+            .messages()
+            .chain([op_messages.request, reply])
+            .collect(),
         ..Cause::possible(kind, lesson, sentence)
     })
 }
 
-fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
-    let Lost {
+/// Builds the unverified cause of `read` for one of `count` overwriting writes.
+fn lost_update_cause(lost: &OverwritingWrite<'_>, read: usize, count: usize) -> Option<Cause> {
+    let OverwritingWrite {
         write,
-        victim,
-        seen,
+        overwritten,
+        base_rpc,
         base,
         ..
     } = lost;
-    // A write that changed nothing has no `put` value, so use the value that the key held.
-    let to = write.put().or(write.seen.held.as_ref())?;
+    // A write that changed nothing has no `written_value`, so use the value that the key held.
+    let to = write.written_value().or(write.observation.held.as_ref())?;
     let key = key_of(write)?;
-    let from = victim.put()?;
+    let from = overwritten.written_value()?;
     let writer = write.node;
-    let loser = victim.node;
+    let loser = overwritten.node;
     let is_own = writer == loser;
 
-    let (kind, lesson, reason) = if seen.is_none() {
+    let (kind, lesson, reason) = if base_rpc.is_none() {
         let reason = format!(
             "n{writer} was restarted and, without reading key {key} again, overwrote its value {from} with {to}"
         );
@@ -159,7 +178,7 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         } else {
             format!("n{writer}")
         };
-        let is_stale = seen.is_some_and(|seen| seen.served > victim.served);
+        let is_stale = base_rpc.is_some_and(|base_rpc| base_rpc.served_at > overwritten.served_at);
         let read = if is_stale {
             format!("got the stale value {base}")
         } else {
@@ -171,25 +190,26 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         (CauseKind::LostUpdate, "lost-update", reason)
     };
 
-    let known = seen.iter().flat_map(Exchange::messages);
+    let base_messages = base_rpc.iter().flat_map(ServedRpc::messages);
     Some(Cause {
         kind,
-        sentence: reason + &first_of(count),
+        sentence: reason + &first_of_suffix(count),
         sure: false,
         lesson,
         operation: Some(read),
         message: Some(write.request_id),
-        evidence: known
-            .chain(victim.messages())
+        evidence: base_messages
+            .chain(overwritten.messages())
             .chain(write.messages())
             .collect(),
         requests: Vec::new(),
     })
 }
 
-fn done_twice(
+/// Builds the unverified cause of `read` for one of `count` adds that changed the store twice.
+fn done_twice_cause(
     timeline: &Timeline<'_>,
-    again: &RepeatedAdd<'_>,
+    repeated: &RepeatedAdd<'_>,
     read: usize,
     count: usize,
 ) -> Option<Cause> {
@@ -198,22 +218,22 @@ fn done_twice(
         first,
         second,
         ..
-    } = again;
+    } = repeated;
     let op = &timeline.run.history[*operation];
-    let steps = |exchange: &Exchange<'_>| {
-        let held = exchange
-            .seen
+    let steps = |rpc: &ServedRpc<'_>| {
+        let held = rpc
+            .observation
             .held
             .as_ref()
             .map_or_else(|| "nothing".into(), ToString::to_string);
-        Some(format!("{held} -> {}", exchange.put()?))
+        Some(format!("{held} -> {}", rpc.written_value()?))
     };
 
     let service = first.service;
     let node = op.node;
     let reason = match first
         .answer
-        .and_then(|answer| timeline.passages.get(&answer))
+        .and_then(|answer| timeline.transmissions.get(&answer))
     {
         Some(answer) if answer.received.is_empty() => {
             format!("the answer of {service} to the first change was lost, and n{node} retried")
@@ -224,8 +244,8 @@ fn done_twice(
         _ => format!("n{node} changed {service} again after the first change had succeeded"),
     };
 
-    let asked = timeline.operations[*operation];
-    let evidence = [asked.request]
+    let op_messages = timeline.operations[*operation];
+    let evidence = [op_messages.request]
         .into_iter()
         .chain(first.messages())
         .chain(second.messages());
@@ -236,7 +256,7 @@ fn done_twice(
             op.action,
             steps(first)?,
             steps(second)?,
-            first_of(count)
+            first_of_suffix(count)
         ),
         sure: false,
         lesson: "retries",

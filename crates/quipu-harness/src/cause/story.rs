@@ -45,14 +45,15 @@ impl Sentence {
     }
 }
 
-/// Describes a run whose trace was recorded.
+/// Returns the story of a run whose trace was recorded: its events and faults in order of time, with repeated steps
+/// folded, and then the verdict.
 pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
     let mut sentences = sentences(run.trace.iter().filter(|event| !is_init(event)));
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));
     sentences.extend(run.faults.iter().map(fault));
     sentences.sort_by_key(|sentence| sentence.at);
 
-    let essential = essential(run, checked);
+    let essential = essential_messages(run, checked);
     let is_idle = |sentence: &Sentence| {
         // Faults and crashes have no message.
         sentence.messages.iter().any(|id| *id != 0)
@@ -68,9 +69,9 @@ pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
     story
 }
 
-/// The messages that are never folded: those of clients, the decisive ones, and the last answer of a service before each
-/// reply.
-fn essential(run: &Run, checked: &Checked) -> BTreeSet<u64> {
+/// The ids of the messages that are never folded: those from and to clients, the decisive message of each cause, and
+/// the last answer of a service before each reply.
+fn essential_messages(run: &Run, checked: &Checked) -> BTreeSet<u64> {
     let mut essential: BTreeSet<u64> = checked
         .causes
         .iter()
@@ -114,7 +115,7 @@ pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<
             TraceKind::Sent if matches!(event.from, Endpoint::Service(_)) => {
                 push_answer(&mut sentences, event, observed.take());
             }
-            _ => sentences.extend(sentence(event).map(|(kind, text)| Sentence {
+            _ => sentences.extend(describe_event(event).map(|(kind, text)| Sentence {
                 at: Some(event.at),
                 text,
                 kind,
@@ -125,7 +126,8 @@ pub(crate) fn sentences<'a>(trace: impl Iterator<Item = &'a TraceEvent>) -> Vec<
     sentences
 }
 
-/// Adds a service's answer to the sentence about its request. Services answer at once.
+/// Appends a service's answer to the last sentence, which is about its request if it has the same time. Otherwise the
+/// answer gets its own sentence.
 fn push_answer(sentences: &mut Vec<Sentence>, event: &TraceEvent, observed: Option<&Observation>) {
     // Only seq-kv can answer from an old state.
     let observed = if event.from == Endpoint::Service(Service::SeqKv) {
@@ -143,11 +145,11 @@ fn push_answer(sentences: &mut Vec<Sentence>, event: &TraceEvent, observed: Opti
 
     match sentences
         .last_mut()
-        .filter(|asked| asked.at == Some(event.at))
+        .filter(|request| request.at == Some(event.at))
     {
-        Some(asked) => {
-            asked.text = format!("{}; the answer is {answer}", asked.text);
-            asked.messages.push(event.id);
+        Some(request) => {
+            request.text = format!("{}; the answer is {answer}", request.text);
+            request.messages.push(event.id);
         }
         None => sentences.push(Sentence {
             at: Some(event.at),
@@ -158,7 +160,7 @@ fn push_answer(sentences: &mut Vec<Sentence>, event: &TraceEvent, observed: Opti
     }
 }
 
-/// Formats the story as numbered lines.
+/// Formats the story as numbered lines with their times. The sentences of the verdict get neither.
 pub fn lines(story: &[Sentence]) -> Vec<String> {
     let line = |(index, sentence): (usize, &Sentence)| match sentence.at {
         Some(at) => format!(
@@ -173,7 +175,7 @@ pub fn lines(story: &[Sentence]) -> Vec<String> {
 }
 
 /// Describes one event of the trace; none if it repeats what another event says.
-fn sentence(event: &TraceEvent) -> Option<(SentenceKind, String)> {
+fn describe_event(event: &TraceEvent) -> Option<(SentenceKind, String)> {
     use SentenceKind::{Other, Reply, Request};
 
     let TraceEvent {
@@ -218,7 +220,8 @@ const fn loss_reason(cause: LossCause) -> &'static str {
     }
 }
 
-/// Describes the state of seq-kv that an answer came from, and the changes that it lacked.
+/// Describes the state of seq-kv that an answer came from, and the changes that it lacked. `picked` and `newest` are
+/// state numbers, as in [`Observation`].
 pub(crate) fn describe_state(picked: u64, newest: u64, missed: &[StoreChange]) -> String {
     if picked >= newest {
         return format!(" from the newest state ({newest})");

@@ -10,12 +10,12 @@ use quipu_node::KvRequest;
 
 use super::reading::number;
 use super::stale::key_of;
-use super::timeline::{Exchange, Timeline, quoted};
-use super::{Cause, CauseKind, first_of};
+use super::timeline::{ServedRpc, Timeline, quoted};
+use super::{Cause, CauseKind, first_of_suffix};
 use crate::history::Operation;
 
-/// How far a search for concurrent work looks back from a swap: over the latest changes that its node received, or
-/// over the latest RPCs of all nodes. Finished ones count too.
+/// Number of the latest client requests of a node, or of the latest RPCs of all nodes, that are searched for one that
+/// is concurrent with a swap. Completed ones count towards the limit.
 const MAX_IN_FLIGHT: usize = 128;
 
 /// Maximum number of mistakes that are searched for a clear example.
@@ -27,7 +27,8 @@ const MAX_SHOWN: usize = 4;
 /// The swaps and writes that a node sent for one request.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Attempts<'a> {
-    pub(super) refused: Vec<Exchange<'a>>,
+    /// The swaps that the service refused, in order.
+    pub(super) refused: Vec<ServedRpc<'a>>,
     /// True if a swap or a write succeeded.
     pub(super) is_done: bool,
 }
@@ -35,6 +36,7 @@ pub(super) struct Attempts<'a> {
 /// The attempts of each operation in the history.
 pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
     let history = &timeline.run.history;
+    // For each node, the requests that change something: the position of their arrival, and their operation.
     let mut changes: BTreeMap<u16, Vec<(usize, usize)>> = BTreeMap::new();
     for (operation, op) in history.iter().enumerate().filter(|(_, op)| is_change(op)) {
         let received = timeline.operations[operation].received;
@@ -48,28 +50,23 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
     }
 
     let mut attempts = vec![Attempts::default(); history.len()];
-    for exchange in timeline
-        .exchanges
-        .iter()
-        .filter(|exchange| !exchange.is_read())
-    {
-        let (Some(changes), Some(known)) = (
-            changes.get(&exchange.node),
-            timeline.answer_received_at(exchange),
-        ) else {
+    for rpc in timeline.rpcs.iter().filter(|rpc| !rpc.is_read()) {
+        let (Some(changes), Some(answered_at)) =
+            (changes.get(&rpc.node), timeline.answer_received_at(rpc))
+        else {
             continue;
         };
 
-        let asked = timeline.request_sent_at(exchange);
-        let begun = changes.partition_point(|(received, _)| *received < asked);
+        let sent_at = timeline.request_sent_at(rpc);
+        let begun = changes.partition_point(|(received, _)| *received < sent_at);
         let replied = |operation: usize| {
             timeline.operations[operation]
                 .reply
                 .map_or(usize::MAX, |(_, at)| at)
         };
         let fits = |operation: &usize| {
-            let sizes = history[*operation].delta().zip(increase(exchange));
-            replied(*operation) > known
+            let sizes = history[*operation].delta().zip(increase(rpc));
+            replied(*operation) > answered_at
                 && !attempts[*operation].is_done
                 && sizes.is_none_or(|(delta, increase)| i128::from(delta) == increase)
         };
@@ -83,8 +80,8 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
             .filter(fits)
             .min_by_key(|operation| replied(*operation))
         {
-            Some(operation) if exchange.is_rejected() => {
-                attempts[operation].refused.push(*exchange);
+            Some(operation) if rpc.is_rejected() => {
+                attempts[operation].refused.push(*rpc);
             }
             Some(operation) => attempts[operation].is_done = true,
             None => {}
@@ -99,34 +96,40 @@ fn is_change(op: &Operation) -> bool {
 }
 
 /// The amount by which a swap changes a number. `None` for other requests and values.
-fn increase(exchange: &Exchange<'_>) -> Option<i128> {
-    let KvRequest::CompareAndSwap { from, to, .. } = &exchange.seen.request else {
+fn increase(rpc: &ServedRpc<'_>) -> Option<i128> {
+    let KvRequest::CompareAndSwap { from, to, .. } = &rpc.observation.request else {
         return None;
     };
     number(Some(to))?.checked_sub(number(Some(from))?)
 }
 
-/// Explains a counter that lacks the adds of refused swaps. `fits` returns whether adding an amount makes the read right.
-pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
+/// Explains a counter that lacks the adds of refused swaps. `fits` returns whether adding an amount makes the read
+/// right.
+pub(super) fn explain_missing_adds(
+    timeline: &Timeline<'_>,
+    fits: impl Fn(i128) -> bool,
+) -> Option<Cause> {
     let history = &timeline.run.history;
     let attempts = attempts(timeline);
     let delta = |operation: usize| i128::from(history[operation].delta().unwrap_or(0));
-    let undone = || (0..history.len()).filter(|it| history[*it].is_ok() && !attempts[*it].is_done);
-    let ignored: Vec<_> = undone()
+    let unapplied =
+        || (0..history.len()).filter(|it| history[*it].is_ok() && !attempts[*it].is_done);
+    let ignored: Vec<_> = unapplied()
         .filter(|it| delta(*it) != 0 && !attempts[*it].refused.is_empty())
         .collect();
     let Some(first) = ignored.first() else {
-        return dropped(timeline, fits);
+        return explain_dropped_swaps(timeline, fits);
     };
 
     // If two concurrent adds have the same delta, the rejected swaps of both may have been attributed to one.
-    let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(undone().map(delta).sum());
+    let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(unapplied().map(delta).sum());
     let example = *ignored
         .iter()
         .take(MAX_EXAMPLES)
         .find(|it| is_alone(history, **it))
         .unwrap_or(first);
-    let cause = acknowledged(timeline, example, &attempts[example].refused, ignored.len())?;
+    let cause =
+        acknowledged_anyway_cause(timeline, example, &attempts[example].refused, ignored.len())?;
     Some(Cause { sure, ..cause })
 }
 
@@ -144,7 +147,7 @@ fn is_alone(history: &[Operation], operation: usize) -> bool {
 }
 
 /// Finds a change of any data type that was acknowledged although all its swaps were refused.
-pub(super) fn of_any_change(timeline: &Timeline<'_>) -> Option<Cause> {
+pub(super) fn explain_ignored_refusal(timeline: &Timeline<'_>) -> Option<Cause> {
     let attempts = attempts(timeline);
     let is_ignored = |(operation, attempts): &(usize, &Attempts<'_>)| {
         timeline.run.history[*operation].is_ok()
@@ -153,19 +156,19 @@ pub(super) fn of_any_change(timeline: &Timeline<'_>) -> Option<Cause> {
     };
     let mut ignored = attempts.iter().enumerate().filter(is_ignored);
     let (operation, first) = ignored.next()?;
-    acknowledged(timeline, operation, &first.refused, 1 + ignored.count())
+    acknowledged_anyway_cause(timeline, operation, &first.refused, 1 + ignored.count())
 }
 
 /// Builds the cause for an operation that was acknowledged although its swaps were `refused`. `count` is the number of
 /// such operations in the run.
-fn acknowledged(
+fn acknowledged_anyway_cause(
     timeline: &Timeline<'_>,
     operation: usize,
-    refused: &[Exchange<'_>],
+    refused: &[ServedRpc<'_>],
     count: usize,
 ) -> Option<Cause> {
     let op = &timeline.run.history[operation];
-    let asked = timeline.operations[operation];
+    let op_messages = timeline.operations[operation];
     let last = refused.last()?;
     let node = op.node;
     let service = last.service;
@@ -178,7 +181,7 @@ fn acknowledged(
 
     let (kind, sentence) = match (own, refused.len()) {
         (Some(own), _) => {
-            let overlap = overlap(own, last);
+            let overlap = describe_overlap(own, last);
             (
                 CauseKind::OverlappingSwaps,
                 format!("{overlap}, but n{node} acknowledged {action}"),
@@ -189,7 +192,7 @@ fn acknowledged(
             format!(
                 "Failed compare-and-swap ignored: {service} refused n{node}'s {}, but n{node} acknowledged {action} \
                  without a retry",
-                quoted(&last.seen.request)
+                quoted(&last.observation.request)
             ),
         ),
         (None, swaps) => (
@@ -206,49 +209,46 @@ fn acknowledged(
         .rev()
         .take(MAX_SHOWN)
         .chain(own)
-        .flat_map(Exchange::messages);
-    let reply = asked.reply.map(|(id, _)| id);
+        .flat_map(ServedRpc::messages);
+    let reply = op_messages.reply.map(|(id, _)| id);
     Some(Cause {
         operation: Some(operation),
         message: reply,
-        evidence: shown.chain([asked.request]).chain(reply).collect(),
-        ..Cause::possible(kind, "compare-and-swap", sentence + &first_of(count))
+        evidence: shown.chain([op_messages.request]).chain(reply).collect(),
+        ..Cause::possible(kind, "compare-and-swap", sentence + &first_of_suffix(count))
     })
 }
 
 /// Explains a counter that lacks exactly what all rejected swaps would have added. This happens if nodes acknowledge
 /// first and swap later.
-fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
-    let refused = timeline
-        .exchanges
-        .iter()
-        .filter(|exchange| exchange.is_rejected());
+fn explain_dropped_swaps(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
+    let refused = timeline.rpcs.iter().filter(|rpc| rpc.is_rejected());
     let refused: Vec<_> = refused
-        .filter(|exchange| increase(exchange).is_some_and(|by| by != 0))
+        .filter(|rpc| increase(rpc).is_some_and(|by| by != 0))
         .collect();
     let first = *refused.first()?;
     let amount = refused
         .iter()
-        .filter_map(|exchange| increase(exchange))
+        .filter_map(|rpc| increase(rpc))
         .try_fold(0, i128::checked_add)?;
 
     let own = own_winning_swap(timeline, first);
     let (kind, what) = match own {
-        Some(own) => (CauseKind::OverlappingSwaps, overlap(own, first)),
+        Some(own) => (CauseKind::OverlappingSwaps, describe_overlap(own, first)),
         None => (
             CauseKind::RefusalIgnored,
             format!(
                 "Failed compare-and-swap ignored: {} refused n{}'s {}",
                 first.service,
                 first.node,
-                quoted(&first.seen.request)
+                quoted(&first.observation.request)
             ),
         ),
     };
     let sentence = format!(
         "{what}, and n{} never added that amount again{}",
         first.node,
-        first_of(refused.len())
+        first_of_suffix(refused.len())
     );
 
     if !fits(amount) {
@@ -260,7 +260,7 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
         evidence: own
             .into_iter()
             .chain([first])
-            .flat_map(Exchange::messages)
+            .flat_map(ServedRpc::messages)
             .collect(),
         ..Cause::possible(kind, "compare-and-swap", sentence)
     })
@@ -268,12 +268,12 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
 
 /// Finds two swaps of one node and key that were in flight together. A correct node may send such swaps, so this is the
 /// last resort for a wrong sum.
-pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
+pub(super) fn explain_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
     let swaps = || {
         timeline
-            .exchanges
+            .rpcs
             .iter()
-            .filter(|exchange| increase(exchange).is_some_and(|by| by != 0))
+            .filter(|rpc| increase(rpc).is_some_and(|by| by != 0))
     };
     let pairs = || swaps().filter_map(|second| Some((in_flight(timeline, second).next()?, second)));
     let (first, second) = pairs()
@@ -285,7 +285,7 @@ pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
         ..Cause::possible(
             CauseKind::OverlappingSwaps,
             "compare-and-swap",
-            overlap(first, second),
+            describe_overlap(first, second),
         )
     })
 }
@@ -293,40 +293,42 @@ pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
 /// Finds the same node's concurrent swap whose success made the swap `refused` fail.
 fn own_winning_swap<'t, 'a>(
     timeline: &'t Timeline<'a>,
-    refused: &'t Exchange<'a>,
-) -> Option<&'t Exchange<'a>> {
-    in_flight(timeline, refused)
-        .find(|own| own.seen.changed && own.put() == refused.seen.latest.as_ref())
+    refused: &'t ServedRpc<'a>,
+) -> Option<&'t ServedRpc<'a>> {
+    in_flight(timeline, refused).find(|own| {
+        own.observation.changed && own.written_value() == refused.observation.latest.as_ref()
+    })
 }
 
-/// The swaps of the same node and key that were served before `swap`, but not yet answered when it was sent.
+/// The swaps of the same node and key that were served before `swap`, and whose answers arrived only after it was sent.
+/// The newest comes first.
 fn in_flight<'t, 'a>(
     timeline: &'t Timeline<'a>,
-    swap: &'t Exchange<'a>,
-) -> impl Iterator<Item = &'t Exchange<'a>> {
+    swap: &'t ServedRpc<'a>,
+) -> impl Iterator<Item = &'t ServedRpc<'a>> {
     let earlier = timeline
-        .exchanges
-        .partition_point(|other| other.served < swap.served);
-    let asked = timeline.request_sent_at(swap);
-    timeline.exchanges[..earlier]
+        .rpcs
+        .partition_point(|other| other.served_at < swap.served_at);
+    let sent_at = timeline.request_sent_at(swap);
+    timeline.rpcs[..earlier]
         .iter()
         .rev()
         .take(MAX_IN_FLIGHT)
         .filter(move |other| {
             (other.node, other.service, key_of(other)) == (swap.node, swap.service, key_of(swap))
-                && matches!(other.seen.request, KvRequest::CompareAndSwap { .. })
+                && matches!(other.observation.request, KvRequest::CompareAndSwap { .. })
                 && timeline
                     .answer_received_at(other)
-                    .is_some_and(|known| known > asked)
+                    .is_some_and(|answered_at| answered_at > sent_at)
         })
 }
 
-fn overlap(first: &Exchange<'_>, second: &Exchange<'_>) -> String {
+fn describe_overlap(first: &ServedRpc<'_>, second: &ServedRpc<'_>) -> String {
     format!(
         "Overlapping swaps: n{} had {} and {} in flight together; {} {} the second",
         second.node,
-        quoted(&first.seen.request),
-        quoted(&second.seen.request),
+        quoted(&first.observation.request),
+        quoted(&second.observation.request),
         second.service,
         if second.is_rejected() {
             "refused"

@@ -1,6 +1,8 @@
-//! The trace of a run, grouped into operations with their messages and service requests with their answers.
+//! An index of a run's trace, from which the other files of this directory work. It links each client operation to its
+//! request and reply, each message to its arrivals, and each RPC to its answer.
 //!
-//! Times are positions in the trace, which also order events with equal clock readings.
+//! All times here are *positions*: indices into the trace. Unlike clock readings, they order any two events. Operations
+//! are identified by their index in the history, and messages by their id.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -20,42 +22,47 @@ pub(super) struct Timeline<'a> {
     pub(super) run: &'a Run,
     /// The messages of each operation in the history.
     pub(super) operations: Vec<OperationMessages>,
-    /// The requests that services carried out, in order.
-    pub(super) exchanges: Vec<Exchange<'a>>,
-    pub(super) passages: BTreeMap<u64, Passage>,
-    /// The crashes of each node.
+    /// The RPCs that `seq-kv` and `lin-kv` served, in order. The trace has no observations of other services.
+    pub(super) rpcs: Vec<ServedRpc<'a>>,
+    /// Every message that was sent, by id.
+    pub(super) transmissions: BTreeMap<u64, Transmission>,
+    /// The positions of each node's crashes, in ascending order.
     crashes: BTreeMap<u16, Vec<usize>>,
 }
 
 /// The request and the reply of one client operation.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct OperationMessages {
+    /// The id of the request.
     pub(super) request: u64,
-    /// The time at which the request reached its node.
+    /// The position at which the request first reached its node.
     pub(super) received: Option<usize>,
-    /// The reply that reached the client, and the time at which the node sent it.
+    /// The id of the reply and the position at which the node sent it. `None` unless it reached the client in time.
     pub(super) reply: Option<(u64, usize)>,
 }
 
-/// The passage of a message through the network.
+/// The path of one message through the network: its sending, and its arrivals or its loss.
 #[derive(Clone, Debug)]
-pub(super) struct Passage {
+pub(super) struct Transmission {
     pub(super) from: Endpoint,
     pub(super) to: Endpoint,
     pub(super) sent: usize,
+    /// The positions of its arrivals; several if the network duplicated it.
     pub(super) received: Vec<usize>,
     pub(super) lost: Option<LossCause>,
 }
 
-/// A request that a service carried out.
+/// A node's request to a key-value service, which the service carried out.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Exchange<'a> {
+pub(super) struct ServedRpc<'a> {
     pub(super) node: u16,
     pub(super) service: Service,
-    pub(super) seen: &'a Observation,
-    /// The time at which it was carried out.
-    pub(super) served: usize,
+    /// The request, and the state of the store from which it was served.
+    pub(super) observation: &'a Observation,
+    /// The position at which it was carried out.
+    pub(super) served_at: usize,
     pub(super) request_id: u64,
+    /// The id of the service's answer.
     pub(super) answer: Option<u64>,
 }
 
@@ -64,58 +71,59 @@ impl<'a> Timeline<'a> {
         let mut timeline = Self {
             run,
             operations: vec![OperationMessages::default(); run.history.len()],
-            exchanges: Vec::new(),
-            passages: BTreeMap::new(),
+            rpcs: Vec::new(),
+            transmissions: BTreeMap::new(),
             crashes: BTreeMap::new(),
         };
 
         let mut clients = Clients {
             first: first_client(node_count),
             next: 0,
-            asking: BTreeMap::new(),
+            current_operation: BTreeMap::new(),
         };
         for (at, event) in run.trace.iter().enumerate() {
-            timeline.take(at, event, &mut clients);
+            timeline.record_event(at, event, &mut clients);
         }
         timeline
     }
 
-    fn take(&mut self, at: usize, event: &'a TraceEvent, clients: &mut Clients) {
+    /// Adds the event at position `at` to the index.
+    fn record_event(&mut self, at: usize, event: &'a TraceEvent, clients: &mut Clients) {
         match &event.kind {
             TraceKind::Sent => {
-                let passage = Passage {
+                let transmission = Transmission {
                     from: event.from,
                     to: event.to,
                     sent: at,
                     received: Vec::new(),
                     lost: None,
                 };
-                self.passages.insert(event.id, passage);
+                self.transmissions.insert(event.id, transmission);
                 if let Some(operation) = clients.record_request(event, &self.run.history) {
                     self.operations[operation].request = event.id;
                 }
                 self.record_answer(event);
             }
             TraceKind::Received | TraceKind::Duplicated => {
-                if let Some(passage) = self.passages.get_mut(&event.id) {
-                    passage.received.push(at);
-                    let sent = passage.sent;
+                if let Some(transmission) = self.transmissions.get_mut(&event.id) {
+                    transmission.received.push(at);
+                    let sent = transmission.sent;
                     self.record_arrival(at, event, sent, clients);
                 }
             }
             TraceKind::Lost(cause) => {
-                if let Some(passage) = self.passages.get_mut(&event.id) {
-                    passage.lost = Some(*cause);
+                if let Some(transmission) = self.transmissions.get_mut(&event.id) {
+                    transmission.lost = Some(*cause);
                 }
             }
-            TraceKind::Observed(seen) => {
+            TraceKind::Observed(observation) => {
                 if let (Endpoint::Service(service), Endpoint::Node(node)) = (event.from, event.to) {
                     let request_id = event.id;
-                    self.exchanges.push(Exchange {
+                    self.rpcs.push(ServedRpc {
                         node,
                         service,
-                        seen,
-                        served: at,
+                        observation,
+                        served_at: at,
                         request_id,
                         answer: None,
                     });
@@ -132,11 +140,7 @@ impl<'a> Timeline<'a> {
 
     /// Attaches an answer to the last exchange. A service answers right after carrying out a request.
     fn record_answer(&mut self, event: &TraceEvent) {
-        let Some(last) = self
-            .exchanges
-            .last_mut()
-            .filter(|last| last.answer.is_none())
-        else {
+        let Some(last) = self.rpcs.last_mut().filter(|last| last.answer.is_none()) else {
             return;
         };
         if (event.from, event.to) == (Endpoint::Service(last.service), Endpoint::Node(last.node)) {
@@ -148,16 +152,18 @@ impl<'a> Timeline<'a> {
     fn record_arrival(&mut self, at: usize, event: &TraceEvent, sent: usize, clients: &Clients) {
         match (event.from, event.to) {
             (Endpoint::Client(client), Endpoint::Node(_)) => {
-                let asked = clients
-                    .asking
+                let op_messages = clients
+                    .current_operation
                     .get(&client)
                     .map(|operation| &mut self.operations[*operation]);
-                if let Some(asked) = asked.filter(|asked| asked.request == event.id) {
-                    asked.received.get_or_insert(at);
+                if let Some(op_messages) =
+                    op_messages.filter(|op_messages| op_messages.request == event.id)
+                {
+                    op_messages.received.get_or_insert(at);
                 }
             }
             (Endpoint::Node(_), Endpoint::Client(client)) => {
-                let Some(operation) = clients.asking.get(&client) else {
+                let Some(operation) = clients.current_operation.get(&client) else {
                     return;
                 };
                 if event.at <= self.run.history[*operation].completed {
@@ -184,10 +190,10 @@ impl<'a> Timeline<'a> {
             .find(|crash| *crash > at)
     }
 
-    /// The time at which the answer of a service reached the node that had asked.
-    pub(super) fn answer_received_at(&self, exchange: &Exchange<'_>) -> Option<usize> {
-        self.passages
-            .get(&exchange.answer?)?
+    /// The position at which the service's answer first reached the node. `None` if it never did.
+    pub(super) fn answer_received_at(&self, rpc: &ServedRpc<'_>) -> Option<usize> {
+        self.transmissions
+            .get(&rpc.answer?)?
             .received
             .first()
             .copied()
@@ -195,52 +201,53 @@ impl<'a> Timeline<'a> {
 
     /// The answers of services that an operation's node received between the request and its reply, in order. Some
     /// may belong to other operations in progress.
-    pub(super) fn answers_during(&self, operation: usize) -> Vec<Exchange<'a>> {
+    pub(super) fn answers_during(&self, operation: usize) -> Vec<ServedRpc<'a>> {
         let node = self.run.history[operation].node;
-        let asked = self.operations[operation];
-        let Some((received, (_, replied))) = asked.received.zip(asked.reply) else {
+        let op_messages = self.operations[operation];
+        let Some((received, (_, replied))) = op_messages.received.zip(op_messages.reply) else {
             return Vec::new();
         };
 
-        let since = self
-            .exchanges
-            .partition_point(|exchange| exchange.served < received);
-        let during = self.exchanges[since..]
+        let since = self.rpcs.partition_point(|rpc| rpc.served_at < received);
+        let during = self.rpcs[since..]
             .iter()
-            .take_while(|exchange| exchange.served < replied);
-        let is_known = |exchange: &&Exchange<'a>| {
-            self.answer_received_at(exchange)
-                .is_some_and(|known| known < replied)
+            .take_while(|rpc| rpc.served_at < replied);
+        let has_arrived = |rpc: &&ServedRpc<'a>| {
+            self.answer_received_at(rpc)
+                .is_some_and(|arrived_at| arrived_at < replied)
         };
         during
-            .filter(|exchange| exchange.node == node)
-            .filter(is_known)
+            .filter(|rpc| rpc.node == node)
+            .filter(has_arrived)
             .copied()
             .collect()
     }
 
-    /// The time at which the node asked.
-    pub(super) fn request_sent_at(&self, exchange: &Exchange<'_>) -> usize {
-        self.passages
-            .get(&exchange.request_id)
-            .map_or(exchange.served, |request| request.sent)
+    /// The position at which the node sent the RPC.
+    pub(super) fn request_sent_at(&self, rpc: &ServedRpc<'_>) -> usize {
+        self.transmissions
+            .get(&rpc.request_id)
+            .map_or(rpc.served_at, |request| request.sent)
     }
 
-    /// The messages that a node sent, in order.
-    pub(super) fn sent_by(&self, node: u16) -> impl DoubleEndedIterator<Item = (u64, &Passage)> {
+    /// The messages that a node sent, with their ids, in order.
+    pub(super) fn sent_by(
+        &self,
+        node: u16,
+    ) -> impl DoubleEndedIterator<Item = (u64, &Transmission)> {
         let own = self
-            .passages
+            .transmissions
             .iter()
-            .filter(move |(_, passage)| passage.from == Endpoint::Node(node));
-        own.map(|(id, passage)| (*id, passage))
+            .filter(move |(_, transmission)| transmission.from == Endpoint::Node(node));
+        own.map(|(id, transmission)| (*id, transmission))
     }
 
-    /// The description of a message, quoted for a sentence.
+    /// The description of a message, quoted for a sentence; "nothing" if there is no such message.
     pub(super) fn label(&self, message: Option<u64>) -> String {
-        let passage = message.and_then(|message| self.passages.get(&message));
-        passage.map_or_else(
+        let transmission = message.and_then(|message| self.transmissions.get(&message));
+        transmission.map_or_else(
             || "nothing".into(),
-            |passage| quoted(&self.run.trace[passage.sent].label),
+            |transmission| quoted(&self.run.trace[transmission.sent].label),
         )
     }
 
@@ -253,15 +260,15 @@ impl<'a> Timeline<'a> {
     }
 }
 
-impl Passage {
+impl Transmission {
     pub(super) const fn is_between_nodes(&self) -> bool {
         matches!((self.from, self.to), (Endpoint::Node(_), Endpoint::Node(_)))
     }
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> ServedRpc<'a> {
     pub(super) const fn is_read(&self) -> bool {
-        matches!(self.seen.request, KvRequest::Read { .. })
+        matches!(self.observation.request, KvRequest::Read { .. })
     }
 
     /// True for a compare-and-swap that the service refused.
@@ -270,21 +277,21 @@ impl<'a> Exchange<'a> {
             from,
             create_if_not_exists,
             ..
-        } = &self.seen.request
+        } = &self.observation.request
         else {
             return false;
         };
-        self.seen
+        self.observation
             .held
             .as_ref()
             .map_or(!create_if_not_exists, |held| held != from)
     }
 
     /// The value that the request put under its key, if it changed anything.
-    pub(super) fn put(&self) -> Option<&'a Value> {
-        match &self.seen.request {
-            KvRequest::Write { value, .. } if self.seen.changed => Some(value),
-            KvRequest::CompareAndSwap { to, .. } if self.seen.changed => Some(to),
+    pub(super) fn written_value(&self) -> Option<&'a Value> {
+        match &self.observation.request {
+            KvRequest::Write { value, .. } if self.observation.changed => Some(value),
+            KvRequest::CompareAndSwap { to, .. } if self.observation.changed => Some(to),
             _ => None,
         }
     }
@@ -304,24 +311,26 @@ pub(super) fn quoted(text: &impl Display) -> String {
 struct Clients {
     /// Clients below this number only set up nodes.
     first: u32,
+    /// The index of the operation to which the next request belongs.
     next: usize,
-    asking: BTreeMap<u32, usize>,
+    /// The latest operation of each client.
+    current_operation: BTreeMap<u32, usize>,
 }
 
 impl Clients {
-    /// If the message is a client's request, records it and returns the index of its operation in the history.
+    /// If the message is the request of the next operation, records it and returns the index of that operation.
     fn record_request(&mut self, event: &TraceEvent, history: &[Operation]) -> Option<usize> {
         let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else {
             return None;
         };
 
         let operation = self.next;
-        let sets_up = client < self.first || event.label.starts_with("topology");
-        if sets_up || history.get(operation)?.node != node {
+        let is_setup = client < self.first || event.label.starts_with("topology");
+        if is_setup || history.get(operation)?.node != node {
             return None;
         }
         self.next += 1;
-        self.asking.insert(client, operation);
+        self.current_operation.insert(client, operation);
         Some(operation)
     }
 }

@@ -14,9 +14,10 @@ use super::{Cause, CauseKind};
 /// Maximum number of fields that are tried.
 const MAX_FIELDS: usize = 8;
 
-/// Number of messages whose fields are tried.
-const SAMPLE: usize = 64;
+/// Number of the last messages between nodes from which the fields to try are taken.
+const SAMPLED_MESSAGES: usize = 64;
 
+/// A wrong way to combine a received total with the node's own.
 #[derive(Clone, Copy, Debug)]
 enum Merge {
     Maximum,
@@ -26,6 +27,7 @@ enum Merge {
 /// A node during a replay.
 #[derive(Clone, Debug, Default)]
 struct Replica {
+    /// The total under the wrong merge.
     total: i128,
     /// The state of a correct counter: for each node, the number and the sum of its adds.
     counts: BTreeMap<u16, (usize, i128)>,
@@ -38,7 +40,8 @@ struct Replica {
 struct Loss {
     message: u64,
     /// A description of the merge.
-    facts: String,
+    description: String,
+    /// The requests of the last adds at the receiver and at the sender.
     adds: [Option<u64>; 2],
 }
 
@@ -52,15 +55,15 @@ struct Replay {
     mismatches: usize,
 }
 
-/// Explains a wrong read by a merge of totals.
+/// Explains a wrong `read` of `value` by a merge of totals, if a replay with such a merge reproduces the value.
 pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
     let between_nodes = timeline
-        .passages
+        .transmissions
         .iter()
-        .filter(|(_, passage)| passage.is_between_nodes());
+        .filter(|(_, transmission)| transmission.is_between_nodes());
     let sample = between_nodes
         .rev()
-        .take(SAMPLE)
+        .take(SAMPLED_MESSAGES)
         .filter_map(|(id, _)| timeline.run.bodies.integer_fields(*id));
     let fields: BTreeSet<String> = sample
         .flat_map(|(_, numbers)| numbers)
@@ -85,26 +88,29 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         }
     })?;
 
-    let asked = timeline.operations[read];
+    let op_messages = timeline.operations[read];
     let evidence = loss
         .adds
         .into_iter()
-        .chain([asked.reply.map(|(id, _)| id)])
+        .chain([op_messages.reply.map(|(id, _)| id)])
         .flatten();
     Some(Cause {
         sure: true,
         operation: Some(read),
         message: Some(loss.message),
-        evidence: evidence.chain([loss.message, asked.request]).collect(),
+        evidence: evidence
+            .chain([loss.message, op_messages.request])
+            .collect(),
         ..Cause::possible(
             CauseKind::TotalsMerged,
             "maximum",
-            format!("{name}: {}", loss.facts),
+            format!("{name}: {}", loss.description),
         )
     })
 }
 
-/// Replays a run up to a read. `None` if no merge drops an add.
+/// Replays a run up to the reply to `read`, with nodes that send their total in `field` and combine totals by `merge`.
+/// Returns `None` if no merge drops an add, or if the body of a message is not available.
 fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Option<Replay> {
     let run = timeline.run;
     let (_, replied) = timeline.operations[read].reply?;
@@ -114,7 +120,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
         .zip(&timeline.operations)
         .filter(|(op, _)| !op.is_rejected());
     let adds: BTreeMap<usize, i64> = adds
-        .filter_map(|(op, asked)| asked.received.zip(op.delta()))
+        .filter_map(|(op, op_messages)| op_messages.received.zip(op.delta()))
         .collect();
 
     let mut nodes: BTreeMap<u16, Replica> = BTreeMap::new();
@@ -156,7 +162,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                 let before = mine.total;
                 mine.merge(theirs, merge);
                 if first_loss.is_none() && mine.total != mine.sum() {
-                    let facts = format!(
+                    let description = format!(
                         "n{to} had the total {before}, received the total {} from n{from}, and kept {}; the adds behind \
                          both totals sum to {}",
                         theirs.total,
@@ -166,7 +172,7 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                     let adds = [mine.last_add, theirs.last_add];
                     first_loss = Some(Loss {
                         message: event.id,
-                        facts,
+                        description,
                         adds,
                     });
                 }
@@ -191,6 +197,7 @@ impl Replica {
         self.last_add = Some(request);
     }
 
+    /// Merges `counts` correctly, as a grow-only counter does, and `total` in the wrong way given by `merge`.
     fn merge(&mut self, theirs: &Self, merge: Merge) {
         for (node, count) in &theirs.counts {
             let known = self.counts.entry(*node).or_default();

@@ -5,8 +5,8 @@ use quipu_node::{MicroKind, MicroOperation};
 use quipu_sim::Endpoint;
 
 use super::flow::loss_reason;
-use super::stale::stale_read;
-use super::timeline::{Exchange, Timeline, quoted};
+use super::stale::describe_stale_read;
+use super::timeline::{ServedRpc, Timeline, quoted};
 use super::{Cause, CauseKind};
 use crate::history::{Action, Outcome};
 use crate::workload::transaction_results;
@@ -14,19 +14,19 @@ use crate::workload::transaction_results;
 /// Maximum number of transactions that are searched for a dirty read.
 const MAX_TRANSACTIONS: usize = 64;
 
-/// The cause of an anomaly among these transactions.
-pub(super) fn of_anomaly(
+/// Explains an anomaly by the first of `transactions` that failed without being undone, or that got a stale answer.
+pub(super) fn explain_anomaly(
     timeline: &Timeline<'_>,
     transactions: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
     transactions.into_iter().find_map(|transaction| {
-        let (kind, sentence, message, evidence) =
-            refused(timeline, transaction).or_else(|| old(timeline, transaction))?;
-        let asked = timeline.operations[transaction];
+        let (kind, sentence, message, evidence) = explain_not_undone(timeline, transaction)
+            .or_else(|| explain_stale_answer(timeline, transaction))?;
+        let op_messages = timeline.operations[transaction];
         let evidence = evidence
             .into_iter()
-            .chain([asked.request])
-            .chain(asked.reply.map(|(id, _)| id));
+            .chain([op_messages.request])
+            .chain(op_messages.reply.map(|(id, _)| id));
         Some(Cause {
             kind,
             sentence,
@@ -42,35 +42,38 @@ pub(super) fn of_anomaly(
 }
 
 /// Finds one of these transactions that read a value which another of them went on to replace (G1b).
-pub(super) fn of_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> Option<Cause> {
+pub(super) fn explain_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> Option<Cause> {
     let transactions = &transactions[..transactions.len().min(MAX_TRANSACTIONS)];
     let pairs = transactions
         .iter()
         .flat_map(|reader| transactions.iter().map(|writer| (*reader, *writer)));
     pairs
         .filter(|(reader, writer)| reader != writer)
-        .find_map(|(reader, writer)| dirty_read(timeline, reader, writer))
+        .find_map(|(reader, writer)| find_dirty_read(timeline, reader, writer))
 }
 
-fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<Cause> {
+/// Returns a cause if `reader` read a value that `writer` wrote and then overwrote within its transaction.
+fn find_dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<Cause> {
     let reading = &timeline.run.history[reader];
     let writing = &timeline.run.history[writer];
-    let seen = transaction_results(reading)?;
-    let done = transaction_results(writing)?;
+    let reader_results = transaction_results(reading)?;
+    let writer_results = transaction_results(writing)?;
 
-    let steps = done.iter().filter(|step| step.kind == MicroKind::Write);
+    let steps = writer_results
+        .iter()
+        .filter(|step| step.kind == MicroKind::Write);
     let (early, last) = steps.clone().find_map(|write| {
         let is_read = |step: &MicroOperation| {
             step.kind == MicroKind::Read && (&step.key, &step.value) == (&write.key, &write.value)
         };
         let last = steps.clone().rfind(|later| later.key == write.key)?;
-        (last.value != write.value && seen.iter().any(is_read)).then_some((write, last))
+        (last.value != write.value && reader_results.iter().any(is_read)).then_some((write, last))
     })?;
 
     let stored = timeline
         .answers_during(writer)
         .into_iter()
-        .find(|it| it.put() == Some(&early.value));
+        .find(|it| it.written_value() == Some(&early.value));
     let how = stored.map_or_else(
         || "visible".into(),
         |stored| format!("visible in {}", stored.service),
@@ -82,10 +85,10 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
     );
 
     let messages = |operation: usize| {
-        let asked = timeline.operations[operation];
-        [asked.request]
+        let op_messages = timeline.operations[operation];
+        [op_messages.request]
             .into_iter()
-            .chain(asked.reply.map(|(id, _)| id))
+            .chain(op_messages.reply.map(|(id, _)| id))
     };
     Some(Cause {
         sure: true,
@@ -95,22 +98,27 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
             .or_else(|| messages(reader).last()),
         evidence: messages(writer)
             .chain(messages(reader))
-            .chain(stored.iter().flat_map(Exchange::messages))
+            .chain(stored.iter().flat_map(ServedRpc::messages))
             .collect(),
         ..Cause::possible(CauseKind::DirtyRead, "transactions", sentence)
     })
 }
 
-/// Follows the first message after a write that the final `read` at another node lacks. `None` if the nodes use a store.
-pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize) -> Option<Cause> {
-    if !timeline.exchanges.is_empty() {
+/// Explains why the final `read` lacks a `write` of another node, by what happened to the writer's next message to the
+/// reader. Returns `None` if the nodes use a store.
+pub(super) fn explain_missed_write(
+    timeline: &Timeline<'_>,
+    read: usize,
+    write: usize,
+) -> Option<Cause> {
+    if !timeline.rpcs.is_empty() {
         return None;
     }
 
     let reader = timeline.run.history[read].node;
     let writing = &timeline.run.history[write];
     let writer = writing.node;
-    let asked = timeline.operations[read];
+    let op_messages = timeline.operations[read];
     let written = timeline.operations[write];
     let received = written.received?;
     let next = timeline
@@ -149,7 +157,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
     );
 
     let message = next.map(|(id, _)| id);
-    let replies = [written.reply, asked.reply]
+    let replies = [written.reply, op_messages.reply]
         .into_iter()
         .flatten()
         .map(|(id, _)| id);
@@ -157,7 +165,7 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
         operation: Some(read),
         message,
         evidence: replies
-            .chain([written.request, asked.request])
+            .chain([written.request, op_messages.request])
             .chain(message)
             .collect(),
         ..Cause::possible(kind, "gossip", sentence)
@@ -165,10 +173,10 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
 }
 
 /// The kind of a cause, its sentence, its decisive message, and the other messages that show it.
-type Found = (CauseKind, String, Option<u64>, Vec<u64>);
+type PartialCause = (CauseKind, String, Option<u64>, Vec<u64>);
 
 /// Explains an anomaly that involves a failed transaction: the node did not roll it back, so others saw its writes.
-fn refused(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
+fn explain_not_undone(timeline: &Timeline<'_>, transaction: usize) -> Option<PartialCause> {
     let op = &timeline.run.history[transaction];
     let (reply, _) = timeline.operations[transaction].reply?;
     let (Outcome::Fail(_), Action::Transact(operations)) = (&op.outcome, &op.action) else {
@@ -183,16 +191,16 @@ fn refused(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
     Some((CauseKind::NotUndone, sentence, Some(reply), Vec::new()))
 }
 
-/// Finds a transaction whose last answer from a service showed an old state.
-fn old(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
+/// Returns a cause if the last answer of a service during the transaction was a stale read.
+fn explain_stale_answer(timeline: &Timeline<'_>, transaction: usize) -> Option<PartialCause> {
     let answers = timeline.answers_during(transaction);
     let last = answers.last()?;
-    if !last.is_read() || last.seen.held == last.seen.latest {
+    if !last.is_read() || last.observation.held == last.observation.latest {
         return None;
     }
     Some((
         CauseKind::StaleAnswer,
-        stale_read(last)?,
+        describe_stale_read(last)?,
         last.answer,
         last.messages().collect(),
     ))

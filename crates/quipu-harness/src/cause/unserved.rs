@@ -10,13 +10,13 @@ use crate::check::{Checked, Validity};
 use crate::history::{Answer, MistakeKind, Operation, Options};
 
 /// Explains a request that a failed check counts as unserved.
-pub(super) fn of_failed_check(
+pub(super) fn explain_failed_check(
     options: &Options,
     timeline: &Timeline<'_>,
     checked: &Checked,
 ) -> Option<Cause> {
     let history = &timeline.run.history;
-    let all = |wanted: &dyn Fn(&Operation) -> bool| {
+    let indices_where = |wanted: &dyn Fn(&Operation) -> bool| {
         (0..history.len())
             .filter(|it| wanted(&history[*it]))
             .collect()
@@ -29,26 +29,27 @@ pub(super) fn of_failed_check(
         .filter(|finding| finding.validity != Validity::Valid)
     {
         suspects.extend::<Vec<usize>>(match finding.name {
-            "stats" => all(&|op| checked.stats.by_function[op.action.name()].ok == 0),
-            "availability" => all(&|op| !op.is_ok()),
+            "stats" => indices_where(&|op| checked.stats.by_function[op.action.name()].ok == 0),
+            "availability" => indices_where(&|op| !op.is_ok()),
             "node-availability" => finding.blamed.clone(),
             _ => Vec::new(),
         });
     }
 
-    let is_counted = options.strict || checked.has_goal(FINAL_READS_PRESENT);
-    if is_counted || checked.workload().validity == Validity::Unknown {
-        suspects.extend(all(&|op| op.is_final && !op.is_ok()));
+    let final_reads_count = options.strict || checked.has_goal(FINAL_READS_PRESENT);
+    if final_reads_count || checked.workload().validity == Validity::Unknown {
+        suspects.extend(indices_where(&|op| op.is_final && !op.is_ok()));
     }
     let wrong = culprit::wrong_reply(options, timeline.run, checked);
     suspects.extend(wrong.filter(|operation| history[*operation].answer == Answer::Missing));
-    explain(timeline, suspects)
+    explain_first_wait(timeline, suspects)
 }
 
-/// Explains any request without an answer. It need not be the reason for the verdict.
-pub(super) fn of_any_request(timeline: &Timeline<'_>) -> Option<Cause> {
+/// Explains the first suitable request without an answer. It need not be the reason for the verdict, so the cause is
+/// unverified.
+pub(super) fn explain_unanswered_request(timeline: &Timeline<'_>) -> Option<Cause> {
     let history = &timeline.run.history;
-    let cause = explain(
+    let cause = explain_first_wait(
         timeline,
         (0..history.len()).filter(|it| history[*it].answer == Answer::Missing),
     )?;
@@ -58,10 +59,15 @@ pub(super) fn of_any_request(timeline: &Timeline<'_>) -> Option<Cause> {
     })
 }
 
-fn explain(timeline: &Timeline<'_>, suspects: impl IntoIterator<Item = usize>) -> Option<Cause> {
+/// Explains the first of `suspects` that reached its node, and that neither an outage nor [`is_explained`] accounts
+/// for.
+fn explain_first_wait(
+    timeline: &Timeline<'_>,
+    suspects: impl IntoIterator<Item = usize>,
+) -> Option<Cause> {
     let outages = outages(timeline);
     let wait = |operation: usize| {
-        let wait = Wait::of(timeline, operation)?;
+        let wait = Wait::new(timeline, operation)?;
         let is_down = |(node, from, to): &Outage| {
             *node == wait.op.node && *from < wait.end && wait.start < *to
         };
@@ -99,7 +105,7 @@ fn is_explained(timeline: &Timeline<'_>, op: &Operation) -> bool {
             .any(|mistake| mistake.node == node && !is_symptom(mistake.kind))
 }
 
-/// A node, and the positions between which it was killed or paused.
+/// A node, and the positions between which it was killed or paused. The end is `usize::MAX` if it never came back.
 type Outage = (u16, usize, usize);
 
 fn outages(timeline: &Timeline<'_>) -> Vec<Outage> {

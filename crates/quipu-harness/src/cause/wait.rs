@@ -1,4 +1,7 @@
-//! Causes of a request that hangs: its node retried without end, fell silent, or sent nothing at all.
+//! Causes of a request that hangs: its node retried without end, stopped reacting, or sent nothing at all.
+//!
+//! [`Wait::cause`] tries the detectors in `loops` and `silence` in turn. Each returns `None` if its pattern does not
+//! fit. Their parameter `rpcs` holds the RPCs that the node sent during the wait.
 
 mod loops;
 mod silence;
@@ -6,7 +9,7 @@ mod silence;
 use quipu_sim::Endpoint;
 
 use super::swaps::attempts;
-use super::timeline::{Exchange, Passage, Timeline, quoted};
+use super::timeline::{ServedRpc, Timeline, Transmission, quoted};
 use super::{Cause, CauseKind};
 use crate::history::{Answer, Operation};
 use crate::text::counted;
@@ -14,7 +17,8 @@ use crate::text::counted;
 /// Number of the node's first messages that a cause shows, besides the decisive ones.
 const MAX_SHOWN: usize = 8;
 
-/// The time from the arrival of a request until its reply, or until its client gave up.
+/// The time from the arrival of a request until its reply, or until its client gave up. `start` and `end` are positions
+/// in the trace.
 #[derive(Debug)]
 pub(super) struct Wait<'t, 'a> {
     timeline: &'t Timeline<'a>,
@@ -26,17 +30,17 @@ pub(super) struct Wait<'t, 'a> {
 
 impl<'t, 'a> Wait<'t, 'a> {
     /// The wait for an operation. `None` if its request never arrived.
-    pub(super) fn of(timeline: &'t Timeline<'a>, operation: usize) -> Option<Self> {
+    pub(super) fn new(timeline: &'t Timeline<'a>, operation: usize) -> Option<Self> {
         let op = &timeline.run.history[operation];
-        let asked = timeline.operations[operation];
-        let start = asked.received?;
+        let op_messages = timeline.operations[operation];
+        let start = op_messages.received?;
         let given_up = || {
             timeline
                 .run
                 .trace
                 .partition_point(|event| event.at <= op.completed)
         };
-        let end = asked
+        let end = op_messages
             .reply
             .map_or_else(given_up, |(_, replied)| replied)
             .max(start + 1);
@@ -51,33 +55,34 @@ impl<'t, 'a> Wait<'t, 'a> {
 
     /// The most specific explanation, with the messages that the node sent and received.
     pub(super) fn cause(&self) -> Cause {
-        let is_during = |it: &&Exchange<'a>| {
+        let is_during = |it: &&ServedRpc<'a>| {
             it.node == self.op.node && self.contains(self.timeline.request_sent_at(it))
         };
-        let asked: Vec<_> = self
+        let rpcs: Vec<_> = self
             .timeline
-            .exchanges
+            .rpcs
             .iter()
             .filter(is_during)
             .copied()
             .collect();
 
         let refused = attempts(self.timeline).swap_remove(self.operation).refused;
-        let mut cause = (self.held_lock(&asked))
-            .or_else(|| self.same_swap(&asked))
-            .or_else(|| self.unread_answer(&asked))
-            .or_else(|| self.endless_reads(&asked, refused.last()))
+        let mut cause = (self.held_lock(&rpcs))
+            .or_else(|| self.same_swap(&rpcs))
+            .or_else(|| self.unread_answer(&rpcs))
+            .or_else(|| self.endless_reads(&rpcs, refused.last()))
             .or_else(|| self.after_refusals(&refused))
-            .or_else(|| self.lost_message(&asked))
+            .or_else(|| self.lost_message(&rpcs))
             .or_else(|| self.waits_for_peer())
-            .unwrap_or_else(|| self.facts(&asked));
+            .unwrap_or_else(|| self.fallback_cause(&rpcs));
 
         let messages = self.timeline.operations[self.operation];
         let me = Endpoint::Node(self.op.node);
-        let is_with_peer = |it: &Passage| it.is_between_nodes() && (it.from == me || it.to == me);
+        let is_with_peer =
+            |it: &Transmission| it.is_between_nodes() && (it.from == me || it.to == me);
         let with_peers = self
             .timeline
-            .passages
+            .transmissions
             .iter()
             .filter(|(_, it)| self.contains(it.sent) && is_with_peer(it));
         cause
@@ -85,7 +90,7 @@ impl<'t, 'a> Wait<'t, 'a> {
             .extend(with_peers.take(MAX_SHOWN / 2).map(|(id, _)| *id));
         cause
             .evidence
-            .extend(asked.iter().flat_map(Exchange::messages).take(MAX_SHOWN));
+            .extend(rpcs.iter().flat_map(ServedRpc::messages).take(MAX_SHOWN));
         cause.evidence.extend(
             messages
                 .reply
@@ -100,39 +105,39 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// States what the node sent, if no known mistake fits.
-    fn facts(&self, asked: &[Exchange<'a>]) -> Cause {
-        let what = match (asked.last(), self.sent().count()) {
+    /// Builds a cause that only states what the node sent, for a wait that no known mistake fits.
+    fn fallback_cause(&self, rpcs: &[ServedRpc<'a>]) -> Cause {
+        let what = match (rpcs.last(), self.sent_messages().count()) {
             (_, 0) => "it sent no message to another node or a service meanwhile".to_owned(),
             (None, sent) => format!("meanwhile it sent {}", counted(sent, "message")),
             (Some(last), _) => format!(
                 "its last request to {} was {}, and the answer was {}",
                 last.service,
-                quoted(&last.seen.request),
+                quoted(&last.observation.request),
                 self.timeline.label(last.answer)
             ),
         };
-        let sentence = format!("n{} {}; {what}", self.op.node, self.ending());
+        let sentence = format!("n{} {}; {what}", self.op.node, self.describe_outcome());
 
         let messages = self.timeline.operations[self.operation];
         Cause {
             sure: true,
             message: Some(messages.reply.map_or(messages.request, |(id, _)| id)),
-            evidence: asked
+            evidence: rpcs
                 .last()
                 .into_iter()
-                .flat_map(Exchange::messages)
+                .flat_map(ServedRpc::messages)
                 .collect(),
             ..Cause::possible(CauseKind::Unserved, "", sentence)
         }
     }
 
-    /// A cause whose decisive message is the answer in `decisive`.
-    fn found(
+    /// Builds a verified cause whose decisive message is the answer to `decisive`.
+    fn verified_cause(
         kind: CauseKind,
         lesson: &'static str,
         sentence: String,
-        decisive: &Exchange<'_>,
+        decisive: &ServedRpc<'_>,
     ) -> Cause {
         Cause {
             sure: true,
@@ -142,8 +147,8 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// The outcome of the request, as a predicate of its node: ``did not answer `add 3` within 5.0 s``.
-    fn ending(&self) -> String {
+    /// Describes the outcome as a verb phrase whose subject is the node: ``did not answer `add 3` within 5.0 s``.
+    fn describe_outcome(&self) -> String {
         let action = quoted(&self.op.action);
         let seconds = self.op.completed.since(self.op.invoked).as_secs_f64();
         match self.op.answer {
@@ -153,7 +158,7 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// The seconds from a position until the end of the wait.
+    /// The seconds from a position until the operation completed at its client.
     fn seconds_left(&self, at: usize) -> f64 {
         self.op
             .completed
@@ -161,14 +166,14 @@ impl<'t, 'a> Wait<'t, 'a> {
             .as_secs_f64()
     }
 
-    /// The messages that the node sent to other nodes and to services.
-    fn sent(&self) -> impl DoubleEndedIterator<Item = (u64, &'t Passage)> {
+    /// The messages that the node sent to other nodes and to services during the wait, with their ids.
+    fn sent_messages(&self) -> impl DoubleEndedIterator<Item = (u64, &'t Transmission)> {
         let sent = self.timeline.sent_by(self.op.node);
         sent.filter(|(_, it)| self.contains(it.sent) && !it.to.is_client())
     }
 
     /// The number of other requests that reached the node meanwhile.
-    fn other_requests(&self) -> usize {
+    fn other_request_count(&self) -> usize {
         let requests = self
             .timeline
             .run
@@ -176,7 +181,7 @@ impl<'t, 'a> Wait<'t, 'a> {
             .iter()
             .zip(&self.timeline.operations);
         let own = requests.filter(|(op, _)| op.node == self.op.node);
-        own.filter(|(_, asked)| asked.received.is_some_and(|at| self.contains(at)))
+        own.filter(|(_, op_messages)| op_messages.received.is_some_and(|at| self.contains(at)))
             .count()
     }
 

@@ -95,7 +95,8 @@ fn bundles(magnitude: u64, mut count: u64) -> impl Iterator<Item = u128> {
     })
 }
 
-/// The subset sums, computed with a bit set in which bit i is set if the sum i is reachable.
+/// The subset sums of the magnitudes in `counts`, computed with a bit set in which bit i is set if the sum i is
+/// reachable. `counts` says how often each magnitude occurs, and `range` is their total.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "the range is below DENSE_RANGE"
@@ -146,18 +147,18 @@ fn sparse(counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
         intervals.clear();
 
         // Too many intervals. Closing gaps may accept a wrong value, but never rejects a right one.
-        let reach = if all.len() > MAX_INTERVALS { bundle } else { 1 };
+        let max_gap = if all.len() > MAX_INTERVALS { bundle } else { 1 };
         for interval in all {
-            merge(&mut intervals, interval, reach);
+            merge(&mut intervals, interval, max_gap);
         }
     }
     intervals
 }
 
-/// Appends an interval, or joins it to the last one if that ends at most `reach` before it.
-fn merge(intervals: &mut Vec<(i128, i128)>, interval: (i128, i128), reach: i128) {
+/// Appends an interval, or joins it to the last one if it starts at most `max_gap` after the end of that one.
+fn merge(intervals: &mut Vec<(i128, i128)>, interval: (i128, i128), max_gap: i128) {
     match intervals.last_mut() {
-        Some(last) if interval.0 <= last.1 + reach => last.1 = last.1.max(interval.1),
+        Some(last) if interval.0 <= last.1 + max_gap => last.1 = last.1.max(interval.1),
         _ => intervals.push(interval),
     }
 }

@@ -9,13 +9,14 @@ pub struct Cause {
     pub kind: CauseKind,
     /// The cause in one sentence, without a full stop.
     pub sentence: String,
-    /// True if the wrong read becomes right when the mistake is undone, or if the messages prove the mistake.
+    /// True if the cause is verified: the wrong read becomes right when the mistake is undone, or the messages prove
+    /// the mistake. Otherwise it is reported as a possible cause.
     pub sure: bool,
     /// The lesson of `quipu learn` that explains the mistake; empty if there is none.
     pub lesson: &'static str,
     /// Index in the history of the operation that it explains.
     pub operation: Option<usize>,
-    /// The id of the decisive message.
+    /// The id of the *decisive* message, in which the mistake shows. Reports highlight it.
     pub message: Option<u64>,
     /// The ids of all messages that show the cause, in order.
     #[serde(skip)]

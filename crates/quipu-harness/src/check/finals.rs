@@ -1,4 +1,5 @@
-//! Checks the final reads of a replicated type, each by itself and against each other.
+//! Checks the final reads of a replicated type, each by itself and against each other. A *final read* is one after the
+//! load, when faults have been healed and the replicas have had time to converge.
 
 use std::collections::BTreeSet;
 
@@ -23,14 +24,17 @@ const DIFFERENT: &str = "final reads differ";
 /// The start of the sentence about a wrong final read. The node's name follows.
 pub const FINAL_READ_PREFIX: &str = "the final read at ";
 
-/// Checks each final read with `check_read`, and compares the final reads with each other. `of_all` holds further
-/// anomalies, which concern the whole history.
+/// Builds the workload's finding: checks each final read with `check_read`, and compares the final reads with each
+/// other. The verdict is unknown if there is neither an anomaly nor a final read.
+///
+/// `shown` extracts the value of a read, or returns `None` to skip it. `history_anomalies` are further anomalies, which
+/// concern the whole history.
 pub(crate) fn finding<T: PartialEq>(
     history: &[Operation],
     shown: impl Fn(&Operation) -> Option<T>,
     to_json: impl Fn(&T) -> Json,
     check_read: impl Fn(&T) -> Vec<Anomaly>,
-    of_all: Vec<Anomaly>,
+    history_anomalies: Vec<Anomaly>,
 ) -> Finding {
     let finals: Vec<(&Operation, T)> = history
         .iter()
@@ -56,7 +60,7 @@ pub(crate) fn finding<T: PartialEq>(
             ..anomaly
         }));
     }
-    anomalies.extend(of_all);
+    anomalies.extend(history_anomalies);
 
     if let Some([(one, _), (other, _)]) = finals
         .array_windows()

@@ -82,7 +82,7 @@ impl Checked {
     /// The name of the finding about the goals of a challenge.
     pub(crate) const CHALLENGE: &str = "challenge";
 
-    /// Includes the goals of a challenge in the verdict. Maelstrom's verdict stays as it is.
+    /// Adds a finding about the goals of a challenge, and includes it in the verdict. Maelstrom's verdict is unchanged.
     pub(crate) fn apply_goals(&mut self, goals: Vec<Goal>) {
         let validity = goals
             .iter()
@@ -122,7 +122,7 @@ impl Checked {
         self.goals = goals;
     }
 
-    /// True if the additional check with this name is a goal, so that it counts without `--strict`.
+    /// True if the read check with this name is a goal, so that it counts without `--strict`.
     pub(crate) fn has_goal(&self, check: &str) -> bool {
         self.goals.iter().any(|goal| goal.name == check)
     }

@@ -2,8 +2,8 @@
 //!
 //! Such an operation may have happened, or may still happen, but not forever. A node that has answered with an error no
 //! longer works on the operation, and a node that died does not resume it. Only messages that the node had already sent
-//! can still carry it out elsewhere. The operation can therefore take effect only until the error or the death, plus the longest time that
-//! a message can be in transit.
+//! can still carry it out elsewhere. The operation can therefore take effect only until the error or the death, plus
+//! the longest time that a message can be in transit.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,22 +17,22 @@ use crate::history::{
     fault_window,
 };
 
-/// The times at which each node was dead, restarted or paused.
+/// The times at which each node was dead, restarted or paused, and at which the network was partitioned.
 pub(crate) struct Incarnations {
     /// For each node, the spans from its death to its restart.
     outages: BTreeMap<u16, Vec<Span>>,
     pauses: Vec<(u16, Span)>,
-    /// The times at which each node began a new incarnation, or may have. If a node exited by itself, only its restart is
-    /// known.
+    /// The times at which each node lost its memory: its kills and its restarts. If a node exited by itself, only its
+    /// restart is known.
     starts: BTreeMap<u16, Vec<Time>>,
     /// The spans in which links between nodes, or to the services, were cut.
-    cuts: Vec<Span>,
+    partitions: Vec<Span>,
     /// The longest time that a message is in transit, not counting pauses of its receiver.
     max_transit: Duration,
     options: Options,
 }
 
-/// A time span. It may have no end, which is `NEVER`.
+/// A time span. `to` is [`NEVER`] if it has no end.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     from: Time,
@@ -49,7 +49,7 @@ impl Incarnations {
             outages: BTreeMap::new(),
             pauses: Vec::new(),
             starts: BTreeMap::new(),
-            cuts: cuts(faults),
+            partitions: partitions(faults),
             max_transit: max_transit(options, faults),
             options: options.clone(),
         };
@@ -90,7 +90,8 @@ impl Incarnations {
         &self.options
     }
 
-    /// The last time at which an operation may have begun to take effect; none if it cannot have.
+    /// The last time at which an operation may have begun to take effect. It is [`NEVER`] if there is no such limit,
+    /// and `None` if the operation cannot have taken effect.
     pub(crate) fn last_effect(&self, op: &Operation) -> Option<Time> {
         match &op.outcome {
             Outcome::Ok(_) => Some(op.completed),
@@ -128,13 +129,19 @@ impl Incarnations {
             .any(|span| span.from <= op.completed && op.invoked < span.to)
     }
 
-    /// The end of the last partition before `at`, or `at` itself during a partition.
+    /// The end of the last partition before `at`, `at` itself during a partition, or zero if there was none.
     pub(crate) fn connected_since(&self, at: Time) -> Time {
-        let begun = self.cuts.iter().filter(|cut| cut.from <= at);
-        begun.map(|cut| cut.to.min(at)).max().unwrap_or(Time::ZERO)
+        let begun = self
+            .partitions
+            .iter()
+            .filter(|partition| partition.from <= at);
+        begun
+            .map(|partition| partition.to.min(at))
+            .max()
+            .unwrap_or(Time::ZERO)
     }
 
-    /// True if the node did not restart between the two times, and so kept its memory.
+    /// True if the node was neither killed nor restarted between the two times, and so kept its memory.
     pub(crate) fn is_same_incarnation(&self, node: u16, from: Time, to: Time) -> bool {
         let starts = self.starts.get(&node).map_or(&[][..], Vec::as_slice);
         !starts.iter().any(|start| from <= *start && *start <= to)
@@ -154,12 +161,12 @@ impl Incarnations {
             if is_completion && op.is_ok() && op.action == Action::Read {
                 last.insert(op.node, operation);
             } else if !is_completion {
-                let remembered = |read: &usize| {
+                let is_remembered = |read: &usize| {
                     let read = &history[*read];
                     read.completed < op.invoked
                         && self.is_same_incarnation(op.node, read.invoked, op.completed)
                 };
-                before[operation] = last.get(&op.node).copied().filter(remembered);
+                before[operation] = last.get(&op.node).copied().filter(is_remembered);
             }
         }
         before
@@ -215,10 +222,10 @@ impl Incarnations {
 }
 
 /// The spans of the partitions among `faults`, without those that cut no link.
-fn cuts(faults: &[(Time, Fault)]) -> Vec<Span> {
+fn partitions(faults: &[(Time, Fault)]) -> Vec<Span> {
     let windows = fault_window::effective_windows(faults, NEVER).into_iter();
-    let partitions = windows.filter(|window| window.kind.ends_with("partition"));
-    partitions
+    let windows = windows.filter(|window| window.kind.ends_with("partition"));
+    windows
         .map(|window| Span {
             from: Time::from_nanos(window.from),
             to: Time::from_nanos(window.to),
@@ -252,7 +259,8 @@ fn max_transit(options: &Options, faults: &[(Time, Fault)]) -> Duration {
         .saturating_add(hops + PROCESSING)
 }
 
-/// The time spans in which operations may have begun to take effect, sorted for [`EffectSpans::earliest_invocation`].
+/// The time spans in which operations may have begun to take effect, sorted by descending end. The start of each is
+/// lowered to the earliest start so far, so that [`EffectSpans::earliest_invocation`] needs one binary search.
 #[derive(Default)]
 pub(crate) struct EffectSpans(Vec<Span>);
 

@@ -1,4 +1,8 @@
-//! The contributions that a history has made and removed, and therefore what a read must, may and must not show.
+//! Derives from a history what a read must, may and must not show, for types with removal: sets, carts and multi-value
+//! registers.
+//!
+//! A *contribution* is what one operation adds under a key, such as one add of an element or one write of a value. The
+//! [`Ledger`] lists every contribution with the operations that removed it.
 //!
 //! Replies name the contributions that were made and removed ([`super::names`]), so the specification is exact: *a
 //! contribution is present if and only if no removal had seen it*. An operation without a successful answer may have
@@ -14,6 +18,7 @@ use super::incarnations::{EffectSpans, Incarnations};
 use super::names::{Intent, Names, Removed, Removes};
 use crate::history::Operation;
 
+/// The kind of failure for a removal that kept something which its node knew about.
 pub(crate) const INCOMPLETE_REMOVAL: &str = "a removal or replacement was incomplete";
 
 /// Minimum number of missing additions that makes a run inconclusive. Fewer may be a coincidence, because a removal
@@ -32,13 +37,13 @@ pub(crate) struct Ledger<'a, K> {
 
 /// A contribution that an operation made or may have made.
 pub(crate) struct Contribution {
-    /// The operation.
+    /// The index of that operation in the history.
     pub(crate) op: usize,
     /// The acknowledged operations that removed it.
     removed_by: Vec<usize>,
     /// The earliest invocation among the operations that may have removed the contribution without naming it.
     maybe_removed_at: Option<Time>,
-    /// True if the clients of all those operations had timed out before the contribution was made.
+    /// True if there are such operations, and all their clients had timed out before the contribution was made.
     is_overdue: bool,
 }
 
@@ -63,25 +68,25 @@ pub(crate) enum View<'a> {
 }
 
 impl<'a, K: Ord + Clone> Ledger<'a, K> {
-    /// Builds the ledger of a history. `asked` returns what an operation asks for, and `shows` whether a read shows
-    /// something under a key.
+    /// Builds the ledger of a history. `intent_of` returns what an operation adds and removes, if anything. `shows`
+    /// returns whether a read shows something under a key.
     pub(crate) fn new(
         incarnations: &Incarnations,
         history: &'a [Operation],
-        asked: impl Fn(usize, &'a Operation) -> Option<Intent<K>>,
+        intent_of: impl Fn(usize, &'a Operation) -> Option<Intent<K>>,
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Self {
         let took_effect = history
             .iter()
             .enumerate()
             .filter(|(_, op)| incarnations.last_effect(op).is_some());
-        let asked: BTreeMap<usize, Intent<K>> = took_effect
-            .filter_map(|(index, op)| Some((index, asked(index, op)?)))
+        let intents: BTreeMap<usize, Intent<K>> = took_effect
+            .filter_map(|(index, op)| Some((index, intent_of(index, op)?)))
             .collect();
 
-        let mut names = Names::new(history, &asked);
+        let mut names = Names::new(history, &intents);
         let anomalies = std::mem::take(&mut names.anomalies);
-        let removals = asked
+        let removals = intents
             .iter()
             .filter(|(_, intent)| !matches!(intent.removes, Removes::Merged(_)))
             .map(|(op, _)| (*op, names.removed_by(*op)))
@@ -89,12 +94,12 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
         let mut ledger = Self {
             history,
-            keys: keys(incarnations, history, &asked, &removals),
+            keys: contributions_by_key(incarnations, history, &intents, &removals),
             removals,
             anomalies,
         };
-        let left = ledger.left_behind(incarnations, &asked, shows);
-        ledger.anomalies.extend(left);
+        let incomplete = ledger.find_incomplete_removals(incarnations, &intents, shows);
+        ledger.anomalies.extend(incomplete);
         ledger
     }
 
@@ -103,7 +108,7 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         self.keys.iter().map(|(key, made)| (key, made.as_slice()))
     }
 
-    /// True if the final reads must show something under the key.
+    /// True if the final reads must show something under the key. Panics if nothing was contributed under it.
     pub(crate) fn must_end_with(&self, key: &K) -> bool {
         self.keys[key]
             .iter()
@@ -161,10 +166,10 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
             View::End if by.is_ok() && made.maybe_removed_at.is_none() => Presence::Required,
             View::End => Presence::Optional,
             View::At(here) => {
-                let known = |op: &Operation| is_known(op, here);
-                if by.invoked > here.completed || removers.any(known) {
+                let precedes = |op: &Operation| is_completed_at_same_node(op, here);
+                if by.invoked > here.completed || removers.any(precedes) {
                     Presence::Forbidden
-                } else if by.is_ok() && known(by) && self.is_untouched(made, here.completed) {
+                } else if by.is_ok() && precedes(by) && self.is_untouched(made, here.completed) {
                     Presence::Required
                 } else {
                     Presence::Optional
@@ -189,21 +194,21 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
     /// Finds acknowledged removals that failed to remove a contribution which their node had acknowledged or shown
     /// before.
-    fn left_behind(
+    fn find_incomplete_removals(
         &self,
         incarnations: &Incarnations,
-        asked: &BTreeMap<usize, Intent<K>>,
+        intents: &BTreeMap<usize, Intent<K>>,
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Vec<Anomaly> {
         let reads = incarnations.last_reads(self.history);
-        let mut standing = SurvivorCursor::new(self);
+        let mut survivors = SurvivorCursor::new(self);
         let mut anomalies = Vec::new();
-        for (index, asked) in asked
+        for (index, intent) in intents
             .iter()
             .filter(|(index, _)| self.history[**index].is_ok())
         {
             let op = &self.history[*index];
-            let reaches = |key: &K| match &asked.removes {
+            let reaches = |key: &K| match &intent.removes {
                 Removes::Under(own) => key == own,
                 Removes::Everything => true,
                 Removes::Merged(_) | Removes::These(_) => false,
@@ -217,8 +222,8 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                 )
             };
 
-            standing.advance(*index);
-            for (key, made) in standing.keys.iter().filter(|(key, _)| reaches(key)) {
+            survivors.advance(*index);
+            for (key, made) in survivors.keys.iter().filter(|(key, _)| reaches(key)) {
                 let had = if made
                     .iter()
                     .any(|made| self.must_show(made, op) && remembers(made))
@@ -261,11 +266,12 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     }
 }
 
-/// A cursor over the history. At each operation, it holds the contributions that cannot have been removed yet.
+/// A cursor over the history. At each operation, it holds the *survivors*: the earlier contributions that cannot have
+/// been removed yet.
 pub(crate) struct SurvivorCursor<'l, 'a, K> {
     ledger: &'l Ledger<'a, K>,
     /// The contributions of later operations, in descending order.
-    coming: Vec<(&'l K, &'l Contribution)>,
+    upcoming: Vec<(&'l K, &'l Contribution)>,
     keys: BTreeMap<&'l K, Vec<&'l Contribution>>,
 }
 
@@ -275,24 +281,24 @@ impl<'l, 'a, K: Ord + Clone> SurvivorCursor<'l, 'a, K> {
             .keys
             .iter()
             .flat_map(|(key, made)| made.iter().map(move |made| (key, made)));
-        let mut coming: Vec<_> = all.collect();
-        coming.sort_by_key(|(_, made)| std::cmp::Reverse(made.op));
+        let mut upcoming: Vec<_> = all.collect();
+        upcoming.sort_by_key(|(_, made)| std::cmp::Reverse(made.op));
         Self {
             ledger,
-            coming,
+            upcoming,
             keys: BTreeMap::new(),
         }
     }
 
-    /// Advances to a later operation. The cost is linear in the number of standing contributions.
+    /// Advances to a later operation. The cost is linear in the number of survivors.
     pub(crate) fn advance(&mut self, op: usize) {
-        while let Some((key, made)) = self.coming.pop_if(|(_, made)| made.op < op) {
+        while let Some((key, made)) = self.upcoming.pop_if(|(_, made)| made.op < op) {
             self.keys.entry(key).or_default().push(made);
         }
         let now = self.ledger.history[op].invoked;
-        self.keys.retain(|_, standing| {
-            standing.retain(|made| self.ledger.is_untouched(made, now));
-            !standing.is_empty()
+        self.keys.retain(|_, survivors| {
+            survivors.retain(|made| self.ledger.is_untouched(made, now));
+            !survivors.is_empty()
         });
     }
 
@@ -300,7 +306,7 @@ impl<'l, 'a, K: Ord + Clone> SurvivorCursor<'l, 'a, K> {
     pub(crate) fn must_show(&self, op: &Operation, key: &K) -> bool {
         self.keys
             .get(key)
-            .is_some_and(|standing| standing.iter().any(|made| self.ledger.must_show(made, op)))
+            .is_some_and(|survivors| survivors.iter().any(|made| self.ledger.must_show(made, op)))
     }
 }
 
@@ -338,7 +344,7 @@ impl<'l, 'a, K: Ord + Clone> VisibilityCursor<'l, 'a, K> {
                 !made
                     .removed_by
                     .iter()
-                    .any(|op| is_known(&history[*op], read))
+                    .any(|op| is_completed_at_same_node(&history[*op], read))
             });
         }
         self.keys
@@ -347,8 +353,8 @@ impl<'l, 'a, K: Ord + Clone> VisibilityCursor<'l, 'a, K> {
     }
 }
 
-/// True if the node that served `here` had completed `op` before `here` began.
-fn is_known(op: &Operation, here: &Operation) -> bool {
+/// True if `op` ran at the same node as `here`, and completed before `here` began.
+fn is_completed_at_same_node(op: &Operation, here: &Operation) -> bool {
     op.node == here.node && op.completed < here.invoked
 }
 
@@ -356,10 +362,10 @@ fn is_known(op: &Operation, here: &Operation) -> bool {
 type Spans<'k, K> = BTreeMap<Option<&'k K>, Vec<(Time, Time)>>;
 
 /// Collects the contributions, and the operations that removed each of them or may have.
-fn keys<K: Ord + Clone>(
+fn contributions_by_key<K: Ord + Clone>(
     incarnations: &Incarnations,
     history: &[Operation],
-    asked: &BTreeMap<usize, Intent<K>>,
+    intents: &BTreeMap<usize, Intent<K>>,
     removals: &BTreeMap<usize, Removed>,
 ) -> BTreeMap<K, Vec<Contribution>> {
     let mut removed_by: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
@@ -369,7 +375,7 @@ fn keys<K: Ord + Clone>(
     let mut waits: Spans<'_, K> = BTreeMap::new();
     let mut maybe_removed_by_name: BTreeMap<usize, Time> = BTreeMap::new();
 
-    for (index, Intent { removes, .. }) in asked {
+    for (index, Intent { removes, .. }) in intents {
         let op = &history[*index];
         let key = match removes {
             Removes::Merged(_) => continue,
@@ -405,26 +411,26 @@ fn keys<K: Ord + Clone>(
         }
     }
 
-    let [effects, waits] = [effects, waits].map(|of_keys| {
-        let of_keys = of_keys
+    let [effects, waits] = [effects, waits].map(|by_key| {
+        let by_key = by_key
             .into_iter()
             .map(|(key, spans)| (key, spans.into_iter().collect()));
-        of_keys.collect::<BTreeMap<Option<&K>, EffectSpans>>()
+        by_key.collect::<BTreeMap<Option<&K>, EffectSpans>>()
     });
 
     let mut keys: BTreeMap<K, Vec<Contribution>> = BTreeMap::new();
-    for (index, asked) in asked {
+    for (index, intent) in intents {
         let op = &history[*index];
-        let Some(key) = &asked.makes else {
+        let Some(key) = &intent.makes else {
             continue;
         };
-        if !is_made(op) {
+        if !may_have_contributed(op) {
             continue;
         }
 
-        let first = |of_keys: &BTreeMap<Option<&K>, EffectSpans>| {
+        let first = |by_key: &BTreeMap<Option<&K>, EffectSpans>| {
             let about = |key: Option<&K>| {
-                of_keys
+                by_key
                     .get(&key)
                     .and_then(|effects| effects.earliest_invocation(op.invoked))
             };
@@ -448,7 +454,7 @@ fn keys<K: Ord + Clone>(
     keys
 }
 
-/// True if the operation made a contribution or may have. An acknowledged operation names its contribution.
-fn is_made(op: &Operation) -> bool {
+/// False only if the reply lists changes, but no new one.
+fn may_have_contributed(op: &Operation) -> bool {
     op.change().is_none_or(|change| !change.added.is_empty())
 }

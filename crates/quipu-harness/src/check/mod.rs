@@ -1,4 +1,7 @@
-//! The parts of a verdict: findings, checks of reads, and what several workloads need to check a history.
+//! The types of a verdict, and the checks that several workloads share.
+//!
+//! A [`Checked`] holds everything known about a history. Its [`Finding`]s are the main checks, most of which Maelstrom
+//! has too. Its [`ReadCheck`]s are stricter, and count only with `--strict` or as a [`Goal`] of a challenge.
 
 mod acceptable;
 mod cause;
@@ -104,7 +107,7 @@ pub struct Finding {
     pub acceptable: Option<AcceptableSums>,
     /// The times in milliseconds until the elements of a set were visible on all nodes, in ascending order.
     pub visible_after: Option<Vec<u64>>,
-    /// Further details, written to the results as they are.
+    /// Further details, written unchanged to `results.json`.
     pub details: Map<String, Json>,
     /// One sentence for people, if there is something to report.
     pub sentence: Option<String>,
@@ -113,6 +116,7 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Creates a finding on which Maelstrom would agree. Panics unless `details` is a JSON object.
     pub(crate) fn new(
         name: &'static str,
         validity: Validity,
@@ -162,7 +166,8 @@ impl Finding {
 /// All findings about a history.
 #[derive(Clone, Debug)]
 pub struct Checked {
-    /// Maelstrom's checks: operation counts, availability, and the workload's own checker.
+    /// The main checks: Maelstrom's (operation counts, availability, the workload's own checker), and, where they
+    /// apply, availability per node, protocol mistakes and the goals of a challenge. The workload's comes last.
     pub findings: Vec<Finding>,
     /// Additional checks: of every read, and for missing final reads.
     pub reads: Vec<ReadCheck>,

@@ -17,7 +17,8 @@ pub struct Proof {
     pub links: Vec<Link>,
 }
 
-/// The reason why a transaction has to come before the next one of [`Proof::operations`]. The first one follows the last.
+/// The reason why a transaction must precede the next one of [`Proof::operations`]. The links form a cycle, so the last
+/// transaction precedes the first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The position of the earlier transaction in [`Proof::operations`].
@@ -59,7 +60,7 @@ impl Proof {
             .any(|index| matches!(history[*index].action, Action::Transact(_)))
     }
 
-    /// The operations, one sentence each.
+    /// Describes the operations, one sentence each. After the first 16, a last line counts the rest.
     pub fn story(&self, history: &[Operation]) -> Vec<String> {
         let indices = self.story_order(history);
         let line = |(number, index): (usize, &usize)| {

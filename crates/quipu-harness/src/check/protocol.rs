@@ -8,13 +8,13 @@ use crate::history::{Mistake, MistakeKind};
 impl Checked {
     /// Includes the protocol mistakes of nodes in the verdict. Unlike Maelstrom, this harness kept listening to them.
     ///
-    /// A node that prints anything but messages to existing recipients fails the run, because Maelstrom ignores
-    /// everything that the node says afterwards. It also does so after a reply that came too late, but that rarely
-    /// changes the verdict, so a late reply is only reported.
+    /// A node that prints anything but messages to existing recipients fails the run, because Maelstrom ignores all its
+    /// later output. Maelstrom also does that after a late reply, but this rarely changes its verdict, so a late reply
+    /// is only reported.
     ///
     /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
     pub fn apply_mistakes(&mut self, mistakes: &[Mistake]) {
-        self.count_flood(mistakes);
+        self.apply_flood(mistakes);
 
         let ignored: Vec<_> = mistakes
             .iter()
@@ -48,7 +48,8 @@ impl Checked {
         }
     }
 
-    fn count_flood(&mut self, mistakes: &[Mistake]) {
+    /// Fails the run if a node exceeded the limit on messages.
+    fn apply_flood(&mut self, mistakes: &[Mistake]) {
         let floods = mistakes
             .iter()
             .filter(|mistake| mistake.kind == MistakeKind::Flood);

@@ -13,7 +13,7 @@ use super::Incarnations;
 use crate::history::{Answer, Operation, Outcome};
 use crate::text::counted;
 
-/// One check of all reads.
+/// The result of one check that is applied to every read, or to every request or node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadCheck {
     /// Its name in the results.
@@ -39,6 +39,7 @@ pub struct Violation {
     pub text: String,
 }
 
+/// Maximum number of violations that a check keeps as examples.
 const MAX_EXAMPLES: usize = 5;
 
 impl ReadCheck {
@@ -52,7 +53,7 @@ impl ReadCheck {
         }
     }
 
-    /// Counts a read that was checked. `violation` describes it if it is wrong.
+    /// Records the result for the read at index `operation`. `violation` describes the read if it is wrong.
     pub(crate) fn record(&mut self, operation: usize, violation: Option<String>) {
         self.count(violation.map(|text| Violation {
             operation,
@@ -61,7 +62,7 @@ impl ReadCheck {
         }));
     }
 
-    /// Counts a read that was checked.
+    /// Like [`ReadCheck::record`], but takes a whole [`Violation`], which can name a missed write.
     pub(crate) fn count(&mut self, violation: Option<Violation>) {
         self.checked += 1;
         if let Some(violation) = violation {
@@ -97,9 +98,9 @@ pub(crate) const REPLICATION_LAG: Duration = Duration::from_secs(1);
 
 /// Checks that all nodes show the same value after the quiet time, including the effects of indeterminate operations.
 ///
-/// `finals` are the acceptable final reads; the workload's own check reports the wrong ones. `all_values` includes the
-/// wrong ones too. Returns `None` if only wrong reads differ, because the check would then pass although the nodes
-/// disagree.
+/// `finals` are the acceptable final reads, each as its index, node and value; the workload's own check reports the
+/// wrong ones. `all_values` includes the wrong ones too. Returns `None` if only wrong reads differ, because the check
+/// would then pass although the nodes disagree.
 pub(crate) fn agreement<T: PartialEq>(
     finals: impl IntoIterator<Item = (usize, u16, T)>,
     all_values: &[impl PartialEq],
@@ -124,17 +125,17 @@ pub(crate) fn of_all_workloads(
     history: &[Operation],
 ) -> impl Iterator<Item = ReadCheck> {
     let is_answered = if has_final_reads {
-        final_reads(history)
+        check_final_reads(history)
     } else {
-        answers(incarnations, history)
+        check_every_node_answers(incarnations, history)
     };
-    [is_answered, refusing(incarnations, history)]
+    [is_answered, check_requests_served(incarnations, history)]
         .into_iter()
-        .chain(malformed(history))
+        .chain(check_well_formed(history))
 }
 
 /// Checks that every worker's final read has an answer.
-fn final_reads(history: &[Operation]) -> ReadCheck {
+fn check_final_reads(history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new(FINAL_READS_PRESENT);
     for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_final) {
         let describe = || {
@@ -142,7 +143,7 @@ fn final_reads(history: &[Operation]) -> ReadCheck {
                 Outcome::Ok(_) => "",
                 Outcome::Fail(reason) | Outcome::Info(reason) => reason,
             };
-            silence(history, op.node).unwrap_or_else(|| {
+            describe_silent_node(history, op.node).unwrap_or_else(|| {
                 format!(
                     "the final read at n{} (worker {}) gave no value: {reason}",
                     op.node, op.worker
@@ -155,29 +156,30 @@ fn final_reads(history: &[Operation]) -> ReadCheck {
 }
 
 /// Checks that every node that was asked something while it ran has answered at least once.
-fn answers(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
+fn check_every_node_answers(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("every-node-answers");
-    let asked = history
+    let requests = history
         .iter()
         .enumerate()
         .rev()
         .filter(|(_, op)| incarnations.is_up(op) && !op.is_interrupted());
-    let first: BTreeMap<u16, usize> = asked.map(|(index, op)| (op.node, index)).collect();
+    let first: BTreeMap<u16, usize> = requests.map(|(index, op)| (op.node, index)).collect();
     for (node, index) in first {
-        check.record(index, silence(history, node));
+        check.record(index, describe_silent_node(history, node));
     }
     check
 }
 
-/// Checks that no node refuses nearly all operations of a kind while it runs. A set that keeps five elements and refuses all others
-/// loses none.
-fn refusing(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
+/// Checks that no running node refuses nearly all operations of a kind. Otherwise a set could pass the other checks by
+/// storing five elements and refusing the rest.
+fn check_requests_served(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("requests-served");
+    // For each node and function: the first operation, the number of answers, and the number of refusals.
     let mut kinds: BTreeMap<(u16, &str), (usize, u32, u32)> = BTreeMap::new();
     // The port of a server that does not run refuses connections at once.
-    let is_asked =
+    let is_answered =
         |(_, op): &(usize, &Operation)| op.answer.is_understood() && incarnations.is_up(op);
-    for (index, op) in history.iter().enumerate().filter(is_asked) {
+    for (index, op) in history.iter().enumerate().filter(is_answered) {
         let (_, answered, refused) = kinds
             .entry((op.node, op.action.name()))
             .or_insert((index, 0, 0));
@@ -187,18 +189,19 @@ fn refusing(incarnations: &Incarnations, history: &[Operation]) -> ReadCheck {
 
     for ((node, name), (index, answered, refused)) in kinds {
         let served = answered - refused;
-        let few = answered >= MIN_ANSWERS && served * SERVED_SHARE < answered;
+        let serves_too_few = answered >= MIN_ANSWERS && served * SERVED_SHARE < answered;
         check.record(
             index,
-            few.then(|| format!("n{node} refused {refused} of {answered} requests to {name}")),
+            serves_too_few
+                .then(|| format!("n{node} refused {refused} of {answered} requests to {name}")),
         );
     }
     check
 }
 
-/// Reports answers that clients did not understand. Their operations count as indeterminate, so the other checks prove
-/// little.
-fn malformed(history: &[Operation]) -> Option<ReadCheck> {
+/// Reports answers that clients did not understand; `None` if there are none. Their operations count as indeterminate,
+/// so the other checks prove little.
+fn check_well_formed(history: &[Operation]) -> Option<ReadCheck> {
     let mut check = ReadCheck::new("well-formed-replies");
     for (index, op) in history
         .iter()
@@ -218,19 +221,20 @@ fn malformed(history: &[Operation]) -> Option<ReadCheck> {
     (check.violations > 0).then_some(check)
 }
 
-/// Minimum number of answers for rating a node by the share of requests that it serves. A node that is cut off from a
-/// store for half of the time still serves far more than one request in ten.
+/// Minimum number of answers for rating a node by the share of requests that it serves.
 pub(crate) const MIN_ANSWERS: u32 = 20;
+/// A node must serve at least one in this many requests. One that is cut off from a store for half of the time still
+/// serves far more.
 pub(crate) const SERVED_SHARE: u32 = 10;
 
-/// Reports a node that has never answered.
-fn silence(history: &[Operation], node: u16) -> Option<String> {
-    let asked = || history.iter().filter(|op| op.node == node);
-    let silent = asked().all(|op| op.answer == Answer::Missing);
+/// Returns a sentence if the node has never answered a request.
+fn describe_silent_node(history: &[Operation], node: u16) -> Option<String> {
+    let requests = || history.iter().filter(|op| op.node == node);
+    let silent = requests().all(|op| op.answer == Answer::Missing);
     silent.then(|| {
         format!(
             "n{node} never answered; it got {}",
-            counted(asked().count(), "request")
+            counted(requests().count(), "request")
         )
     })
 }

@@ -23,9 +23,9 @@ pub struct Stats {
 pub struct Counts {
     /// Operations that succeeded.
     pub ok: u64,
-    /// Operations that did not happen.
+    /// Operations that definitely did not happen.
     pub fail: u64,
-    /// Operations that may have happened.
+    /// Indeterminate operations, which Jepsen calls `info`.
     pub info: u64,
     /// The operations in `info` that were still open at the end of the run or of the history.
     pub interrupted: u64,
@@ -37,7 +37,7 @@ impl Counts {
         self.ok + self.fail + self.info
     }
 
-    fn count(&mut self, op: &Operation) {
+    fn record(&mut self, op: &Operation) {
         match op.outcome {
             Outcome::Ok(_) => self.ok += 1,
             Outcome::Fail(_) => self.fail += 1,
@@ -62,12 +62,12 @@ impl Stats {
     pub fn of(history: &[Operation]) -> Self {
         let mut stats = Self::default();
         for op in history {
-            stats.all.count(op);
+            stats.all.record(op);
             stats
                 .by_function
                 .entry(op.action.name())
                 .or_default()
-                .count(op);
+                .record(op);
         }
         stats
     }
@@ -81,17 +81,18 @@ impl Stats {
         }
     }
 
-    /// Invalid if a kind of operation never succeeded. A few refusals prove nothing, because a register may still have
-    /// been absent, and neither do interrupted operations. Only Maelstrom fails such a short run.
+    /// The check `stats`, which is invalid if a kind of operation never succeeded. It is only unknown if there were few
+    /// such operations, and all were refused or interrupted: a register may simply not have existed yet. Maelstrom
+    /// fails such a run too.
     pub(crate) fn finding(&self) -> Finding {
         let without_success = || self.by_function.iter().filter(|(_, counts)| counts.ok == 0);
-        let silent: Vec<_> = without_success().map(|(name, _)| *name).collect();
+        let never_succeeded: Vec<_> = without_success().map(|(name, _)| *name).collect();
         let is_short = |counts: &Counts| {
             counts.fail + counts.interrupted == counts.total()
                 && counts.total() < MIN_ANSWERS.into()
         };
         let is_unknown =
-            !silent.is_empty() && without_success().all(|(_, counts)| is_short(counts));
+            !never_succeeded.is_empty() && without_success().all(|(_, counts)| is_short(counts));
 
         let by_function: serde_json::Map<_, _> = self
             .by_function
@@ -106,19 +107,19 @@ impl Stats {
         } else {
             ""
         };
-        let sentence = (!silent.is_empty()).then(|| {
+        let sentence = (!never_succeeded.is_empty()).then(|| {
             format!(
                 "no `{}` request ever succeeded{hint}",
-                silent.join("` or `")
+                never_succeeded.join("` or `")
             )
         });
-        let kinds = if silent.is_empty() {
+        let kinds = if never_succeeded.is_empty() {
             vec![]
         } else {
             vec!["requests of one type never succeeded"]
         };
 
-        let maelstrom = Validity::of(silent.is_empty());
+        let maelstrom = Validity::of(never_succeeded.is_empty());
         let validity = if is_unknown {
             Validity::Unknown
         } else {
@@ -132,11 +133,12 @@ impl Stats {
     }
 }
 
+/// The check `availability`, which is invalid if fewer operations succeeded than the options require.
 pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
     let fraction = stats.ok_fraction();
-    let good = options.availability.is_none_or(|target| fraction >= target);
-    let sentence = (!good).then(|| format!("only {fraction:.4} of the operations succeeded"));
-    let kinds = if good {
+    let is_met = options.availability.is_none_or(|target| fraction >= target);
+    let sentence = (!is_met).then(|| format!("only {fraction:.4} of the operations succeeded"));
+    let kinds = if is_met {
         vec![]
     } else {
         vec!["too few operations succeeded"]
@@ -144,14 +146,14 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
     let details = json!({ "ok-fraction": fraction });
     Finding {
         kinds,
-        ..Finding::new("availability", Validity::of(good), details, sentence)
+        ..Finding::new("availability", Validity::of(is_met), details, sentence)
     }
 }
 
 /// The maximum latency at which a request counts as served. Clients wait for five seconds, but a person rarely would.
 const SERVED_WITHIN: Duration = Duration::from_secs(1);
 
-/// The numbers of served and of all requests, and the indices of the unserved operations.
+/// The number of served requests and of all requests, and then the indices of the unserved operations.
 type Served = ((u64, u64), Vec<usize>);
 
 /// Returns the number of requests that a client with this rate would have sent while it waited too long.
@@ -160,14 +162,16 @@ type Served = ((u64, u64), Vec<usize>);
     clippy::cast_sign_loss,
     reason = "positive; a cast saturates"
 )]
-fn unsent(waited: Duration, rate: f64) -> u64 {
+fn unsent_requests(waited: Duration, rate: f64) -> u64 {
     (waited.saturating_sub(SERVED_WITHIN).as_secs_f64() * rate) as u64
 }
 
-/// Invalid if a node served too small a share of a kind of request in time while it ran. None if no share is required.
+/// The check `node-availability`, which is invalid if a running node served too small a share of one kind of request
+/// within [`SERVED_WITHIN`]. Returns `None` if the options require no share.
 ///
-/// A client sends nothing while it waits, so a node that is silent for seconds would leave few requests unserved. Those that
-/// the client would have sent meanwhile count too. `refusable` returns the operations that a correct node may refuse.
+/// A client sends nothing while it waits, so a node that is silent for seconds would leave few requests unserved. Those
+/// that the client would have sent meanwhile therefore count too. `refusable` returns, for each operation, whether a
+/// correct node may refuse it.
 pub(crate) fn node_availability(
     incarnations: &Incarnations,
     history: &[Operation],
@@ -199,7 +203,7 @@ pub(crate) fn node_availability(
         let unsent = if op.is_final {
             0
         } else {
-            unsent(waited, rate_of_client)
+            unsent_requests(waited, rate_of_client)
         };
         counts.0 += u64::from(is_served);
         counts.1 += 1 + unsent;

@@ -10,17 +10,17 @@ use clojure_reader::error::Code;
 use quipu_node::Value;
 
 use super::error::{ParseError, SyntaxError};
-use super::values::{self, Take, ValueError};
+use super::values::{self, ValueError, ValueSink};
 
-/// Lists and maps nest to this depth, as in JSON.
+/// The maximum nesting of lists and maps, as in the JSON parser.
 const MAX_DEPTH: u8 = 128;
 
 /// Reads all values of a text, as [`values::read`] does.
-pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, ParseError> {
-    values::read(&normalize_syntax(text), next, take)
+pub(super) fn read_all(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>, ParseError> {
+    values::read(&normalize_syntax(text), next, sink)
 }
 
-/// Reads the first value of a text. Returns the rest with it, or `None` at the end.
+/// Parses the first value of a text. Returns it with the remaining text, or `None` at the end.
 pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
     match edn::read(text) {
         Ok((value, rest)) => match convert(&value, MAX_DEPTH) {
@@ -51,8 +51,8 @@ pub(super) fn read_first(text: &str) -> Option<Value> {
     next(text).ok().flatten().map(|(value, _)| value)
 }
 
-/// Replaces what Clojure writes and the reader does not know: the escapes `\b`, `\f` and `\u00e9` in strings, and the
-/// numbers `##Inf`, `##-Inf` and `##NaN`. Wrong escapes stay, so that the reader reports them.
+/// Rewrites syntax that Clojure writes but `clojure_reader` rejects: the escapes `\b`, `\f` and `\u00e9` in strings,
+/// and the numbers `##Inf`, `##-Inf` and `##NaN`. Invalid escapes stay, so that the parser reports them.
 pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
     if !["\\b", "\\f", "\\u", "##"]
         .iter()
@@ -61,12 +61,12 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
 
-    let mut known = String::with_capacity(text.len());
+    let mut normalized = String::with_capacity(text.len());
     let mut rest = text;
     let mut in_string = false;
     while let Some(at) = rest.find(['"', '\\', ';', '#']) {
         let (before, special) = rest.split_at(at);
-        known.push_str(before);
+        normalized.push_str(before);
 
         let length = match special.as_bytes()[0] {
             b'"' => {
@@ -76,7 +76,7 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
             b';' if in_string => 1,
             // Drop `##`, which leaves a symbol that `convert` recognizes. Two spaces keep the column numbers right.
             b'#' if !in_string && special.starts_with("##") => {
-                known.push_str("  ");
+                normalized.push_str("  ");
                 rest = &special[2..];
                 continue;
             }
@@ -86,9 +86,9 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
             _ => match unescaped(&special[1..]) {
                 Some((character, length)) if in_string => {
                     if matches!(character, '"' | '\\') {
-                        known.push('\\');
+                        normalized.push('\\');
                     }
-                    known.push(character);
+                    normalized.push(character);
                     rest = &special[1 + length..];
                     continue;
                 }
@@ -96,15 +96,15 @@ pub(super) fn normalize_syntax(text: &str) -> Cow<'_, str> {
                 _ => 1 + special[1..].chars().next().map_or(0, char::len_utf8),
             },
         };
-        known.push_str(&special[..length]);
+        normalized.push_str(&special[..length]);
         rest = &special[length..];
     }
 
-    known.push_str(rest);
-    Cow::Owned(known)
+    normalized.push_str(rest);
+    Cow::Owned(normalized)
 }
 
-/// The character of an escape that the reader does not know, and the length of the escape without its backslash.
+/// Decodes `\b`, `\f` or `\uXXXX` from the text after the backslash. Returns the character and the bytes consumed.
 fn unescaped(escape: &str) -> Option<(char, usize)> {
     let unit = |text: &str| {
         let digits = text.strip_prefix('u')?.get(..4)?;
@@ -140,7 +140,7 @@ fn syntax_error(code: &Code) -> SyntaxError {
     }
 }
 
-/// Returns `None` if the value is nested too deeply.
+/// Converts a parsed value. Returns `None` if it is nested more than `depth` levels deep.
 fn convert(edn: &Edn<'_>, depth: u8) -> Option<Value> {
     let deeper = depth.checked_sub(1)?;
     let item = |item: &Edn<'_>| convert(item, deeper);
@@ -161,7 +161,7 @@ fn convert(edn: &Edn<'_>, depth: u8) -> Option<Value> {
         }
         Edn::Set(items) => Value::List(items.iter().map(item).collect::<Option<_>>()?),
         Edn::Map(entries) => {
-            let entry = |(key, value)| Some((name(key), item(value)?));
+            let entry = |(key, value)| Some((key_text(key), item(value)?));
             Value::map(entries.iter().map(entry).collect::<Option<Vec<_>>>()?)
         }
         other => Value::text(other.to_string()),
@@ -169,7 +169,7 @@ fn convert(edn: &Edn<'_>, depth: u8) -> Option<Value> {
 }
 
 /// A key of a map as text.
-fn name(key: &Edn<'_>) -> String {
+fn key_text(key: &Edn<'_>) -> String {
     match key {
         Edn::Key(text) | Edn::Str(text) | Edn::Symbol(text) => text.to_string(),
         other => other.to_string(),
@@ -184,11 +184,11 @@ mod tests {
 
     fn read(text: &str) -> Result<String, String> {
         let mut read = Vec::new();
-        let mut take = |line, value: Value| {
+        let mut sink = |line, value: Value| {
             read.push(format!("{line}:{}", to_json(&value)));
             Ok(())
         };
-        let cut_off = read_all(text, &mut take).map_err(|error| error.to_string())?;
+        let cut_off = read_all(text, &mut sink).map_err(|error| error.to_string())?;
         read.extend(cut_off.map(|line| format!("{line} is cut off")));
         Ok(read.join(" "))
     }

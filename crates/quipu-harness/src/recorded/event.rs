@@ -7,8 +7,9 @@ use super::error::{ParseError, SyntaxError};
 use super::{edn, printed, values};
 use crate::history::NEMESIS;
 
-/// The marks of final reads: ours, Maelstrom's, and that of its `kafka`, where only final polls begin at offset 0.
-const FINAL: [&str; 3] = ["final", "final?", "seek-to-beginning?"];
+/// The keys that mark a final read: Quipu's, Maelstrom's, and that of Maelstrom's `kafka` workload, in which only final
+/// polls begin at offset 0.
+const FINAL_READ_KEYS: [&str; 3] = ["final", "final?", "seek-to-beginning?"];
 
 /// An event of a history.
 #[derive(Clone, Debug)]
@@ -44,16 +45,17 @@ pub(super) struct Events {
     /// In the order of the file.
     pub(super) list: Vec<Event>,
     /// True if they were written by Quipu, not by Jepsen.
-    pub(super) is_own: bool,
+    pub(super) is_from_quipu: bool,
     /// True if any event has a time.
     pub(super) is_timed: bool,
-    /// The line of the last event, if its end is missing. It is left out.
+    /// The line of the last event if it is truncated. That event is not in `list`.
     pub(super) cut_off: Option<usize>,
-    /// True if the text shows no sign that the history ends before the run did.
-    pub(super) is_whole: bool,
+    /// False if the last event is truncated, or if the text is the log of a run that ended early.
+    pub(super) is_complete: bool,
 }
 
-/// Reads a history, and detects its format: our JSON, or EDN or the text format of Jepsen.
+/// Reads a history, and detects its format: Quipu's JSON, or Jepsen's EDN or text. The times of Jepsen's events are
+/// adjusted so that they strictly increase.
 pub(super) fn read(text: &str) -> Result<Events, ParseError> {
     let begin = text
         .trim_start()
@@ -68,26 +70,28 @@ pub(super) fn read(text: &str) -> Result<Events, ParseError> {
         Some(_) => printed::read_all,
     };
 
-    let mut read = Events {
-        is_own: is_json,
+    let mut events = Events {
+        is_from_quipu: is_json,
         ..Events::default()
     };
-    read.cut_off = read_all(text, &mut |line, value| {
-        read.is_timed |= value.get("time").is_some();
-        read.list.push(Event::new(line, read.list.len(), &value)?);
+    events.cut_off = read_all(text, &mut |line, value| {
+        events.is_timed |= value.get("time").is_some();
+        events
+            .list
+            .push(Event::new(line, events.list.len(), &value)?);
         Ok(())
     })?;
-    read.is_whole = read.cut_off.is_none() && !printed::is_unfinished(text);
+    events.is_complete = events.cut_off.is_none() && !printed::is_unfinished(text);
 
-    if !read.is_own {
+    if !events.is_from_quipu {
         // The order of events in the file is authoritative, because clocks may be coarse or go back.
         let mut earliest = 0;
-        for event in &mut read.list {
+        for event in &mut events.list {
             event.at = event.at.max(Time::from_nanos(earliest));
             earliest = event.at.as_nanos().saturating_add(1);
         }
     }
-    Ok(read)
+    Ok(events)
 }
 
 impl Event {
@@ -128,7 +132,9 @@ impl Event {
             value: get("value"),
             error: get("error"),
             is_malformed: get("malformed") == Value::Bool(true),
-            is_final: FINAL.iter().any(|key| get(key) == Value::Bool(true)),
+            is_final: FINAL_READ_KEYS
+                .iter()
+                .any(|key| get(key) == Value::Bool(true)),
             node: get("node")
                 .as_text()
                 .and_then(|name| name.strip_prefix('n')?.parse().ok()),

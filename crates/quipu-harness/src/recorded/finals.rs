@@ -1,4 +1,4 @@
-//! The final reads of Maelstrom's histories, which do not mark those of sets.
+//! Infers the final reads of Maelstrom's histories, because Maelstrom does not mark them for sets.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,20 +7,20 @@ use quipu_node::Time;
 
 use crate::history::{Action, Operation};
 
-/// The quiet time before final reads, without a margin for a busy machine.
+/// The minimum pause before the final reads. It is a little shorter than the quiet time, to allow for a busy machine.
 const QUIET: Duration = Duration::from_secs(9);
 
-/// Marks the final reads, if none is marked. A history without times must be whole, that is, reach the end of the
-/// run.
-pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_whole: bool) {
+/// Marks the final reads, unless some are marked already. With times, they are recognized by the quiet time before
+/// them. Without times, they are recognized only if the history is complete, by their position at its end.
+pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_complete: bool) {
     if history.iter().any(|op| op.is_final) {
         return;
     }
 
     let first = if is_timed {
-        after_quiet(history)
-    } else if is_whole {
-        last_of_workers(history)
+        first_read_after_quiet(history)
+    } else if is_complete {
+        first_closing_read(history)
     } else {
         None
     };
@@ -31,8 +31,8 @@ pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_whole: bool) {
     }
 }
 
-/// The first of the reads after the quiet time.
-fn after_quiet(history: &[Operation]) -> Option<usize> {
+/// Among the reads at the end of the history, finds the last one that follows a pause of at least [`QUIET`].
+fn first_read_after_quiet(history: &[Operation]) -> Option<usize> {
     let reads = history
         .iter()
         .rev()
@@ -56,7 +56,7 @@ fn after_quiet(history: &[Operation]) -> Option<usize> {
 }
 
 /// The first of the reads with which a run ends: one by each worker, after all other operations have ended.
-fn last_of_workers(history: &[Operation]) -> Option<usize> {
+fn first_closing_read(history: &[Operation]) -> Option<usize> {
     let mut readers = BTreeSet::new();
     let is_last = |op: &&Operation| op.action == Action::Read && readers.insert(op.worker);
     let first = history.len() - history.iter().rev().take_while(is_last).count();

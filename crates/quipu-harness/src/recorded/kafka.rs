@@ -14,11 +14,11 @@ use crate::workload::COMMITTED_OFFSETS;
 /// The checks that need data which Maelstrom does not record.
 pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
 
-/// Converts all events. Unrecognized ones stay unchanged. `is_whole` is true if the history reaches the end of the
-/// run.
-pub(super) fn normalize(events: &mut Vec<Event>, is_whole: bool) {
+/// Converts all events, marks the final polls, and removes `crash` events. Unrecognized events stay unchanged.
+/// `is_complete` is true if the history reaches the end of the run.
+pub(super) fn normalize(events: &mut Vec<Event>, is_complete: bool) {
     // A printed history does not mark final reads. Recognize them as the polls of new clients after the last send.
-    if is_whole && !events.iter().any(|event| event.is_final) {
+    if is_complete && !events.iter().any(|event| event.is_final) {
         let sent = events
             .iter()
             .rposition(|event| event.function == "send")
@@ -36,12 +36,12 @@ pub(super) fn normalize(events: &mut Vec<Event>, is_whole: bool) {
     events.retain(|event| event.function != "crash");
 
     // A client's final polls follow an assignment that begins at offset 0.
-    let mut at_end = BTreeSet::new();
+    let mut final_processes = BTreeSet::new();
     for event in events {
         if event.is_final {
-            at_end.insert(event.process);
+            final_processes.insert(event.process);
         }
-        event.is_final = at_end.contains(&event.process);
+        event.is_final = final_processes.contains(&event.process);
         if let Some(value) = normalized_value(event) {
             event.value = value;
         }

@@ -10,7 +10,7 @@ use quipu_sim::{Fault, Partition, PartitionKind};
 
 use super::edn;
 use super::event::{Event, EventKind};
-use super::options_of;
+use super::parse_options;
 use super::source::Source;
 use crate::history::{Named, Options, Workload};
 
@@ -27,8 +27,8 @@ const BY_FUNCTION: [(&str, Workload); 9] = [
     ("lock", Workload::Lock),
 ];
 
-/// Finds the workload by the functions and values of a history. `None` if they fit none, or several.
-pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
+/// Guesses the workload from the functions and values of a history. `None` if they do not identify one.
+pub(super) fn guess_workload(events: &[Event]) -> Option<Workload> {
     let named = |event: &Event| BY_FUNCTION.iter().find(|(name, _)| *name == event.function);
     if let Some((_, workload)) = events.iter().find_map(named) {
         return Some(*workload);
@@ -52,7 +52,7 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
     let all = |name: &'static str| events.iter().filter(move |event| event.function == name);
     if all("write").next().is_some() {
         let is_keyed = all("write").all(|event| event.value.as_list().is_some());
-        return (is_keyed || is_of_one_key(events)).then_some(Workload::LinKv);
+        return (is_keyed || is_single_key(events)).then_some(Workload::LinKv);
     }
 
     let shown = all("read")
@@ -71,14 +71,14 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
 }
 
 /// Finds the workload by the directory of a run, which is `store/WORKLOAD/TIME`.
-pub(super) fn workload_of_path(run: &Path) -> Option<Workload> {
+pub(super) fn guess_workload_from_path(run: &Path) -> Option<Workload> {
     run.ancestors()
         .take(2)
         .find_map(|directory| Workload::from_name(directory.file_name()?.to_str()?).ok())
 }
 
 /// True if the operations on registers name no key. Jepsen writes such a history for each key, besides that of the run.
-pub(super) fn is_of_one_key(events: &[Event]) -> bool {
+pub(super) fn is_single_key(events: &[Event]) -> bool {
     let is_number = |value: &Value| matches!(value, Value::Null | Value::Int(_));
     let fits = |event: &&Event| match (&*event.function, &event.value) {
         ("cas", Value::List(swap)) => swap.iter().all(is_number),
@@ -125,7 +125,7 @@ pub(super) fn normalized_value(workload: Workload, event: &Event) -> Value {
 
 /// Infers the number of workers. After an indeterminate operation, Jepsen replaces process `p` by `p + workers`, so the
 /// result is the smallest number that explains all process ids.
-pub(super) fn workers_of(events: &[Event]) -> u32 {
+pub(super) fn guess_worker_count(events: &[Event]) -> u32 {
     let processes: BTreeSet<u32> = events.iter().filter_map(|event| event.process).collect();
     let gave_up = events.iter().filter(|event| event.kind == EventKind::Info);
     let gave_up: BTreeSet<u32> = gave_up.filter_map(|event| event.process).collect();
@@ -184,15 +184,16 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
 /// The settings that Jepsen writes at the beginning of its log: keywords with their values.
 pub(super) struct Settings(String);
 
-/// The part of the log that may contain the settings.
+/// The length of the log's prefix that is searched for the settings.
 const LOG_BYTES: usize = 64 * 1024;
 
 impl Settings {
-    /// Finds them in a file beside the history: the log, or `test.edn`.
+    /// Reads the settings from `test.edn` next to the history, or else from `jepsen.log`. Without either, there are
+    /// no settings.
     pub(super) fn new(source: &mut Source) -> Self {
         let text = source
-            .beside("test.edn")
-            .or_else(|| source.beside("jepsen.log"))
+            .read_sibling("test.edn")
+            .or_else(|| source.read_sibling("jepsen.log"))
             .unwrap_or_default();
         Self(String::from_utf8_lossy(&text[..text.len().min(LOG_BYTES)]).into_owned())
     }
@@ -206,7 +207,8 @@ impl Settings {
             };
             let mut changed = serde_json::json!(options);
             changed[name] = value;
-            if let Some(changed) = options_of(&changed).filter(|changed| changed.validate().is_ok())
+            if let Some(changed) =
+                parse_options(&changed).filter(|changed| changed.validate().is_ok())
             {
                 options = changed;
                 found.push(name);

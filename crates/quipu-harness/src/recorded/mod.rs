@@ -1,14 +1,14 @@
-//! Histories from files, to be checked again: ours (`history.jsonl`), and those of Maelstrom and Jepsen (`history.edn`,
-//! `history.txt`, the log), as people attach them.
+//! Loads histories from files, so that they can be checked again: Quipu's (`history.jsonl`), and those of Maelstrom and
+//! Jepsen (`history.edn`, `history.txt` or the log), also compressed or in an archive.
 //!
-//! A history alone does not contain everything. The other files of its directory may: `results.json` has the options of our
-//! runs, and Maelstrom's log those of its own. The rest is guessed from the content, or given by the caller.
+//! A history lacks the options of its run. They come from `results.json` for Quipu's runs, and from the log for
+//! Maelstrom's. The rest is guessed from the content, or set by the caller.
 //!
-//! - `source`: from a path to the text of a history, and to the files beside it.
-//! - `event`: from the text to events. `values` reads JSON, `edn` the notation of Jepsen, and `printed` its text form.
-//! - `pairs`: from events to operations.
-//! - `maelstrom`: the differences of Maelstrom's histories, and the guesses. `kafka`: those of one workload. `finals`: the
-//!   final reads.
+//! - `source` finds the text of a history, and the files next to it.
+//! - `event` parses the text into events. `values` reads JSON, `edn` reads EDN, and `printed` Jepsen's text form.
+//! - `pairs` combines invocations and completions into operations.
+//! - `maelstrom` converts Maelstrom's values and guesses options. `kafka` converts the events of that workload, and
+//!   `finals` infers the final reads.
 
 mod edn;
 mod error;
@@ -43,7 +43,7 @@ use source::Source;
 /// The verb in "cannot analyze FILE".
 const TASK: &str = "analyze";
 
-/// Options that the caller gives, because the history lacks them or to check it differently.
+/// Options that the caller sets, because the history lacks them or to check it differently.
 #[derive(Clone, Debug, Default)]
 pub struct OptionOverrides {
     /// The workload.
@@ -73,10 +73,10 @@ pub struct Recorded {
     pub seed: Option<u64>,
     /// True if the run was in virtual time.
     pub is_virtual: bool,
-    /// The line of the last event, if its end is missing. The event is left out.
+    /// The line of the last event if it is truncated. That event is left out.
     pub cut_off: Option<usize>,
     /// True if the nodes' protocol mistakes decide the verdict too.
-    counts_mistakes: bool,
+    applies_mistakes: bool,
     /// The checks for which the history lacks the data.
     unrecorded: &'static [&'static str],
 }
@@ -100,29 +100,29 @@ struct Results {
 }
 
 impl Recorded {
-    /// Reads a history from its file, from the directory of a run, from a store, whose latest run is meant, from an archive, or
-    /// from stdin (`-`).
-    pub fn load(path: &Path, given: &OptionOverrides) -> Result<Self, FileError> {
+    /// Reads a history. `path` is its file, the directory of a run, a store (for its latest run), an archive, or `-`
+    /// for stdin.
+    pub fn load(path: &Path, overrides: &OptionOverrides) -> Result<Self, FileError> {
         let mut source = Source::find(path)?;
-        Self::from_source(&mut source, given)
+        Self::from_source(&mut source, overrides)
             .map_err(|error| FileError::new(TASK, &source.file, error))
     }
 
-    fn from_source(source: &mut Source, given: &OptionOverrides) -> Result<Self, HistoryError> {
+    fn from_source(source: &mut Source, overrides: &OptionOverrides) -> Result<Self, HistoryError> {
         let mut events = event::read(&source.text)?;
         if source.is_cut_off {
             events.cut_off.get_or_insert(source.text.lines().count());
-            events.is_whole = false;
+            events.is_complete = false;
         }
         // The text may be hundreds of megabytes, and is no longer needed.
         source.text = String::new();
 
         let cut_off = events.cut_off;
         let is_timed = events.is_timed;
-        let mut recorded = if events.is_own {
-            from_quipu(events, source, given)?
+        let mut recorded = if events.is_from_quipu {
+            from_quipu(events, source, overrides)?
         } else {
-            from_maelstrom(events, source, given)?
+            from_maelstrom(events, source, overrides)?
         };
         recorded.cut_off = cut_off;
         recorded.run.lacks_times = !is_timed;
@@ -138,7 +138,7 @@ impl Recorded {
             seed: None,
             is_virtual: false,
             cut_off: None,
-            counts_mistakes: false,
+            applies_mistakes: false,
             unrecorded: &[],
         }
     }
@@ -146,7 +146,7 @@ impl Recorded {
     /// Checks the history.
     pub fn check(&self) -> Checked {
         let mut checked = check_run(&self.options, &self.run);
-        if self.counts_mistakes {
+        if self.applies_mistakes {
             checked.apply_mistakes(&self.run.mistakes);
         }
 
@@ -205,7 +205,7 @@ impl OptionOverrides {
             .collect()
     }
 
-    /// Overrides the options with those that the caller gives.
+    /// Applies the overrides to `options`, and validates the result.
     fn apply_to(&self, mut options: Options) -> Result<Options, OptionError> {
         options.workload = self.workload.unwrap_or(options.workload);
         options.node_count = self.node_count.unwrap_or(options.node_count);
@@ -224,14 +224,14 @@ impl OptionOverrides {
 fn from_quipu(
     Events { list: events, .. }: Events,
     source: &mut Source,
-    given: &OptionOverrides,
+    overrides: &OptionOverrides,
 ) -> Result<Recorded, HistoryError> {
     // Without valid results, the options are guessed.
-    let results = source.beside("results.json");
+    let results = source.read_sibling("results.json");
     let results: Option<Results> = results.and_then(|text| serde_json::from_slice(&text).ok());
     let stored = results
         .as_ref()
-        .and_then(|results| options_of(&results.options));
+        .and_then(|results| parse_options(&results.options));
     let results = if stored.is_some() { results } else { None };
 
     let names = results
@@ -239,7 +239,7 @@ fn from_quipu(
         .and_then(|results| results.options.as_object())
         .into_iter()
         .flat_map(|it| it.keys());
-    let known_options = Some(given.known_options(names.map(String::as_str)));
+    let known_options = Some(overrides.known_options(names.map(String::as_str)));
     let mut run = Run {
         known_options,
         ..Run::default()
@@ -248,18 +248,18 @@ fn from_quipu(
     let saved = match stored {
         Some(stored) if run.knows_option("node_count") => stored,
         Some(stored) => {
-            let given = OptionOverrides {
+            let overrides = OptionOverrides {
                 workload: Some(stored.workload),
                 ..OptionOverrides::default()
             };
             Options {
-                node_count: guess_options(source, &events, &given)?.node_count,
+                node_count: guess_options(source, &events, &overrides)?.node_count,
                 ..stored
             }
         }
-        None => guess_options(source, &events, given)?,
+        None => guess_options(source, &events, overrides)?,
     };
-    let options = given.apply_to(saved)?;
+    let options = overrides.apply_to(saved)?;
 
     run.history = pairs::operations(&events, &options, |event| event.value.clone())?;
     run.assumes_models =
@@ -276,7 +276,7 @@ fn from_quipu(
             .knows_option("seed")
             .then_some(recorded.options.seed);
         recorded.is_virtual = results.command.is_none();
-        recorded.counts_mistakes = results.protocol.is_some();
+        recorded.applies_mistakes = results.protocol.is_some();
         recorded.run.mistakes = results.mistakes;
         recorded.run.interrupted = results.interrupted;
     }
@@ -287,22 +287,22 @@ fn from_quipu(
 fn from_maelstrom(
     read: Events,
     source: &mut Source,
-    given: &OptionOverrides,
+    overrides: &OptionOverrides,
 ) -> Result<Recorded, HistoryError> {
     let Events {
         list: mut events,
         is_timed,
-        is_whole,
+        is_complete,
         ..
     } = read;
     let settings = maelstrom::Settings::new(source);
-    let (options, logged) = settings.apply_to(guess_options(source, &events, given)?);
-    let options = given.apply_to(options)?;
+    let (options, logged) = settings.apply_to(guess_options(source, &events, overrides)?);
+    let options = overrides.apply_to(options)?;
 
     if options.workload == Workload::Kafka {
-        kafka::normalize(&mut events, is_whole);
+        kafka::normalize(&mut events, is_complete);
     }
-    if options.workload == Workload::LinKv && maelstrom::is_of_one_key(&events) {
+    if options.workload == Workload::LinKv && maelstrom::is_single_key(&events) {
         let key = source
             .key()
             .and_then(|key| key.parse().ok())
@@ -313,14 +313,14 @@ fn from_maelstrom(
     let normalized_value = |event: &Event| maelstrom::normalized_value(options.workload, event);
     let mut history = pairs::operations(&events, &options, normalized_value)?;
     if rules(options.workload).has_final_reads() {
-        finals::mark(&mut history, is_timed, is_whole);
+        finals::mark(&mut history, is_timed, is_complete);
     }
 
     let faults = maelstrom::partitions(&events, &settings.nodes());
     let mut run = Run {
         history,
         faults,
-        known_options: Some(given.known_options(logged)),
+        known_options: Some(overrides.known_options(logged)),
         ..Run::default()
     };
     run.assumes_models =
@@ -340,7 +340,7 @@ fn from_maelstrom(
 }
 
 /// Reads options from their JSON. Missing ones get their defaults.
-fn options_of(json: &Json) -> Option<Options> {
+fn parse_options(json: &Json) -> Option<Options> {
     serde_json::from_slice(json.to_string().as_bytes()).ok()
 }
 
@@ -348,16 +348,18 @@ fn options_of(json: &Json) -> Option<Options> {
 fn guess_options(
     source: &Source,
     events: &[Event],
-    given: &OptionOverrides,
+    overrides: &OptionOverrides,
 ) -> Result<Options, HistoryError> {
-    let guess =
-        || maelstrom::workload_of_path(source.run()).or_else(|| maelstrom::workload_of(events));
-    let workload = given.workload.or_else(guess).ok_or(match events {
+    let guess = || {
+        maelstrom::guess_workload_from_path(source.run_directory())
+            .or_else(|| maelstrom::guess_workload(events))
+    };
+    let workload = overrides.workload.or_else(guess).ok_or(match events {
         [] => HistoryError::NoEvents,
         _ => HistoryError::UnknownWorkload,
     })?;
 
-    let concurrency = maelstrom::workers_of(events);
+    let concurrency = maelstrom::guess_worker_count(events);
     let nodes = events
         .iter()
         .filter_map(|event| event.node)

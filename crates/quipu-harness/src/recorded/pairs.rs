@@ -1,4 +1,4 @@
-//! Pairs the events of a history to operations.
+//! Combines the invocation and completion events of a history into operations.
 
 use std::collections::BTreeMap;
 
@@ -35,13 +35,14 @@ pub(super) fn operations(
         };
 
         if event.kind == EventKind::Invoke {
-            let operation = invoked(event, options, &value_of(event), ended).ok_or_else(|| {
-                fail(PairingError::UnknownOperation {
-                    workload: options.workload,
-                    function: event.function.clone(),
-                    argument: event.value.clone(),
-                })
-            })?;
+            let operation =
+                begin_operation(event, options, &value_of(event), ended).ok_or_else(|| {
+                    fail(PairingError::UnknownOperation {
+                        workload: options.workload,
+                        function: event.function.clone(),
+                        argument: event.value.clone(),
+                    })
+                })?;
             if open.insert(process, history.len()).is_some() {
                 return Err(fail(PairingError::StillOpen { process }));
             }
@@ -63,7 +64,7 @@ pub(super) fn operations(
 
         operation.completed = event.at;
         (operation.answer, operation.outcome) =
-            ended_as(event, operation, options, &value_of(event)).ok_or_else(|| {
+            parse_completion(event, operation, options, &value_of(event)).ok_or_else(|| {
                 fail(PairingError::InvalidResult {
                     function: event.function.clone(),
                     result: event.value.clone(),
@@ -73,15 +74,21 @@ pub(super) fn operations(
     Ok(history)
 }
 
-/// The operation that an event begins. It stays open until `ended` if no other event ends it.
-fn invoked(event: &Event, options: &Options, argument: &Value, ended: Time) -> Option<Operation> {
+/// The operation that an invocation begins. Until a completion replaces its outcome, it counts as interrupted at
+/// `ended`. `None` if the workload has no such operation.
+fn begin_operation(
+    event: &Event,
+    options: &Options,
+    argument: &Value,
+    ended: Time,
+) -> Option<Operation> {
     let process = event.process?;
     let worker = process % options.workers();
     Some(Operation {
         worker,
         process,
         node: event.node.unwrap_or_else(|| options.node_of(worker)),
-        action: action(options.workload, &event.function, argument)?,
+        action: parse_action(options.workload, &event.function, argument)?,
         is_final: event.is_final,
         invoked: event.at,
         completed: ended,
@@ -90,9 +97,9 @@ fn invoked(event: &Event, options: &Options, argument: &Value, ended: Time) -> O
     })
 }
 
-/// The operation with this name and argument in a history of the workload. `None` if clients of the workload do not
-/// do it.
-fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
+/// Parses the action with this function name and argument. `None` if the workload has no such action.
+fn parse_action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
+    // The serialized names of the variants of `Action` that this function name can stand for.
     let variants: &[&str] = match name {
         "add" => &["add", "add-element"],
         "remove" => &["remove-element"],
@@ -133,7 +140,7 @@ fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
 }
 
 /// The answer and the outcome that an event records. `None` if it does not fit the operation.
-fn ended_as(
+fn parse_completion(
     event: &Event,
     operation: &Operation,
     options: &Options,
@@ -146,8 +153,8 @@ fn ended_as(
     };
     Some(match event.kind {
         EventKind::Info if event.is_malformed => (Answer::Malformed, Outcome::Info(error())),
-        EventKind::Fail => (answer_of(&event.error), Outcome::Fail(error())),
-        EventKind::Info => (answer_of(&event.error), Outcome::Info(error())),
+        EventKind::Fail => (classify_error(&event.error), Outcome::Fail(error())),
+        EventKind::Info => (classify_error(&event.error), Outcome::Info(error())),
         EventKind::Invoke => return None,
         EventKind::Ok => {
             let (_, shape) =
@@ -157,8 +164,9 @@ fn ended_as(
     })
 }
 
-/// The kind of the answer, by the error's name: the beginning of our texts, or the first part of Maelstrom's list.
-fn answer_of(error: &Value) -> Answer {
+/// Classifies an answer by the name of its error, which is the part before the colon in Quipu's texts, and the first
+/// item of Maelstrom's lists. An unknown name counts as no answer.
+fn classify_error(error: &Value) -> Answer {
     let name = match error {
         Value::Text(text) => text.split(':').next(),
         Value::List(parts) => parts.first().and_then(Value::as_text),

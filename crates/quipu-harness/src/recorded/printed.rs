@@ -7,31 +7,37 @@ use quipu_node::Value;
 
 use super::edn;
 use super::error::{ParseError, SyntaxError};
-use super::values::Take;
+use super::values::ValueSink;
 
 /// The parts of a line before the error.
 const PARTS: [&str; 4] = ["process", "type", "f", "value"];
 
-/// The names before an operation in Jepsen's log.
-const LOGGED: [&str; 2] = ["] jepsen.util: ", "] jepsen.print: "];
+/// The logger names that precede an operation in Jepsen's log.
+const LOG_MARKERS: [&str; 2] = ["] jepsen.util: ", "] jepsen.print: "];
 
 /// True if this is the log of a run that ended early.
 pub(super) fn is_unfinished(text: &str) -> bool {
-    LOGGED.iter().any(|mark| text.contains(mark)) && !text.contains(COMPLETE)
+    LOG_MARKERS.iter().any(|mark| text.contains(mark)) && !text.contains(COMPLETE)
 }
 
 /// The text with which Jepsen's log ends a run, before the analysis.
 const COMPLETE: &str = "Run complete";
 
 /// Reads the events, as [`super::values::read`] does. Other lines of a log are left out.
-pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, ParseError> {
-    let logged = |line: &str| {
-        LOGGED
+pub(super) fn read_all(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>, ParseError> {
+    let operation_offset = |line: &str| {
+        LOG_MARKERS
             .iter()
             .find_map(|mark| Some(line.find(mark)? + mark.len()))
     };
-    let is_log = text.lines().any(|line| logged(line).is_some());
-    let begin = |line: &str| if is_log { logged(line) } else { Some(0) };
+    let is_log = text.lines().any(|line| operation_offset(line).is_some());
+    let begin = |line: &str| {
+        if is_log {
+            operation_offset(line)
+        } else {
+            Some(0)
+        }
+    };
     let operations = (1..)
         .zip(text.lines())
         .filter_map(|(number, line)| Some((number, line[begin(line)?..].trim())));
@@ -39,8 +45,8 @@ pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, Pars
 
     let mut count = 0;
     while let Some((number, line)) = operations.next() {
-        match event(line) {
-            Some(event) => take(number, event)?,
+        match parse_event(line) {
+            Some(event) => sink(number, event)?,
             None if count > 0 && operations.peek().is_none() => return Ok(Some(number)),
             None => return Err(ParseError::new(number, SyntaxError::NotAnEvent)),
         }
@@ -49,7 +55,8 @@ pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, Pars
     Ok(None)
 }
 
-fn event(line: &str) -> Option<Value> {
+/// Parses one line into a map with the keys of [`PARTS`], and `error` if text follows them. `None` if it is no event.
+fn parse_event(line: &str) -> Option<Value> {
     let line = edn::normalize_syntax(line);
     let mut rest = &*line;
     let mut event = Vec::new();

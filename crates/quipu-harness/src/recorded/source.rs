@@ -1,4 +1,4 @@
-//! Finds the history that a path means: a file, a directory, stdin, or a file in an archive.
+//! Finds and reads the history that a path refers to: a file, a directory, stdin, or a file in an archive.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,11 +9,11 @@ use super::error::SourceError;
 use crate::archive::{Archive, Content, unpack};
 use crate::text_file::{self, FileError};
 
-/// The names of history files in the directory of a run, the best first.
+/// The names of history files in the directory of a run, in order of preference.
 pub(super) const FILES: [&str; 3] = ["history.jsonl", "history.edn", "history.txt"];
 
-/// Packed histories keep their names.
-const PACKED: &str = ".gz";
+/// The suffix that a compressed history adds to one of [`FILES`].
+const GZIP_SUFFIX: &str = ".gz";
 
 /// The directory of Jepsen's histories of single keys, below the directory of a run.
 const BY_KEY: &str = "independent";
@@ -101,17 +101,17 @@ impl Source {
         let archive = archive.map(|archive| (archive, container));
         Ok(Self {
             file,
-            text: text_of(read.bytes)?,
+            text: decode_history(read.bytes)?,
             is_cut_off,
             path,
             archive,
         })
     }
 
-    /// The text of a file in the directory of the run.
-    pub(super) fn beside(&mut self, name: &str) -> Option<Vec<u8>> {
+    /// Reads the file `name` from the history's directory, or else from the directory of its run. `None` if that fails.
+    pub(super) fn read_sibling(&mut self, name: &str) -> Option<Vec<u8>> {
         let own = self.path.parent()?.to_path_buf();
-        let directories = [own.clone(), self.run().to_path_buf()];
+        let directories = [own.clone(), self.run_directory().to_path_buf()];
         directories.iter().find_map(|directory| {
             let path = directory.join(name);
             match &mut self.archive {
@@ -129,7 +129,7 @@ impl Source {
     }
 
     /// The directory of the run.
-    pub(super) fn run(&self) -> &Path {
+    pub(super) fn run_directory(&self) -> &Path {
         let own = self.path.parent().unwrap_or(Path::new(""));
         if self.key().is_some() {
             own.ancestors().nth(2).unwrap_or(own)
@@ -149,7 +149,7 @@ impl Source {
 }
 
 /// The text of a history. A character that was cut off at its end is left out, like the event that contains it.
-fn text_of(mut bytes: Vec<u8>) -> Result<String, SourceError> {
+fn decode_history(mut bytes: Vec<u8>) -> Result<String, SourceError> {
     if bytes.starts_with(b"JEPSEN") {
         return Err(SourceError::JepsenBinary);
     }
@@ -159,12 +159,12 @@ fn text_of(mut bytes: Vec<u8>) -> Result<String, SourceError> {
     Ok(text_file::without_fence(text))
 }
 
-/// The history in a directory, or that of its latest run.
+/// Finds the history in a directory, or in its `latest` run, or else the only one in its subdirectories.
 fn find_in_directory(directory: &Path) -> Result<PathBuf, SourceError> {
     let history = |directory: &Path| {
         let names = FILES
             .iter()
-            .flat_map(|name| [(*name).to_owned(), format!("{name}{PACKED}")]);
+            .flat_map(|name| [(*name).to_owned(), format!("{name}{GZIP_SUFFIX}")]);
         names
             .map(|name| directory.join(name))
             .find(|file| file.is_file())
@@ -203,11 +203,12 @@ fn find_in_directory(directory: &Path) -> Result<PathBuf, SourceError> {
 /// The position of a file's name in [`FILES`].
 fn rank(path: &str) -> Option<usize> {
     let name = path.rsplit('/').next()?;
-    let name = name.strip_suffix(PACKED).unwrap_or(name);
+    let name = name.strip_suffix(GZIP_SUFFIX).unwrap_or(name);
     FILES.iter().position(|known| *known == name)
 }
 
-/// Picks the only history among the files of the directory or archive `container`.
+/// Picks the only history among the files of the directory or archive `container`. A single file is accepted under any
+/// name.
 fn choose_history(names: &[String], container: &Path) -> Result<String, SourceError> {
     if let [name] = names {
         return Ok(name.clone());

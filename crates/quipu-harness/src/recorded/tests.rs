@@ -1,3 +1,5 @@
+//! Tests that histories written by Quipu read back unchanged.
+
 use std::sync::Arc;
 
 use quipu_node::nodes::{BuiltIn, NodeKind, Settings};

@@ -1,4 +1,4 @@
-//! Texts that consist of values in EDN or JSON: one after the other, or the items of one list.
+//! Splits an EDN or JSON text into its values, which either follow one another or are the items of one list.
 
 use quipu_maelstrom::from_json;
 use quipu_node::Value;
@@ -7,8 +7,8 @@ use serde_json::value::RawValue;
 
 use super::error::{ParseError, SyntaxError};
 
-/// Takes the values of a text, each with the number of its line.
-pub(super) type Take<'a> = &'a mut dyn FnMut(usize, Value) -> Result<(), ParseError>;
+/// A callback that receives each value of a text with the number of its line.
+pub(super) type ValueSink<'a> = &'a mut dyn FnMut(usize, Value) -> Result<(), ParseError>;
 
 /// The reason why a value cannot be read.
 #[derive(Debug)]
@@ -20,11 +20,16 @@ pub(super) struct ValueError {
     pub(super) is_at_end: bool,
 }
 
-/// Reads the first value of a text, and returns the rest with it.
-pub(super) type Next = for<'t> fn(&'t str) -> Result<Option<(Value, &'t str)>, ValueError>;
+/// A parser for the first value of a text. It returns the value and the remaining text, or `None` at the end.
+pub(super) type ParseNext = for<'t> fn(&'t str) -> Result<Option<(Value, &'t str)>, ValueError>;
 
-/// Reads all values of a text. Returns the line of the last one if its end is missing; it is left out then.
-pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usize>, ParseError> {
+/// Passes all values of a text to `sink`. If the last one is truncated and not the only one, it is skipped, and its
+/// line is returned.
+pub(super) fn read(
+    text: &str,
+    next: ParseNext,
+    sink: ValueSink<'_>,
+) -> Result<Option<usize>, ParseError> {
     let mut rest = text;
     let mut line = 1;
     let mut count = 0;
@@ -32,7 +37,7 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
 
     loop {
         let begin = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
-        line += lines(rest, begin);
+        line += newlines_before(rest, begin);
         if begin.starts_with(';') {
             rest = &begin[begin.find('\n').unwrap_or(begin.len())..];
             continue;
@@ -49,12 +54,12 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
         match next(begin) {
             Ok(None) => return Ok(None),
             Ok(Some((value, after))) => {
-                take(line, value)?;
+                sink(line, value)?;
                 count += 1;
-                line += lines(begin, after);
+                line += newlines_before(begin, after);
                 rest = after;
             }
-            Err(error) if error.is_at_end && !is_last(begin) => {
+            Err(error) if error.is_at_end && !is_last_event(begin) => {
                 return Err(ParseError::new(line, SyntaxError::UnterminatedEvent));
             }
             Err(error) if error.is_at_end && count > 0 => return Ok(Some(line)),
@@ -83,8 +88,8 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
     }
 }
 
-/// Reads JSON: a value on each line, or in any other layout.
-pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, ParseError> {
+/// Reads JSON as [`read`] does: one value on each line, or any other layout.
+pub(super) fn read_json(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>, ParseError> {
     let mut lines = (1..)
         .zip(text.lines())
         .filter(|(_, line)| !line.trim().is_empty())
@@ -93,12 +98,12 @@ pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, Par
         .peek()
         .is_some_and(|(_, line)| line.starts_with('{') && from_json(line).is_ok());
     if !is_by_line {
-        return read(text, next_json, take);
+        return read(text, next_json, sink);
     }
 
     while let Some((number, line)) = lines.next() {
         match from_json(line) {
-            Ok(value) => take(number, value)?,
+            Ok(value) => sink(number, value)?,
             Err(error) if error.is_eof() && lines.peek().is_none() => return Ok(Some(number)),
             Err(error) => {
                 return Err(ParseError {
@@ -127,19 +132,19 @@ fn next_json(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
 }
 
 /// True if no other event begins after this one. An event without an end in the middle hides all later ones.
-fn is_last(event: &str) -> bool {
+fn is_last_event(event: &str) -> bool {
     event
         .lines()
         .skip(1)
         .all(|line| !line.trim_start().starts_with(['{', '#', '[']))
 }
 
-/// The number of lines in `text` before its end `rest`.
-fn lines(text: &str, rest: &str) -> usize {
+/// The number of line breaks in `text` before its suffix `rest`.
+fn newlines_before(text: &str, rest: &str) -> usize {
     text[..text.len() - rest.len()].matches('\n').count()
 }
 
-/// The number of characters between the beginning of a line and `rest`, which is an end of `text`.
+/// The number of characters between the start of the line and `rest`, which is a suffix of `text`.
 fn column_of(text: &str, rest: &str) -> usize {
     text[..text.len() - rest.len()]
         .chars()

@@ -1,4 +1,4 @@
-//! Nodes that keep asking a service while a client waits.
+//! Detects nodes that keep sending RPCs while a client waits.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use quipu_sim::Endpoint;
 use super::Wait;
 use crate::cause::reading::number;
 use crate::cause::stale::{key_of, last_change};
-use crate::cause::timeline::{Exchange, quoted};
+use crate::cause::timeline::{ServedRpc, quoted};
 use crate::cause::{Cause, CauseKind};
 use crate::history::Answer;
 use crate::text::counted;
@@ -23,52 +23,55 @@ const MIN_READS: usize = 50;
 const STALL_SECONDS: f64 = 0.9;
 
 impl<'a> Wait<'_, 'a> {
-    /// The node waits for a lock that does not change hands any more.
-    pub(super) fn held_lock(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
-        let tries = asked
+    /// Detects that the node keeps trying to take a lock that is never released.
+    pub(super) fn held_lock(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
+        let tries = rpcs
             .iter()
-            .filter(|it| (it.is_rejected() || it.is_read()) && self.is_of_lock(it));
+            .filter(|it| (it.is_rejected() || it.is_read()) && self.is_lock_key(it));
         let tries = most_frequent(tries, |it| key_of(it));
         let last = *tries.last()?;
         let key = key_of(last)?;
-        let taken = last_change(self.timeline, (last.service, key), self.end)?;
-        let count = tries.iter().filter(|it| it.served > taken.served).count();
-        if count < MIN_LOOP || self.seconds_left(taken.served) < STALL_SECONDS {
+        let acquisition = last_change(self.timeline, (last.service, key), self.end)?;
+        let count = tries
+            .iter()
+            .filter(|it| it.served_at > acquisition.served_at)
+            .count();
+        if count < MIN_LOOP || self.seconds_left(acquisition.served_at) < STALL_SECONDS {
             return None;
         }
 
         let is_killed = self
             .timeline
-            .crash_after(taken.node, taken.served)
+            .crash_after(acquisition.node, acquisition.served_at)
             .is_some_and(|at| at < self.end);
         let sentence = format!(
             "Lock not released: n{} set key {key} to {} and {}; n{} tried {count} times to take the lock and {}",
-            taken.node,
-            taken.put()?,
+            acquisition.node,
+            acquisition.written_value()?,
             if is_killed {
                 "was killed"
             } else {
                 "did not reset it"
             },
             self.op.node,
-            self.ending()
+            self.describe_outcome()
         );
-        let mut cause = Self::found(CauseKind::LockHeld, "", sentence, last);
-        cause.evidence.extend(taken.messages());
+        let mut cause = Self::verified_cause(CauseKind::LockHeld, "", sentence, last);
+        cause.evidence.extend(acquisition.messages());
         Some(Cause {
-            message: Some(taken.request_id),
+            message: Some(acquisition.request_id),
             ..cause
         })
     }
 
     /// True if the key of a request is a lock rather than data, according to its name or its values.
-    fn is_of_lock(&self, exchange: &Exchange<'_>) -> bool {
-        let name = key_of(exchange)
+    fn is_lock_key(&self, rpc: &ServedRpc<'_>) -> bool {
+        let name = key_of(rpc)
             .map(ToString::to_string)
             .unwrap_or_default()
             .to_lowercase();
         let is_node = |value: &Value| matches!(value.to_string().parse(), Ok(Endpoint::Node(_)));
-        let has_lock_values = match &exchange.seen.request {
+        let has_lock_values = match &rpc.observation.request {
             KvRequest::CompareAndSwap { from, to, .. } => {
                 match (number(Some(from)), number(Some(to))) {
                     (Some(0), Some(to)) => {
@@ -77,7 +80,7 @@ impl<'a> Wait<'_, 'a> {
                     _ => is_node(to) || matches!(to, Value::Bool(_)),
                 }
             }
-            _ => exchange.seen.held.as_ref().is_some_and(is_node),
+            _ => rpc.observation.held.as_ref().is_some_and(is_node),
         };
         let is_named = |word: &str| {
             ["lock", "mutex", "lease"]
@@ -87,32 +90,32 @@ impl<'a> Wait<'_, 'a> {
         has_lock_values || name.split(|c: char| !c.is_alphabetic()).any(is_named)
     }
 
-    /// The node repeats a refused swap with the same expected value.
-    pub(super) fn same_swap(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
-        let refused = asked
+    /// Detects that the node repeats a refused swap, although the key is missing or without rereading it.
+    pub(super) fn same_swap(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
+        let refused = rpcs
             .iter()
-            .filter(|it| it.is_rejected() && !self.is_of_lock(it));
-        let same = most_frequent(refused, |it| it.seen.request.to_string());
+            .filter(|it| it.is_rejected() && !self.is_lock_key(it));
+        let same = most_frequent(refused, |it| it.observation.request.to_string());
         if same.len() < MIN_LOOP {
             return None;
         }
         let first = *same.first()?;
         let last = *same.last()?;
-        let KvRequest::CompareAndSwap { key, from, .. } = &last.seen.request else {
+        let KvRequest::CompareAndSwap { key, from, .. } = &last.observation.request else {
             return None;
         };
 
-        let rereads = asked.iter().filter(|it| {
-            let shows_it = it.seen.held.as_ref().is_none_or(|held| held == from);
-            it.is_read() && key_of(it) == Some(key) && it.served > first.served && shows_it
+        let rereads = rpcs.iter().filter(|it| {
+            let shows_it = it.observation.held.as_ref().is_none_or(|held| held == from);
+            it.is_read() && key_of(it) == Some(key) && it.served_at > first.served_at && shows_it
         });
 
         let node = self.op.node;
         let service = last.service;
         let count = same.len();
-        let swap = quoted(&last.seen.request);
-        let ending = self.ending();
-        let sentence = match &last.seen.latest {
+        let swap = quoted(&last.observation.request);
+        let ending = self.describe_outcome();
+        let sentence = match &last.observation.latest {
             None => format!(
                 "Endless retries: {service} refused n{node}'s {swap} {count} times, because the key does not exist and \
                  the swap lacks create_if_not_exists; n{node} {ending}"
@@ -124,7 +127,7 @@ impl<'a> Wait<'_, 'a> {
                 quoted(latest)
             ),
         };
-        Some(Self::found(
+        Some(Self::verified_cause(
             CauseKind::EndlessRetries,
             "compare-and-swap",
             sentence,
@@ -132,28 +135,29 @@ impl<'a> Wait<'_, 'a> {
         ))
     }
 
-    /// The node reads one key again and again. `refusal` is the last swap that it sent for this request.
+    /// Detects that the node reads one key again and again. `last_refusal` is the last refused swap for this request;
+    /// only reads after it count, and without it the cause is unverified.
     pub(super) fn endless_reads(
         &self,
-        asked: &[Exchange<'a>],
-        refusal: Option<&Exchange<'a>>,
+        rpcs: &[ServedRpc<'a>],
+        last_refusal: Option<&ServedRpc<'a>>,
     ) -> Option<Cause> {
-        let since = refusal.map_or(self.start, |it| it.served);
-        let after = || asked.iter().filter(|it| it.served > since);
+        let since = last_refusal.map_or(self.start, |it| it.served_at);
+        let after = || rpcs.iter().filter(|it| it.served_at > since);
         let reads = most_frequent(after().filter(|it| it.is_read()), |it| key_of(it));
         // Discount the reads that other client requests explain: each reads the key at first, and again after each
         // swap.
-        let explained = 2 * self.other_requests() + after().filter(|it| !it.is_read()).count();
+        let explained = 2 * self.other_request_count() + after().filter(|it| !it.is_read()).count();
         if reads.len() < MIN_READS + explained {
             return None;
         }
         let last = *reads.last()?;
 
-        let since = refusal.map(|it| {
+        let since = last_refusal.map(|it| {
             format!(
                 "after {} refused its {}, ",
                 it.service,
-                quoted(&it.seen.request)
+                quoted(&it.observation.request)
             )
         });
         let sentence = format!(
@@ -162,30 +166,32 @@ impl<'a> Wait<'_, 'a> {
             self.op.node,
             key_of(last)?,
             reads.len(),
-            self.ending()
+            self.describe_outcome()
         );
 
-        let mut cause = Self::found(
+        let mut cause = Self::verified_cause(
             CauseKind::EndlessRetries,
             "compare-and-swap",
             sentence,
-            refusal.unwrap_or(last),
+            last_refusal.unwrap_or(last),
         );
         cause.evidence.extend(last.messages());
         Some(Cause {
-            sure: refusal.is_some(),
+            sure: last_refusal.is_some(),
             ..cause
         })
     }
 
-    /// The service refused the swaps for this request, and the node stalled, gave up, or kept trying.
-    pub(super) fn after_refusals(&self, refused: &[Exchange<'a>]) -> Option<Cause> {
-        let known = |it: &Exchange<'_>| self.timeline.answer_received_at(it).unwrap_or(it.served);
-        let pause = |(index, it): (usize, &Exchange<'a>)| {
+    /// Detects that the service refused the swaps for this request, and that the node stalled, gave up, or kept trying.
+    pub(super) fn after_refusals(&self, refused: &[ServedRpc<'a>]) -> Option<Cause> {
+        let answered_at =
+            |it: &ServedRpc<'_>| self.timeline.answer_received_at(it).unwrap_or(it.served_at);
+        // The seconds from a refusal until the next swap, or until the end of the operation.
+        let pause = |(index, it): (usize, &ServedRpc<'a>)| {
             let next = refused.get(index + 1).map_or(0.0, |next| {
                 self.seconds_left(self.timeline.request_sent_at(next))
             });
-            (self.seconds_left(known(it)) - next, *it)
+            (self.seconds_left(answered_at(it)) - next, *it)
         };
         let (seconds, before_pause) = refused
             .iter()
@@ -196,22 +202,22 @@ impl<'a> Wait<'_, 'a> {
         let last = refused.last()?;
         let node = self.op.node;
         let service = last.service;
-        let ending = self.ending();
+        let ending = self.describe_outcome();
 
         if seconds >= STALL_SECONDS {
             // A lost message explains the pause better.
             if self
-                .sent()
-                .any(|(_, it)| it.lost.is_some() && it.sent > before_pause.served)
+                .sent_messages()
+                .any(|(_, it)| it.lost.is_some() && it.sent > before_pause.served_at)
             {
                 return None;
             }
             let sentence = format!(
                 "Stalled after a failed compare-and-swap: {service} refused n{node}'s {}; n{node} sent no retry for \
                  {seconds:.1} s, and {ending}",
-                quoted(&before_pause.seen.request)
+                quoted(&before_pause.observation.request)
             );
-            return Some(Self::found(
+            return Some(Self::verified_cause(
                 CauseKind::Stalled,
                 "compare-and-swap",
                 sentence,
@@ -230,18 +236,23 @@ impl<'a> Wait<'_, 'a> {
             "{name}: {service} refused {swaps} of key {}, and n{node} {ending}",
             key_of(last)?
         );
-        Some(Self::found(kind, "compare-and-swap", sentence, last))
+        Some(Self::verified_cause(
+            kind,
+            "compare-and-swap",
+            sentence,
+            last,
+        ))
     }
 }
 
-/// The largest group of exchanges that agree in `by`, in their order.
+/// Groups RPCs by the key that `by` returns, and returns the largest group in its original order.
 fn most_frequent<'e, 'a, K: Ord>(
-    exchanges: impl Iterator<Item = &'e Exchange<'a>>,
-    by: impl Fn(&Exchange<'a>) -> K,
-) -> Vec<&'e Exchange<'a>> {
-    let mut groups: BTreeMap<K, Vec<&Exchange<'a>>> = BTreeMap::new();
-    for exchange in exchanges {
-        groups.entry(by(exchange)).or_default().push(exchange);
+    rpcs: impl Iterator<Item = &'e ServedRpc<'a>>,
+    by: impl Fn(&ServedRpc<'a>) -> K,
+) -> Vec<&'e ServedRpc<'a>> {
+    let mut groups: BTreeMap<K, Vec<&ServedRpc<'a>>> = BTreeMap::new();
+    for rpc in rpcs {
+        groups.entry(by(rpc)).or_default().push(rpc);
     }
     groups
         .into_values()

@@ -1,10 +1,10 @@
-//! Nodes that wait for an answer which they do not read, or which never comes.
+//! Detects nodes that wait for an answer which they do not read, or which never comes.
 
 use quipu_sim::Endpoint;
 
 use super::Wait;
 use crate::cause::flow::loss_reason;
-use crate::cause::timeline::{Exchange, Passage, quoted};
+use crate::cause::timeline::{ServedRpc, Transmission, quoted};
 use crate::cause::{Cause, CauseKind};
 use crate::text::counted;
 
@@ -15,23 +15,23 @@ const REACTION_SECONDS: f64 = 0.2;
 const IN_READ_LOOP: &str = "its handler probably waits on the thread or task that reads stdin";
 
 impl<'a> Wait<'_, 'a> {
-    /// A service answered the node's first request, and the node has never acted on any answer.
-    pub(super) fn unread_answer(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
-        let first = asked.first()?;
-        let known = self.timeline.answer_received_at(first)?;
-        let has_waited = self.seconds_left(known) > REACTION_SECONDS;
-        if !has_waited || self.acts_on_answers(asked) || self.has_used_an_answer() {
+    /// Detects that a service answered the node's first RPC, and that the node has never acted on any answer.
+    pub(super) fn unread_answer(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
+        let first = rpcs.first()?;
+        let answered_at = self.timeline.answer_received_at(first)?;
+        let has_waited = self.seconds_left(answered_at) > REACTION_SECONDS;
+        if !has_waited || self.acts_on_answers(rpcs) || self.has_used_an_answer() {
             return None;
         }
 
         let node = self.op.node;
-        let request = quoted(&first.seen.request);
+        let request = quoted(&first.observation.request);
         let answered = format!(
             "{} answered n{node}'s {request}, but n{node} {}",
             first.service,
-            self.ending()
+            self.describe_outcome()
         );
-        let sentence = match self.later_requests(known) {
+        let sentence = match self.count_later_requests(answered_at) {
             (0, 0) => {
                 format!(
                     "Answer not read: {answered}; {IN_READ_LOOP}, or it misses the answer's in_reply_to"
@@ -46,58 +46,61 @@ impl<'a> Wait<'_, 'a> {
                 self.timeline.label(first.answer)
             ),
         };
-        Some(Self::found(CauseKind::Blocked, "", sentence, first))
+        Some(Self::verified_cause(
+            CauseKind::Blocked,
+            "",
+            sentence,
+            first,
+        ))
     }
 
     /// True if the node reacts to the service's answers: more of its requests directly follow an answer than other
     /// clients' requests explain.
-    fn acts_on_answers(&self, asked: &[Exchange<'a>]) -> bool {
-        let mut answers: Vec<usize> = asked
+    fn acts_on_answers(&self, rpcs: &[ServedRpc<'a>]) -> bool {
+        let mut answers: Vec<usize> = rpcs
             .iter()
             .filter_map(|it| self.timeline.answer_received_at(it))
             .collect();
         answers.sort_unstable();
         let follows = |at: &usize| {
-            let before = &answers[..answers.partition_point(|known| known < at)];
+            let before = &answers[..answers.partition_point(|answered_at| answered_at < at)];
             before
                 .last()
-                .is_some_and(|known| self.is_reaction(*known, *at))
+                .is_some_and(|answered_at| self.is_reaction(*answered_at, *at))
         };
-        asked
-            .iter()
+        rpcs.iter()
             .map(|it| self.timeline.request_sent_at(it))
             .filter(follows)
             .count()
-            > self.other_requests()
+            > self.other_request_count()
     }
 
     /// True if the node has served a request with the help of a service.
     fn has_used_an_answer(&self) -> bool {
         let timeline = self.timeline;
-        let served = timeline.run.history.iter().zip(&timeline.operations);
-        let served = served.filter(|(op, _)| op.node == self.op.node && op.is_ok());
-        served
-            .filter_map(|(_, asked)| asked.received.zip(asked.reply))
+        let succeeded = timeline.run.history.iter().zip(&timeline.operations);
+        let succeeded = succeeded.filter(|(op, _)| op.node == self.op.node && op.is_ok());
+        succeeded
+            .filter_map(|(_, op_messages)| op_messages.received.zip(op_messages.reply))
             .any(|(received, (_, replied))| {
-                let since = timeline
-                    .exchanges
-                    .partition_point(|it| it.served < received);
-                let during = timeline.exchanges[since..]
+                let since = timeline.rpcs.partition_point(|it| it.served_at < received);
+                let during = timeline.rpcs[since..]
                     .iter()
-                    .take_while(|it| it.served < replied);
+                    .take_while(|it| it.served_at < replied);
                 let mut own = during.filter(|it| {
                     it.node == self.op.node && timeline.request_sent_at(it) > received
                 });
                 own.any(|it| {
                     timeline
                         .answer_received_at(it)
-                        .is_some_and(|known| self.is_reaction(known, replied))
+                        .is_some_and(|answered_at| self.is_reaction(answered_at, replied))
                 })
             })
     }
 
-    /// The numbers of requests after a position that the node ignored, and to which it reacted.
-    fn later_requests(&self, since: usize) -> (usize, usize) {
+    /// Counts the client requests that reached the node from `since` until its next crash. Returns how many it ignored,
+    /// and to how many it reacted by sending something to a client or a service.
+    fn count_later_requests(&self, since: usize) -> (usize, usize) {
         let timeline = self.timeline;
         let node = self.op.node;
         let crash = timeline.crash_after(node, since).unwrap_or(usize::MAX);
@@ -114,7 +117,7 @@ impl<'a> Wait<'_, 'a> {
             .zip(&timeline.operations)
             .filter(|(op, _)| op.node == node);
         let later = requests
-            .filter_map(|(_, asked)| asked.received)
+            .filter_map(|(_, op_messages)| op_messages.received)
             .filter(|at| (since..crash).contains(at));
 
         let (noticed, ignored): (Vec<usize>, Vec<usize>) = later.partition(|at| {
@@ -124,18 +127,23 @@ impl<'a> Wait<'_, 'a> {
         (ignored.len(), noticed.len())
     }
 
+    /// True if the position `sent` follows `arrival` closely enough to be a reaction to it.
     fn is_reaction(&self, arrival: usize, sent: usize) -> bool {
         arrival < sent && self.timeline.seconds(arrival, sent) <= REACTION_SECONDS
     }
 
-    /// A message of the node, or a service's answer to it, was lost.
-    pub(super) fn lost_message(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
-        let passages = &self.timeline.passages;
-        let answers = asked
+    /// Detects that a message of the node, or a service's answer to it, was lost.
+    pub(super) fn lost_message(&self, rpcs: &[ServedRpc<'a>]) -> Option<Cause> {
+        let transmissions = &self.timeline.transmissions;
+        let answers = rpcs
             .iter()
-            .filter_map(|it| Some((it.answer?, passages.get(&it.answer?)?)));
-        let is_lost = |(_, it): &(u64, &Passage)| it.lost.is_some() && it.received.is_empty();
-        let lost: Vec<_> = self.sent().chain(answers).filter(is_lost).collect();
+            .filter_map(|it| Some((it.answer?, transmissions.get(&it.answer?)?)));
+        let is_lost = |(_, it): &(u64, &Transmission)| it.lost.is_some() && it.received.is_empty();
+        let lost: Vec<_> = self
+            .sent_messages()
+            .chain(answers)
+            .filter(is_lost)
+            .collect();
         let (id, first) = *lost.iter().min_by_key(|(id, _)| *id)?;
 
         let sentence = format!(
@@ -150,7 +158,7 @@ impl<'a> Wait<'_, 'a> {
                 String::new()
             },
             self.op.node,
-            self.ending()
+            self.describe_outcome()
         );
 
         // A lost message between nodes may be unrelated background gossip, unless it was sent in reaction to the
@@ -163,19 +171,19 @@ impl<'a> Wait<'_, 'a> {
         })
     }
 
-    /// The node sent a message to another node, and stopped reacting to requests.
+    /// Detects that the node sent a message to another node, and then stopped reacting to requests.
     pub(super) fn waits_for_peer(&self) -> Option<Cause> {
         let (id, sent) = self
-            .sent()
+            .sent_messages()
             .next()
             .filter(|(_, it)| matches!(it.to, Endpoint::Node(_)))?;
-        let (ignored, noticed) = self.later_requests(sent.sent);
+        let (ignored, noticed) = self.count_later_requests(sent.sent);
         let sentence = format!(
             "Blocked read loop: n{} sent {} to {}, {}, and did not react to {}; {IN_READ_LOOP}",
             self.op.node,
             self.timeline.label(Some(id)),
             sent.to,
-            self.ending(),
+            self.describe_outcome(),
             counted(ignored, "later request")
         );
 
