@@ -1,7 +1,8 @@
-//! Writing and opening directories on a simulated disk, which tears writes, loses what was not synced, fills up, and fails
-//! syncs whose data is then lost although the next sync succeeds.
+//! Crash tests of the data directory on a simulated disk. The disk tears writes, loses unsynced data, and fills up. A
+//! sync can also fail and lose its data, although the next sync succeeds.
 //!
-//! `QUIPU_SEEDS=N` runs N seeds, and `QUIPU_SEED=N` only that one.
+//! A process increments one counter. After each restart, the count must lie between the confirmed one and the highest
+//! one executed. `QUIPU_SEEDS=N` runs N seeds, and `QUIPU_SEED=N` only that one.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
@@ -19,20 +20,21 @@ use simulated::{Disk, OpenFile};
 /// Number of seeds in an ordinary run.
 const SEEDS: u64 = 1_000;
 
-/// A process that counts in a directory.
+/// A simulated server process that increments the key `k`, and keeps its WAL and snapshots in a data directory.
 struct Process {
     store: Store,
     writer: WalWriter<Disk>,
     dir_writer: DataDirWriter<Disk>,
-    /// True once its own file of the WAL was written.
-    has_file: bool,
+    /// True once this process has written to its own WAL segment.
+    has_segment: bool,
     /// A sync that is running.
     sync: Option<PendingSync<OpenFile>>,
-    /// The unfinished snapshot: the position before which it covers the WAL, and the cursor at which its next part begins.
+    /// The unfinished snapshot: the WAL position that it covers, and the cursor of its next part. The cursor is `None`
+    /// once all parts are written.
     snapshot: Option<(u64, Option<Cursor>)>,
 }
 
-/// The count at each position of the WAL.
+/// The end position of each commit in the WAL, with the counter's value after it.
 #[derive(Default)]
 struct Counts(Vec<(u64, i64)>);
 
@@ -47,6 +49,7 @@ impl Counts {
     }
 }
 
+/// Returns the counter's value in a store.
 fn count(store: &mut Store) -> i64 {
     let mut replies = Replies::default();
     execute(store, Database::STORED, &[b"GET", b"k"], &mut replies);
@@ -57,6 +60,7 @@ fn count(store: &mut Store) -> i64 {
 }
 
 impl Process {
+    /// Recovers a process from the directory. Fails if it cannot be opened, or if its WAL has a gap.
     fn start(disk: &Disk, incarnation: u64) -> Result<Self, String> {
         let me = ReplicaId::new(NodeName::new("paris"), incarnation);
         let opened = open(disk, me, incarnation).map_err(|error| error.to_string())?;
@@ -69,7 +73,7 @@ impl Process {
             store: opened.content.store,
             writer,
             dir_writer,
-            has_file: false,
+            has_segment: false,
             sync: None,
             snapshot: None,
         })
@@ -104,8 +108,9 @@ impl Process {
         }
     }
 
-    /// Makes a snapshot in steps, and forgets the WAL that it replaces.
-    fn snapshot(&mut self) {
+    /// Takes the next step of a snapshot. The last step waits until the WAL is synced, and drops the part that the
+    /// snapshot replaces.
+    fn advance_snapshot(&mut self) {
         match self.snapshot {
             None => {
                 self.dir_writer.begin_snapshot();
@@ -138,7 +143,9 @@ fn run(seed: u64) -> Result<usize, String> {
     // The highest confirmed counts: `written` must survive a kill, and `synced` a power cut.
     let mut written = 0;
     let mut synced = 0;
+    // The highest count that a restart may find.
     let mut max = 0;
+    // The written position of the WAL after the previous step.
     let mut position = 0;
 
     for _ in 0..rng.usize(20..200) {
@@ -149,14 +156,14 @@ fn run(seed: u64) -> Result<usize, String> {
                     .0
                     .push((process.writer.end(), count(&mut process.store)));
             }
-            40..65 => process.has_file |= process.writer.write().is_ok(),
+            40..65 => process.has_segment |= process.writer.write().is_ok(),
             65..72 => process.sync = process.sync.take().or_else(|| process.writer.begin_sync()),
             72..80 => {
                 if let Some(sync) = process.sync.take() {
                     let _ = process.writer.end_sync(sync.run());
                 }
             }
-            80..87 => process.snapshot(),
+            80..87 => process.advance_snapshot(),
             87..90 => {
                 _ = process
                     .dir_writer
@@ -175,8 +182,8 @@ fn run(seed: u64) -> Result<usize, String> {
                 }
 
                 let made = count(&mut process.store);
-                // Until a process has begun its file, a power cut can bring back what the previous one wrote.
-                max = if process.has_file {
+                // Until a process has begun its segment, a power cut can restore the previous one's writes.
+                max = if process.has_segment {
                     made
                 } else {
                     made.max(max)
@@ -200,7 +207,7 @@ fn run(seed: u64) -> Result<usize, String> {
         }
 
         if process.writer.written() < position {
-            // A sync has failed, and what the operating system had may be gone.
+            // A sync has failed, so data that was written but not synced may be lost.
             written = synced;
         }
         position = process.writer.written();
@@ -218,7 +225,7 @@ fn setting(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn a_directory_keeps_what_was_confirmed_whatever_the_disk_does() {
+fn confirmed_writes_survive_all_disk_faults() {
     let seeds = match setting("QUIPU_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..setting("QUIPU_SEEDS").unwrap_or(SEEDS),
@@ -237,7 +244,7 @@ fn a_directory_keeps_what_was_confirmed_whatever_the_disk_does() {
 }
 
 #[test]
-fn a_missing_emptied_or_shortened_file_is_named() {
+fn the_error_names_a_missing_or_truncated_file() {
     let disk = Disk::new(1);
     let mut rng = fastrand::Rng::with_seed(1);
     let mut process = Process::start(&disk, 1).unwrap();
@@ -246,7 +253,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
         process.writer.write().unwrap();
         process.writer.sync().unwrap();
         if step < 20 {
-            process.snapshot();
+            process.advance_snapshot();
         }
     }
     process
@@ -264,23 +271,23 @@ fn a_missing_emptied_or_shortened_file_is_named() {
 
     for name in names {
         let length = disk.open(&name).unwrap().bytes().len();
-        for left in [None, Some(0), Some(length / 2), Some(length - 1)] {
+        for new_length in [None, Some(0), Some(length / 2), Some(length - 1)] {
             let disk = disk.copy();
-            match left {
+            match new_length {
                 None => disk.remove(&name).unwrap(),
-                Some(left) => disk.open(&name).unwrap().cut(left as u64).unwrap(),
+                Some(new_length) => disk.open(&name).unwrap().cut(new_length as u64).unwrap(),
             }
             let error = Process::start(&disk, 2).err().unwrap_or_default();
             assert!(
                 error.contains(&name),
-                "{name} with {left:?} of {length} bytes: {error}"
+                "{name} with {new_length:?} of {length} bytes: {error}"
             );
         }
     }
 }
 
 #[test]
-fn a_file_counts_only_up_to_the_beginning_of_the_next() {
+fn a_segment_is_read_only_up_to_the_start_of_the_next() {
     let disk = Disk::new(1);
     let mut rng = fastrand::Rng::with_seed(1);
     let mut process = Process::start(&disk, 1).unwrap();
@@ -316,18 +323,18 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
 }
 
 #[test]
-fn a_copied_directory_has_another_number() {
+fn a_copied_directory_gets_a_new_id() {
     let disk = Disk::new(1);
     let number = |disk: &Disk, new, has_moved| identify(disk, new, has_moved).unwrap();
     assert_eq!([1, 2].map(|new| number(&disk, new, false)), [[1], [1]]);
 
-    let snapshot = disk.copy();
+    let copy = disk.copy();
     disk.cut_power();
     assert_eq!(number(&disk, 3, false), [1]);
-    assert_eq!([4, 5].map(|new| number(&snapshot, new, false)), [[4], [4]]);
-    // The snapshot replaces the original.
-    assert_eq!(number(&snapshot, 6, true), [4, 1]);
-    assert_eq!(number(&snapshot, 7, false), [4, 1]);
+    assert_eq!([4, 5].map(|new| number(&copy, new, false)), [[4], [4]]);
+    // The copy replaces the original, and takes over its id.
+    assert_eq!(number(&copy, 6, true), [4, 1]);
+    assert_eq!(number(&copy, 7, false), [4, 1]);
 }
 
 #[test]

@@ -1,4 +1,7 @@
-//! A directory on a simulated disk, which loses whatever a real one may lose.
+//! A directory on a simulated disk, with the faults of a real one: torn writes, lost unsynced data, a full disk and
+//! failing syncs.
+//!
+//! Files and names each exist twice: as processes see them in the page cache, and as they are *saved* on the disk.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,28 +18,32 @@ pub(crate) struct Disk(Rc<RefCell<State>>);
 #[derive(Clone)]
 pub(crate) struct OpenFile {
     disk: Disk,
+    /// The file's index in [`State::nodes`].
     node: usize,
 }
 
 #[derive(Clone)]
 struct State {
     rng: fastrand::Rng,
+    /// The inodes. They are never freed, so an open file outlives its name.
     nodes: Vec<Node>,
-    /// The files by name, as processes see them, and as they are on disk.
+    /// The inode of each file name, as processes see it.
     names: BTreeMap<String, usize>,
+    /// The inode of each file name, as it is on disk.
     saved_names: BTreeMap<String, usize>,
     /// Number of bytes that can still be written.
     room: usize,
-    /// One of this many syncs fails, unless it is 0.
+    /// Each sync fails with a chance of one in this number. 0 means never.
     failing: usize,
     /// Number of faults so far.
     faults: usize,
-    /// The number of this disk, and of its copies and all theirs.
+    /// The id of this disk. Each copy gets a new one.
     number: u128,
+    /// The number of copies so far, shared by the original and all copies.
     copies: Rc<Cell<u128>>,
 }
 
-/// The content of a file, as processes see it, and as it is on disk.
+/// An inode: the content of a file as processes see it (`bytes`), and as it is on disk (`saved`).
 #[derive(Clone, Default)]
 struct Node {
     bytes: Vec<u8>,
@@ -45,6 +52,7 @@ struct Node {
     dirty: BTreeSet<usize>,
 }
 
+/// The unit that the disk writes atomically, in bytes. It is tiny, so that short records are torn too.
 const SECTOR: usize = 16;
 
 impl Disk {
@@ -67,17 +75,17 @@ impl Disk {
         self.0.borrow_mut().room = room;
     }
 
-    /// Lets one of this many syncs fail, or none.
+    /// Makes each sync fail with a chance of one in `one_of`, or never for 0.
     pub(crate) fn set_failing(&self, one_of: usize) {
         self.0.borrow_mut().failing = one_of;
     }
 
-    /// Returns the number of failed writes and syncs, and of parts that were lost.
+    /// Returns the number of failed writes and syncs, plus the unsynced sectors and names that power cuts have saved.
     pub(crate) fn faults(&self) -> usize {
         self.0.borrow().faults
     }
 
-    /// Returns a copy of the directory, as processes see it.
+    /// Returns an independent copy of the directory as processes see it, with everything synced.
     pub(crate) fn copy(&self) -> Self {
         let mut state = self.0.borrow().clone();
         for node in &mut state.nodes {
@@ -95,7 +103,7 @@ impl Disk {
         self.0.borrow_mut().rng = fastrand::Rng::with_seed(seed);
     }
 
-    /// Changes the content of all files of the WAL on the disk.
+    /// Applies `change` to the content of each WAL segment, both in the page cache and on disk.
     pub(crate) fn change_wals(&self, mut change: impl FnMut(&mut Vec<u8>)) {
         let State { nodes, names, .. } = &mut *self.0.borrow_mut();
         for node in names
@@ -109,7 +117,7 @@ impl Disk {
         }
     }
 
-    /// Cuts the power. Each sector and each name that was not synced is lost or not, whatever happens to the others.
+    /// Simulates a power cut. Each unsynced sector and name is saved or lost at random, independently of the others.
     pub(crate) fn cut_power(&self) {
         let State {
             rng,
@@ -224,6 +232,7 @@ impl Files for Disk {
 }
 
 impl State {
+    /// Draws whether the next sync fails, and counts the fault.
     fn fails(&mut self) -> bool {
         let fails = self.failing > 0 && self.rng.usize(..self.failing) == 0;
         self.faults += usize::from(fails);

@@ -1,4 +1,6 @@
-//! Consumers of a log of events, which move between sites. Each event counts once.
+//! Consumers of an event log that move between sites, with `QUIPU.FROM`. Each event must be counted exactly once.
+//!
+//! The key `xp` is the consumers' position in the log, and `xv` the number of events that they have counted.
 
 use quipu_site::Site;
 use quipu_store::Reply;
@@ -9,13 +11,14 @@ use crate::homes::Call;
 use crate::world::World;
 
 impl World {
-    /// Lets a consumer count the next events, unless another one has done so. Its position can be stale.
+    /// Lets a consumer advance the position and add the skipped events to the count, in one transaction. The
+    /// transaction fails if the position that the consumer has read is stale.
     pub(crate) fn count_batch(&mut self, at: usize) {
-        let known = self.number(at, "xp");
-        let next = known + self.rng.u64(1..9);
+        let position = self.read_integer(at, "xp");
+        let next = position + self.rng.u64(1..9);
         let lines = [
-            format!("QUIPU.FROM xp {next} AFTER {known}"),
-            format!("INCRBY xv {}", next - known),
+            format!("QUIPU.FROM xp {next} AFTER {position}"),
+            format!("INCRBY xv {}", next - position),
         ];
         let now = self.clocks(at);
         let site = self.site(at);
@@ -39,11 +42,11 @@ impl World {
         }
     }
 
-    /// Checks that each site shows as many events as the consumers have passed.
+    /// Checks that the count equals the position at each site.
     pub(crate) fn check_batches(&mut self) -> Result<(), String> {
         for at in self.running() {
-            let passed = self.number(at, "xp");
-            let counted = self.number(at, "xv");
+            let passed = self.read_integer(at, "xp");
+            let counted = self.read_integer(at, "xv");
             if passed != counted {
                 return Err(format!("s{at} has counted {counted} of {passed} events"));
             }
@@ -51,7 +54,8 @@ impl World {
         Ok(())
     }
 
-    fn number(&mut self, at: usize, key: &str) -> u64 {
+    /// Reads an integer key at a site. A missing key counts as 0.
+    fn read_integer(&mut self, at: usize, key: &str) -> u64 {
         text(self.call(at, &format!("GET {key}")))
             .map_or(0, |number| number.parse().expect("a number"))
     }

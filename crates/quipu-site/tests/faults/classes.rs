@@ -17,9 +17,9 @@ pub(crate) struct Class {
     pub(crate) loses_messages: bool,
     /// Processes are killed.
     pub(crate) kills: bool,
-    /// A stop is a power cut, which loses what was not synced.
+    /// A crash is a power cut, which can lose unsynced data. Afterwards some syncs fail.
     pub(crate) cuts_power: bool,
-    /// Length of the WAL after which a snapshot is saved and the WAL is shortened.
+    /// The approximate number of frames after which a snapshot is saved and the WAL is trimmed.
     pub(crate) snapshot_after: usize,
     pub(crate) clients: Clients,
     pub(crate) event: Event,
@@ -59,7 +59,7 @@ pub(crate) enum Event {
     None,
     /// Connections are cut in one or both directions.
     Cut,
-    /// A bit of a stopped site's WAL changes.
+    /// Bits of a stopped site's WAL flip.
     Corruption,
     /// A directory is replaced with an earlier copy.
     Backup,
@@ -75,7 +75,7 @@ pub(crate) enum Event {
     Clock,
     /// The clock of one host is far off.
     WrongClock,
-    /// A site gets another release.
+    /// A site is upgraded or downgraded.
     Upgrade,
     /// Expiries pass while connections are cut and clocks differ.
     Expiry,
@@ -377,7 +377,7 @@ pub(crate) const CLASSES: [Class; 41] = [
     },
 ];
 
-/// Runs one seed, and returns the events before a failure.
+/// Runs one seed. The error has the violation, followed by the events if the run is traced.
 pub(crate) fn run(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Result<(), String> {
     let mut world = World::new(class, seed, sabotage);
     let result = if class.event == Event::WrongClock {
@@ -413,7 +413,7 @@ fn play(world: &mut World) -> Result<(), String> {
             .upgrade_at_step
             .and_then(|first| step.checked_sub(first))
         {
-            world.install_edits(site);
+            world.upgrade_from_patches(site);
         }
 
         let running = world.running();
@@ -422,18 +422,18 @@ fn play(world: &mut World) -> Result<(), String> {
             continue;
         };
         match world.rng.u8(..100) {
-            0..33 if world.machines[site].only_reads => {}
+            0..33 if world.machines[site].is_read_only => {}
             0..33 => world.use_site(site),
             33..62 => (0..3).for_each(|_| _ = world.deliver()),
-            62..82 => world.round(site),
+            62..82 => world.run_round(site),
             82..86 => world.sync(site),
             86..89 => {
                 // Sites that are not linked soon try again.
                 world.now += 500;
-                world.round(site);
+                world.run_round(site);
             }
             89..93 if world.class.kills => world.crash(site),
-            93..97 => world.restart(),
+            93..97 => world.start_first_stopped(),
             97.. => world.inject(site),
             _ => {}
         }
@@ -472,24 +472,25 @@ fn play(world: &mut World) -> Result<(), String> {
         .iter()
         .all(|machine| machine.is_on_shared_log)
     {
-        world.join_alone()
+        world.check_join_from_shared_log()
     } else {
         Ok(())
     }
 }
 
 impl World {
-    /// Lets clients of a site do something.
+    /// Runs the class's kind of client commands at a site.
     fn use_site(&mut self, site: usize) {
         match self.class.clients {
             Clients::Homes => self.use_home(site),
             Clients::Stocks => self.use_stock(site),
             Clients::Strong => self.use_strong(site),
             Clients::Pipelines | Clients::MixedPipelines => self.use_pipelines(site),
-            _ => self.operate(site),
+            _ => self.run_random_commands(site),
         }
     }
 
+    /// Kills a site after a last commit. Depending on the class, its machine also loses power or its whole directory.
     fn crash(&mut self, site: usize) {
         self.commit(site);
         self.stop(site);
@@ -506,7 +507,7 @@ impl World {
     }
 
     /// Starts the first site that is down.
-    fn restart(&mut self) {
+    fn start_first_stopped(&mut self) {
         if let Some(site) =
             (0..self.machines.len()).find(|site| self.machines[*site].site.is_none())
         {
@@ -532,7 +533,7 @@ impl World {
             Event::Backup if self.class.clients == Clients::Homes => self.restore_home(site),
             Event::Backup => self.restore(site),
             Event::Twin if self.machines.len() < 5 => self.copy_directory(site),
-            Event::Forget => self.leave_or_return(),
+            Event::Forget => self.advance_absence(),
             Event::Split => self.split_or_heal(),
             Event::Join if self.class.shared_log && self.rng.bool() => {
                 // The engine has its messages on disk, and sites may remove some.
@@ -551,8 +552,8 @@ impl World {
                     self.cut(site);
                 }
             }
-            Event::Upgrade => self.install(site),
-            Event::Stop => self.stop_home(site),
+            Event::Upgrade => self.toggle_release(site),
+            Event::Stop => self.stop_cleanly(site),
             Event::EngineRollback => self.roll_back_engine(),
             Event::Switch => {
                 self.crash(site);
@@ -563,8 +564,8 @@ impl World {
         }
     }
 
-    /// Installs another release at a site: the newer one, or again the older one while that can read everything.
-    fn install(&mut self, site: usize) {
+    /// Restarts a site with the other release: upgrades it, or downgrades it unless all sites are already upgraded.
+    fn toggle_release(&mut self, site: usize) {
         let is_new = self.machines[site].format == FORMAT;
         // No site can return once all run the newer release.
         if is_new && self.machines.iter().all(|machine| machine.format == FORMAT) {
@@ -575,8 +576,9 @@ impl World {
         self.start(site);
     }
 
-    /// Gives a site that writes patches the current release, if the site exists. Clients continue during the switch.
-    fn install_edits(&mut self, site: usize) {
+    /// Upgrades a site from the release that writes patches to the current one, if the site exists. Sites that are
+    /// added later start with the current release.
+    fn upgrade_from_patches(&mut self, site: usize) {
         self.writes_patches = false;
         let Some(machine) = self.machines.get_mut(site) else {
             return;
@@ -592,11 +594,11 @@ impl World {
         }
     }
 
-    /// Installs the newer release everywhere. Then all sites write the newer format.
+    /// Upgrades all sites, and checks that they then write the newer format.
     fn upgrade_all(&mut self) -> Result<(), String> {
         for site in 0..self.machines.len() {
             if self.machines[site].format != FORMAT {
-                self.install(site);
+                self.toggle_release(site);
             }
         }
         // Sites need some time to link.
@@ -605,7 +607,7 @@ impl World {
             self.converge()?;
         }
         for _ in 0..20 {
-            self.pass(200);
+            self.advance_time(200);
         }
 
         match self
@@ -618,7 +620,7 @@ impl World {
         }
     }
 
-    /// Corrects all clocks, and waits until they agree.
+    /// Corrects all clocks, lets the largest skew pass, converges, and records the values that have expired.
     fn align_clocks(&mut self) -> Result<(), String> {
         self.machines
             .iter_mut()
@@ -647,7 +649,7 @@ impl World {
         self.trace(|| format!("s{site} is cut off ({kind})"));
     }
 
-    /// Makes a backup of a directory, or replaces the directory with its backup.
+    /// Takes a backup of a site's directory. If there already is one, restarts the site from it instead.
     pub(crate) fn restore(&mut self, site: usize) {
         self.commit(site);
         let Some(backup) = self.machines[site].backup.take() else {
@@ -661,7 +663,8 @@ impl World {
         self.start(site);
     }
 
-    /// Starts a copy of a site's directory as a site of its own. At first it is cut off.
+    /// Starts a *twin*: a copy of a site's directory that first takes writes under the original's name, and then
+    /// restarts as a site of its own, cut off from the others.
     fn copy_directory(&mut self, site: usize) {
         self.commit(site);
         if self.site(site).is_loading() {
@@ -685,8 +688,8 @@ impl World {
         self.trace(|| format!("s{twin} is a copy of s{site}"));
     }
 
-    /// Cuts a site off until the others forget it, or lets it return.
-    fn leave_or_return(&mut self) {
+    /// Takes the next step in the absence of site 0: cuts it off, lets site 1 forget it, or lets it return.
+    fn advance_absence(&mut self) {
         if self.cuts.is_empty() {
             return self.cut(0);
         }

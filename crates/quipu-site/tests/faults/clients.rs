@@ -1,4 +1,8 @@
-//! Clients: random commands, and the comparison of each site's data with the specification.
+//! Clients that run random commands, and the comparison of each site's data with the [history](crate::history).
+//!
+//! The first letter of a key gives its kind: `c` counter, `e` counter with an expiry, `o` counter with idempotency ids,
+//! `s` set, `b` bitmap, `h` hash, `z` sorted set, `p` `HyperLogLog`, `q` list or stream, and `l` long string. Keys that
+//! begin with `x` have their own checks in other files.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +14,7 @@ use crate::history::{Change, End, Operation, TextEdit};
 use crate::sabotage::Sabotage;
 use crate::world::World;
 
-/// Approximate length of a long string. Shorter ones are written as a whole.
+/// The approximate length of a long string, in bytes. The store writes short strings whole, and not as edits.
 const LONG: usize = 1200;
 
 /// Returns true for the keys of streams.
@@ -37,17 +41,17 @@ pub(crate) fn text(reply: Reply) -> Option<String> {
 }
 
 impl World {
-    /// Executes one to four commands at a site. They share a frame.
-    pub(crate) fn operate(&mut self, site: usize) {
+    /// Executes one to three random commands at a site, unless it is loading, and sometimes commits them.
+    pub(crate) fn run_random_commands(&mut self, site: usize) {
         if self.site(site).is_loading() {
             return;
         }
         for _ in 0..self.rng.usize(1..4) {
             if self.writes_patches || self.class.clients == Clients::Strings && self.rng.u8(..4) > 0
             {
-                self.patch(site);
+                self.change_long_string(site);
             } else {
-                self.execute(site);
+                self.execute_random(site);
             }
         }
         if self.rng.bool() {
@@ -56,13 +60,13 @@ impl World {
     }
 
     /// Executes one random command, and records it.
-    fn execute(&mut self, site: usize) {
+    fn execute_random(&mut self, site: usize) {
         if self.rng.u8(..50) == 0 {
             return self.flush(site);
         }
 
         let is_expiring = match self.class.event {
-            // This class runs the release whose rules of expiry its checks know.
+            // This class runs the oldest release, and checks expiries on the keys `e0` and `e1` instead.
             Event::Clock => false,
             Event::Expiry => self.rng.u8(..8) > 0,
             _ => self.rng.u8(..8) == 0,
@@ -78,8 +82,8 @@ impl World {
         let kinds = match self.class.event {
             Event::Clock if self.rng.bool() => 17..20,
             Event::Clock => 0..20,
-            _ if self.rng.u8(..5) == 0 => return self.score(site),
-            _ if self.rng.u8(..3) == 0 => return self.change_another(site),
+            _ if self.rng.u8(..5) == 0 => return self.change_score_or_bit(site),
+            _ if self.rng.u8(..3) == 0 => return self.change_list_or_id_counter(site),
             _ => 0..17,
         };
         let (name, command, change) = match self.rng.u8(kinds) {
@@ -151,7 +155,7 @@ impl World {
                 format!("INCRBY e{key} {by}"),
                 Change::Step(None, by),
             ),
-            // A written value ends the expiry, so it is rare.
+            // `SET` removes the expiry, so it is drawn rarely.
             18 if by >= 8 => (
                 format!("e{key}"),
                 format!("SET e{key} {by}"),
@@ -172,7 +176,7 @@ impl World {
             }
         };
 
-        self.refresh(site, &name, &change);
+        self.record_implicit_removal(site, &name, &change);
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
@@ -221,9 +225,9 @@ impl World {
     }
 
     /// Changes a sorted set, or a bit of a string.
-    fn score(&mut self, site: usize) {
-        // Known limit: nobody counts on a site that begins alone with a copied or an earlier directory. If it removes a string before it has
-        // seen all old bits, some of those that it had seen stay.
+    fn change_score_or_bit(&mut self, site: usize) {
+        // Known limit: the other sites do not wait for a site that starts alone from a copied or restored directory.
+        // If it removes a string before it has seen all old bits, some of the bits that it had seen survive.
         if self.rng.u8(..3) == 0 && !matches!(self.class.event, Event::Twin | Event::Backup) {
             return self.set_bit(site);
         }
@@ -251,7 +255,7 @@ impl World {
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
-        // Sites of a legacy release have no sorted sets. A plain write of the same score replies with 0, and is one.
+        // Sites of a legacy release have no sorted sets. `ZADD` of an existing member replies 0, but still writes.
         let is_write = matches!(change, Change::Write(..));
         if !matches!(reply, Reply::Error(_)) && (is_write || reply != Reply::Integer(0)) {
             self.record(site, key, change, seen);
@@ -266,7 +270,7 @@ impl World {
 
         let key = format!("q{}", self.rng.u8(..2));
         let value = self.history.operations.len();
-        let before = self.list(site, &key);
+        let before = self.read_list(site, &key);
         let index = self.rng.usize(..before.len().max(1));
         let chosen = before.get(index).copied().unwrap_or_default();
         let push = |end| Change::Element {
@@ -306,12 +310,12 @@ impl World {
         self.change_elements(site, key, &before, &command, change);
     }
 
-    /// Changes a stream. Its entries are those of a list to which all push at the tail.
+    /// Changes a stream. The history models it as a list that is only pushed to at the tail.
     fn change_stream(&mut self, site: usize) {
         let key = format!("q{}", self.rng.u8(2..4));
         let value = self.history.operations.len();
-        let before = self.list(site, &key);
-        let left = self.rng.usize(..=before.len());
+        let before = self.read_list(site, &key);
+        let count = self.rng.usize(..=before.len());
         let add = Change::Element {
             position: value,
             value,
@@ -320,8 +324,8 @@ impl World {
 
         let (command, change) = match self.rng.u8(..10) {
             0..6 => (format!("XADD {key} * v {value}"), Some(add)),
-            6 => (format!("XTRIM {key} MAXLEN {left}"), None),
-            7 | 8 => match self.ids(site, &key).get(left) {
+            6 => (format!("XTRIM {key} MAXLEN {count}"), None),
+            7 | 8 => match self.read_stream_ids(site, &key).get(count) {
                 Some(id) => (format!("XDEL {key} {id}"), None),
                 None => return,
             },
@@ -330,7 +334,8 @@ impl World {
         self.change_elements(site, key, &before, &command, change);
     }
 
-    /// Executes a command on a list or a stream that had the elements `before`. Without a `change`, it only removes some.
+    /// Executes and records a command on a list or a stream that had the elements `before`. If `change` is `None`, the
+    /// command only removes elements, and the difference is recorded.
     fn change_elements(
         &mut self,
         site: usize,
@@ -343,19 +348,19 @@ impl World {
         let reply = self.call(site, command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
 
-        let after = self.list(site, &key);
-        let taken = before.iter().filter(|value| !after.contains(value));
-        let taken = taken
+        let after = self.read_list(site, &key);
+        let removed = before.iter().filter(|value| !after.contains(value));
+        let removed = removed
             .filter_map(|value| self.history.position_of(&key, *value))
             .collect();
         // Nothing happens to a missing element, or at a site of a legacy release.
         if before != after {
-            self.record(site, key, change.unwrap_or(Change::Take(taken)), seen);
+            self.record(site, key, change.unwrap_or(Change::Take(removed)), seen);
         }
     }
 
     /// Returns the values of a list, or of the entries of a stream.
-    fn list(&mut self, site: usize, key: &str) -> Vec<usize> {
+    fn read_list(&mut self, site: usize, key: &str) -> Vec<usize> {
         let is_stream = is_stream(key);
         let command = if is_stream {
             format!("XRANGE {key} - +")
@@ -375,8 +380,8 @@ impl World {
             .collect()
     }
 
-    /// Returns the ids of the entries that a reader finds in a stream.
-    fn ids(&mut self, site: usize, key: &str) -> Vec<String> {
+    /// Returns the entry IDs that `XREAD` finds in a stream.
+    fn read_stream_ids(&mut self, site: usize, key: &str) -> Vec<String> {
         let streams = parts(self.call(site, &format!("XREAD STREAMS {key} 0"))).into_iter();
         let entries = streams.flat_map(|stream| parts(stream).pop().map(parts).unwrap_or_default());
         entries
@@ -384,8 +389,8 @@ impl World {
             .collect()
     }
 
-    /// Changes a long string.
-    fn patch(&mut self, site: usize) {
+    /// Edits, overwrites or deletes a long string.
+    fn change_long_string(&mut self, site: usize) {
         let key = format!("l{}", self.rng.u8(..2));
         let number = self.history.operations.len();
         let shown = text(self.call(site, &format!("GET {key}"))).unwrap_or_default();
@@ -431,7 +436,7 @@ impl World {
         }
     }
 
-    /// Removes all keys.
+    /// Runs `FLUSHALL`, and records it for every key in the history.
     fn flush(&mut self, site: usize) {
         let seen = self.site(site).inspect().version();
         let flushes = self.site(site).inspect().flushes();
@@ -455,8 +460,8 @@ impl World {
         }
     }
 
-    /// Records that a write to a key with an old expiry first removes what is there.
-    fn refresh(&mut self, site: usize, key: &str, change: &Change) {
+    /// Records the implicit removal that precedes a write to an `e` key which has expired, or has only an expiry left.
+    fn record_implicit_removal(&mut self, site: usize, key: &str, change: &Change) {
         let store = self.site(site).inspect();
         let version = store.version();
         let incarnation = store.id();
@@ -485,17 +490,18 @@ impl World {
         });
     }
 
-    /// Records that an incarnation removes its expiries of keys whose content others have removed.
+    /// Records that a site removes its own expiries from keys whose content other sites have removed.
     pub(crate) fn record_orphaned_expiries(&mut self, site: usize, version: &VersionVector) {
         let incarnation = self.site(site).id();
         for key in ["e0", "e1"] {
-            if self.history.is_given_up(key, version, incarnation) {
+            if self.history.has_orphaned_expiry(key, version, incarnation) {
                 self.record(site, key.to_owned(), Change::Clear(None), version.clone());
             }
         }
     }
 
-    /// Records that the latest operations of a site are in this frame.
+    /// Assigns the uncommitted operations of the frame's author to this frame. They must survive from now on, unless
+    /// the class can lose unsynced writes.
     pub(crate) fn record_frame(&mut self, frame: &Frame) {
         let keeps_all = !self.class.cuts_power && self.class.event != Event::Diskless;
         let must_survive = keeps_all || self.sabotage == Some(Sabotage::AcknowledgesEarly);
@@ -522,12 +528,12 @@ impl World {
                 .map(|key| String::from_utf8_lossy(key))
             {
                 let members = self.site(site).members();
-                // Whatever a member had said about its clock, it is at least as late now.
+                // Each member's clock is now at least as late as any time that it has reported.
                 let clocks = self
                     .running()
                     .into_iter()
                     .map(|other| self.site(other).now());
-                let hidden = clocks.min().unwrap_or(0);
+                let slowest_clock = clocks.min().unwrap_or(0);
                 let is_member = |op: &&Operation| {
                     !self.twins.contains(&op.incarnation)
                         && members.contains_key(op.incarnation.node.as_str())
@@ -535,7 +541,7 @@ impl World {
 
                 let longer = self
                     .history
-                    .longer_expiry(&key, &version, incarnation, hidden)
+                    .longer_expiry(&key, &version, incarnation, slowest_clock)
                     .filter(is_member);
                 if let Some(longer) = longer {
                     let violation = format!("s{site} removes {key} in spite of {longer:?}");
@@ -573,11 +579,11 @@ impl World {
         self.check_expiry()
     }
 
-    /// Checks that all sites have the elements of lists in the same order.
+    /// Checks that all sites have lists and streams in the same order, and that `XREAD` finds each stream entry once.
     fn check_lists(&mut self) -> Result<(), String> {
         for key in ["q0", "q1", "q2", "q3"] {
             let sites = self.running().into_iter();
-            let lists: BTreeSet<Vec<usize>> = sites.map(|site| self.list(site, key)).collect();
+            let lists: BTreeSet<Vec<usize>> = sites.map(|site| self.read_list(site, key)).collect();
             if lists.len() > 1 {
                 return Err(format!("the order of {key} differs: {lists:?}"));
             }
@@ -586,8 +592,8 @@ impl World {
             }
 
             for site in self.running() {
-                let ids = self.ids(site, key);
-                let entries = self.list(site, key);
+                let ids = self.read_stream_ids(site, key);
+                let entries = self.read_list(site, key);
                 if ids.iter().collect::<BTreeSet<_>>().len() != entries.len()
                     || ids.len() != entries.len()
                 {
@@ -616,6 +622,7 @@ impl World {
             .try_for_each(|key| self.check_key(site, key, &version, incarnation))
     }
 
+    /// Checks one key at a site against the operations that the site has received.
     fn check_key(
         &mut self,
         site: usize,
@@ -629,7 +636,7 @@ impl World {
             .iter()
             .any(|(missing, _)| missing == key.as_bytes());
         if is_missing {
-            // The site does not show the value that it has asked for.
+            // The site is still waiting for this key's value.
             return Ok(());
         }
 
@@ -654,7 +661,7 @@ impl World {
             });
             let shown: BTreeSet<String> = same
                 .into_iter()
-                .map(|other| self.shown(other, key))
+                .map(|other| self.shown_content(other, key))
                 .collect();
             return if shown.len() > 1 {
                 Err(format!("{key} differs after a merge: {shown:?}"))
@@ -666,8 +673,8 @@ impl World {
         let (content, expiry) = self.history.content(key, version, incarnation);
         let is_hidden = expiry <= self.site(site).now();
         let expected = if is_hidden { "-".to_owned() } else { content };
-        let shown = self.shown(site, key);
-        // A removal that has not seen all of a site's part of a sketch removes nothing of it.
+        let shown = self.shown_content(site, key);
+        // A removal that has not seen a site's whole sketch removes none of it, so the count can be higher.
         let is_right = if key.starts_with('p') {
             expected.parse::<u32>().unwrap_or(0) <= shown.parse().unwrap_or(0) + 1
         } else {
@@ -680,7 +687,7 @@ impl World {
         }
 
         if key.starts_with('q') {
-            let shown = self.list(site, key);
+            let shown = self.read_list(site, key);
             self.history
                 .check_order(key, version, incarnation, &shown)?;
         }
@@ -688,7 +695,7 @@ impl World {
     }
 
     /// Returns the content of a key at a site, in the notation of the history.
-    fn shown(&mut self, site: usize, key: &str) -> String {
+    fn shown_content(&mut self, site: usize, key: &str) -> String {
         let text = |reply: &Reply| match reply {
             Reply::Bulk(value) => String::from_utf8_lossy(value).into_owned(),
             Reply::Integer(value) => value.to_string(),
@@ -721,7 +728,9 @@ impl World {
             }
             "q" => format!(
                 "{:?}",
-                self.list(site, key).into_iter().collect::<BTreeSet<_>>()
+                self.read_list(site, key)
+                    .into_iter()
+                    .collect::<BTreeSet<_>>()
             ),
             "p" => text(&self.call(site, &format!("PFCOUNT {key}"))),
             _ => text(&self.call(site, &format!("GET {key}"))),

@@ -1,5 +1,8 @@
-//! One host at a time has a clock that is far off, while sites are cut off, killed and stopped. No site acts on that clock: nothing
-//! expires early, no TTL is wrong afterwards, and the site does not become the home.
+//! The classes with a wrong clock. One host at a time has a clock that is far off, while sites are cut off, killed and
+//! stopped.
+//!
+//! No site may act on that clock: nothing expires early, no TTL is wrong afterwards, and the site does not become the
+//! home.
 
 use quipu_store::Reply;
 
@@ -9,7 +12,7 @@ use crate::world::World;
 /// Largest error of a correct clock, in milliseconds.
 const MAX_SKEW: i64 = 500;
 
-/// Largest error of a site's time, in milliseconds.
+/// The largest allowed difference between the time that a site uses and the true time, in milliseconds.
 const MAX_ERROR: u64 = 3000;
 
 /// Time between two rounds, in milliseconds.
@@ -18,7 +21,7 @@ const ROUND: u64 = 250;
 /// Errors of a wrong clock, in milliseconds.
 const CLOCK_ERRORS: [i64; 4] = [20_000, 50_000, 3_600_000, 86_400_000];
 
-/// The time before which no clock can be, in milliseconds.
+/// The start time of a run with wrong clocks, in milliseconds. It exceeds every clock error, so no clock is negative.
 const BEGIN: u64 = 100_000_000;
 
 /// A key, and the true time at which it expires.
@@ -36,7 +39,7 @@ impl World {
     }
 
     /// Returns the time at which a run begins.
-    pub(crate) fn beginning(event: Event) -> u64 {
+    pub(crate) fn start_time(event: Event) -> u64 {
         if event == Event::WrongClock {
             BEGIN
         } else {
@@ -44,7 +47,7 @@ impl World {
         }
     }
 
-    /// Runs one seed.
+    /// Runs the random steps and the final checks of a class with a wrong clock.
     pub(crate) fn play_clocks(&mut self) -> Result<(), String> {
         let mut written = Vec::new();
         let mut wrong = 0;
@@ -86,6 +89,7 @@ impl World {
         self.check()
     }
 
+    /// Gives a machine a random clock offset: one of [`CLOCK_ERRORS`] if `is_wrong`, and otherwise a small skew.
     fn set_clock(&mut self, at: usize, is_wrong: bool) {
         let error = if is_wrong {
             CLOCK_ERRORS[self.rng.usize(..CLOCK_ERRORS.len())]
@@ -97,7 +101,8 @@ impl World {
         self.trace(|| format!("the clock of s{at} is ahead by {clock_offset}"));
     }
 
-    /// Stops or kills a site, and starts it again. Without a link it could not know whether its clock is right.
+    /// Restarts a site, with or without a hand-over. `wrong` is the site whose clock may be wrong. The network is
+    /// healed first, because a site without a link cannot verify its clock.
     fn restart_with_clock(
         &mut self,
         at: usize,
@@ -124,13 +129,13 @@ impl World {
         self.converge_clocks(written)
     }
 
-    /// Links all sites, and lets them compare their clocks.
+    /// Heals the network, and runs enough rounds for the sites to compare their clocks.
     fn converge_clocks(&mut self, written: &mut Vec<ExpiringKey>) -> Result<(), String> {
         self.cuts.clear();
         (0..8).try_for_each(|_| self.use_clocks(written))
     }
 
-    /// Lets a client write and read keys with a TTL, and then some time pass.
+    /// Checks the time that each site uses, sometimes writes a key with a TTL there, and lets one round pass.
     fn use_clocks(&mut self, written: &mut Vec<ExpiringKey>) -> Result<(), String> {
         for at in 0..self.class.sites {
             self.set_time(at);
@@ -152,7 +157,7 @@ impl World {
             }
         }
 
-        self.pass(ROUND);
+        self.advance_time(ROUND);
         Ok(())
     }
 

@@ -10,17 +10,18 @@ use quipu_store::host_commands::PUBLISH;
 use quipu_store::{CommandSpec, Reply, flag, split_replies};
 use serde_bytes::ByteBuf;
 
-use crate::homes::replayed;
+use crate::homes::decode_reply;
 
 /// The server's commands that clients use. The store has all others.
-static EXEC: CommandSpec = of_server(CommandSpec::new(
+static EXEC: CommandSpec = server_command(CommandSpec::new(
     "exec",
     1,
     flag::NO_QUEUE | flag::RUNS_QUEUE,
 ));
-static SCRIPT_FLUSH: CommandSpec = of_server(CommandSpec::new("script|flush", -2, 0));
-static PUBLISH_MESSAGE: CommandSpec = of_server(PUBLISH);
+static SCRIPT_FLUSH: CommandSpec = server_command(CommandSpec::new("script|flush", -2, 0));
+static PUBLISH_MESSAGE: CommandSpec = server_command(PUBLISH);
 
+/// The forwarding state of one client connection. Commands are lines of arguments, separated by single spaces.
 #[derive(Default)]
 pub(crate) struct Connection {
     forwarder: Forwarder,
@@ -57,7 +58,8 @@ impl Connection {
         matches!(self.plan(site, line), Plan::Wait(_))
     }
 
-    /// Plans a command, and adds it to a batch if it is forwarded. `later` has the commands behind it in the input.
+    /// Plans a command, and adds it to the open batch if it is forwarded. `later` has the commands after it in the
+    /// input.
     pub(crate) fn submit(
         &mut self,
         site: &mut Site,
@@ -124,7 +126,8 @@ impl Connection {
         Submitted::Forwarded(self.flush(site, now).expect("the home is reachable"))
     }
 
-    /// Sends a transaction. `digest` returns what the client relies on for a watched key.
+    /// Sends a transaction that watches the keys `watched`. `digest` returns the digest of a watched key, which the
+    /// home compares with its own.
     pub(crate) fn send_transaction(
         &mut self,
         site: &mut Site,
@@ -181,7 +184,7 @@ impl Connection {
         self.forwarder.on_outcome(number, outcome.clone())
     }
 
-    /// Takes the number and the result of the oldest request, if it has ended. Replies that it lacks are left out.
+    /// Takes the number and the result of the oldest request, if it has ended. Commands without a reply are omitted.
     pub(crate) fn take_result(&mut self) -> Option<(u64, RequestResult)> {
         let mut result = self.forwarder.take_result()?;
         let number = self
@@ -197,7 +200,7 @@ impl Connection {
             .deliveries()
             .filter_map(|delivery| match delivery {
                 Delivery::Command { reply, .. } | Delivery::Transaction { reply, .. } => {
-                    reply.ok().map(replayed)
+                    reply.ok().map(decode_reply)
                 }
                 Delivery::Part(_) | Delivery::Deferred(_) => {
                     unreachable!("no client asks for these")
@@ -242,7 +245,8 @@ impl Connection {
         self.forwarder.plan(site, &cx, command, &args)
     }
 
-    /// Returns true if one of the later commands carries a local one to the home.
+    /// Returns true if one of the `later` commands is a *carrier*: a forwarded command that takes a waiting local
+    /// command along to the home.
     fn finds_carrier(&mut self, site: &Site, later: &[&str]) -> bool {
         let cx = self.context();
         for line in later {
@@ -267,18 +271,19 @@ impl Connection {
 /// Returns the result of a blocked client, whose request does not pass through the forwarder.
 pub(crate) fn result_of_blocked(outcome: &Outcome) -> RequestResult {
     match outcome {
-        Outcome::Reply(reply) => Ok(vec![replayed(reply)]),
+        Outcome::Reply(reply) => Ok(vec![decode_reply(reply)]),
         Outcome::Refused(home) => Err(ForwardError::Unreachable(home.clone())),
         Outcome::Unknown => Err(ForwardError::Indeterminate),
     }
 }
 
 /// Gives a command an id outside the store's table.
-const fn of_server(mut command: CommandSpec) -> CommandSpec {
+const fn server_command(mut command: CommandSpec) -> CommandSpec {
     command.id = usize::MAX;
     command
 }
 
+/// Splits a command line at spaces, and looks up its command.
 fn parse(line: &str) -> (&'static CommandSpec, Vec<&[u8]>) {
     let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let command = match args[..] {

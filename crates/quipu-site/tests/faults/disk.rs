@@ -21,7 +21,7 @@ pub(crate) struct Directory<const SEGMENT: u64 = { Disk::SEGMENT_SIZE }> {
     last_snapshot: u64,
     /// True if the WAL ended with an incomplete write when it was opened.
     is_torn: bool,
-    /// The latest incarnation, for a world that uses it again.
+    /// The latest incarnation, for [`Sabotage::ReusesIncarnation`].
     incarnation: Option<ReplicaId>,
 }
 
@@ -35,11 +35,11 @@ pub(crate) struct DirectoryWal<const SEGMENT: u64> {
     pub(crate) syncs_always: bool,
 }
 
-/// A disk with another size of segments. Each new segment syncs the WAL, so small ones hide a missing sync.
+/// A disk whose WAL segments have `SEGMENT` bytes. Each new segment syncs the WAL, so small ones hide a missing sync.
 #[derive(Clone)]
 struct Segmented<const SEGMENT: u64>(Disk);
 
-/// A frame, its position and the one after it, and the time at which it was added.
+/// A frame with its start and end positions in the WAL, and the time at which it was appended.
 pub(crate) struct StoredFrame {
     frame: Frame,
     at: u64,
@@ -73,7 +73,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         }
     }
 
-    /// Returns a copy of the directory, which nobody uses.
+    /// Returns a copy of the directory that is not open yet.
     pub(crate) fn copy(&self) -> Self {
         Self {
             incarnation: self.incarnation,
@@ -81,7 +81,8 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         }
     }
 
-    /// Reads the directory. A sabotage can make the site reuse its incarnation, or accept wrong checksums.
+    /// Opens the directory and recovers its data, as a starting server does. A sabotage can make the site reuse its
+    /// incarnation, or accept wrong checksums.
     pub(crate) fn open(
         &mut self,
         name: &str,
@@ -132,7 +133,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         mark_behind(&self.disk, false).expect("a file can be removed");
     }
 
-    /// Writes and syncs the WAL, however often that fails.
+    /// Writes and syncs the WAL, and retries until that succeeds. Then tries once to update the manifest.
     pub(crate) fn sync(&mut self) {
         self.end_sync();
         while self
@@ -147,7 +148,8 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             .write_manifest(self.wal.writer.segments(), self.wal.writer.synced());
     }
 
-    /// Begins a sync that takes time. Returns false if one is running, or if everything is on disk.
+    /// Begins a background sync, which [`end_sync`](Self::end_sync) completes. Returns false if one is running, or if
+    /// everything is on disk.
     pub(crate) fn begin_sync(&mut self) -> bool {
         let Some(sync) = self.wal.writer.begin_sync() else {
             return false;
@@ -171,7 +173,8 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         self.wal.write();
     }
 
-    /// Saves a part of a snapshot. Returns the position of a snapshot that has ended, and the size of a complete one.
+    /// Performs one step of saving a snapshot. After the last step, returns the WAL position that the snapshot covers,
+    /// and its size, or `None` as the size if saving failed.
     pub(crate) fn save(&mut self, step: SnapshotStep) -> Option<(u64, Option<u64>)> {
         match step {
             SnapshotStep::Begin => self.dir_writer.begin_snapshot(),
@@ -201,7 +204,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
             .collect()
     }
 
-    /// Returns the number of an incarnation's last change before a position of the WAL.
+    /// Returns the number of an incarnation's last change before a WAL position, or 0 if the WAL has none.
     pub(crate) fn last_before(&self, position: u64, incarnation: ReplicaId) -> u64 {
         let frames =
             self.wal.frames.iter().filter(|stored| {
@@ -219,18 +222,18 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         self.wal.frames.retain(|stored| stored.at >= begin);
     }
 
-    /// Cuts the power: each part that was not synced is lost or not.
+    /// Simulates a power cut, which loses a random part of the unsynced data.
     pub(crate) fn cut_power(&mut self, rng: &mut fastrand::Rng) {
         self.disk.set_seed(rng.u64(..));
         self.disk.cut_power();
     }
 
-    /// Lets one of this many syncs fail.
+    /// Makes each sync fail with a chance of one in `one_of`, or never for 0.
     pub(crate) fn set_failing(&self, one_of: usize) {
         self.disk.set_failing(one_of);
     }
 
-    /// Changes one bit of the WAL.
+    /// Flips one random bit in each WAL segment.
     pub(crate) fn corrupt(&mut self, rng: &mut fastrand::Rng) {
         self.disk.change_wals(|bytes| {
             if !bytes.is_empty() {
@@ -242,7 +245,7 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
 }
 
 impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
-    /// Writes the appended frames, however often that fails.
+    /// Writes the appended frames without a sync, and retries until that succeeds.
     fn write(&mut self) {
         while self.writer.write().is_err() {}
     }
@@ -312,7 +315,7 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
         })
     }
 
-    /// Appends a frame, which a killed process does not lose.
+    /// Appends a frame, and writes it at once unless a sync is running.
     fn append(&mut self, frame: Frame, now: MonotonicTime) {
         let mut record = Rope::default();
         let at = self.writer.end();
@@ -361,7 +364,7 @@ impl<const SEGMENT: u64> Files for Segmented<SEGMENT> {
     }
 }
 
-/// Gives all records the right checksum.
+/// Returns the records of a WAL segment with recomputed checksums, up to the first empty or incomplete one.
 fn with_valid_checksums(mut bytes: &[u8]) -> Vec<u8> {
     let mut resealed = Vec::new();
     while let Some((head, rest)) = bytes.split_at_checked(HEAD) {

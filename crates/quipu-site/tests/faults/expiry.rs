@@ -9,24 +9,26 @@ use std::collections::BTreeSet;
 use quipu_store::{FORMAT, Reply};
 
 use crate::classes::Event;
-use crate::history::{Change, Operation, saw};
+use crate::history::{Change, Operation, had_seen};
 use crate::world::World;
 
-/// Maximum number of bits of a counter.
+/// The number of bits of a counter that can be used as values.
 const BITS: usize = 38;
 
-/// Largest difference between two clocks in the class of expiry, and the interval to which times are rounded, in milliseconds.
+/// The largest difference between two clocks in the expiry classes, in milliseconds.
 pub(crate) const SKEW: u64 = 4_000;
+/// The interval to which the times of writes are rounded, in milliseconds.
 const INTERVAL: u64 = 200;
 
 impl World {
-    /// Sets clocks that differ, and lets each directory have changes of the newest format. Its rules then hold after any restart.
+    /// Skews the clocks, and writes a change in the newest format at each site. The expiry rules of that format then
+    /// apply after any restart.
     pub(crate) fn begin_expiry(&mut self) {
         for at in 0..self.machines.len() {
             let half = SKEW.cast_signed() / 2;
             self.machines[at].clock_offset = self.rng.i64(-half..half);
             assert_eq!(self.site(at).format(), FORMAT);
-            if !self.machines[at].only_reads {
+            if !self.machines[at].is_read_only {
                 self.call(at, "INCR begin");
             }
             self.sync(at);
@@ -34,7 +36,7 @@ impl World {
         self.converge().expect("no fault has happened");
     }
 
-    /// Executes a command of a client on a key with expiries.
+    /// Executes a random command on one of the keys `x0` to `x3`, or on an expiring hash field, and records it.
     pub(crate) fn execute_expiring(&mut self, site: usize) {
         if self.class.event == Event::Expiry && self.rng.u8(..4) == 0 {
             return self.execute_on_field(site);
@@ -92,10 +94,10 @@ impl World {
         }
     }
 
-    /// Removes a key at another site, which has not seen the latest write of `site`.
+    /// Removes a key at a site other than `site`, concurrently with the latest write of `site`.
     fn remove_elsewhere(&mut self, site: usize, key: usize) {
         let mut others = self.loaded_sites();
-        others.retain(|other| *other != site && !self.machines[*other].only_reads);
+        others.retain(|other| *other != site && !self.machines[*other].is_read_only);
         let Some(other) = self.rng.choice(others) else {
             return;
         };
@@ -127,7 +129,7 @@ impl World {
         let incarnation = store.id();
         let known = self
             .history
-            .known(&format!("x{key}"), &version, incarnation);
+            .known_operations(&format!("x{key}"), &version, incarnation);
 
         for write in &known {
             let Change::Retain { value, .. } = write.1.change else {
@@ -140,7 +142,8 @@ impl World {
                 Change::Value(_) => key >= 2 && by.1.incarnation == write.1.incarnation,
                 _ => false,
             };
-            if shown.contains(&value) && !known.iter().any(|by| !saw(*write, *by) && ends(by)) {
+            if shown.contains(&value) && !known.iter().any(|by| !had_seen(*write, *by) && ends(by))
+            {
                 return Err(format!(
                     "s{site} shows x{key} without the expiry of {:?}",
                     write.1
@@ -173,8 +176,11 @@ impl World {
         }
     }
 
-    /// Records values that no site shows any more, although no client has removed them. No expiry may be ahead by any clock,
-    /// not even one that was replaced, if a site does not know it.
+    /// Records the values that have expired everywhere, so that the final check notices if one reappears. It also runs
+    /// [`check_retained`](Self::check_retained). It does nothing unless all sites are up and loaded.
+    ///
+    /// A key is skipped while one of its expiries is still in the future by the slowest clock. This includes replaced
+    /// expiries that some site has not received.
     pub(crate) fn record_expired(&mut self) {
         let all = self.running();
         if self.class.event != Event::Expiry
@@ -199,7 +205,7 @@ impl World {
                 self.violation.get_or_insert(violation);
             }
 
-            let is_ahead = |op: &Operation| match op.change {
+            let is_in_future = |op: &Operation| match op.change {
                 Change::Prolong(until, _) | Change::Retain { until, .. } => until > slowest,
                 _ => false,
             };
@@ -211,15 +217,15 @@ impl World {
                 })
             };
             let alive = versions.iter().flat_map(|(version, incarnation)| {
-                self.history.alive(&name, version, *incarnation)
+                self.history.live_operations(&name, version, *incarnation)
             });
             // A site that does not know an expiry yet can learn it before a later and shorter one.
-            let on_the_way = self
+            let in_flight = self
                 .history
                 .operations
                 .iter()
                 .filter(|op| op.key == name && !is_everywhere(op));
-            if alive.map(|(_, op)| op).chain(on_the_way).any(is_ahead) {
+            if alive.map(|(_, op)| op).chain(in_flight).any(is_in_future) {
                 continue;
             }
 
@@ -228,7 +234,7 @@ impl World {
                 .operations
                 .iter()
                 .filter(|op| op.key == name && op.value().is_some());
-            // A counter has one sum for each incarnation: a step that is on its way can prolong the earlier ones.
+            // A counter has one sum for each incarnation: an increment in flight can extend the earlier ones.
             let is_continued = |op: &Operation| {
                 let later =
                     |by: &Operation| by.incarnation == op.incarnation && by.value() > op.value();
@@ -295,22 +301,22 @@ impl World {
     }
 }
 
-/// Checks that each missing value was removed, or written before an expiry.
+/// Checks that each acknowledged value that is missing from `shown` was removed, or was written before an expiry.
 fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<(), String> {
-    for last in all.iter().filter(|(_, op)| op.must_survive) {
-        let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else {
+    for target in all.iter().filter(|(_, op)| op.must_survive) {
+        let Some(value) = target.1.value().filter(|value| !shown.contains(value)) else {
             continue;
         };
         let is_cause = |by: &(usize, &Operation)| match by.1.change {
-            Change::Clear(_) | Change::Flush => saw(*by, *last),
+            Change::Clear(_) | Change::Flush => had_seen(*by, *target),
             Change::Prolong(u64::MAX, _) => false,
-            // An author who did not know the expiry did not say that it had passed.
-            Change::Prolong(until, _) if saw(*last, *by) => last.1.time < until,
-            Change::Prolong(until, _) => last.1.time - last.1.time % INTERVAL < until,
+            // The write is concurrent with the expiry, so only its rounded time counts.
+            Change::Prolong(until, _) if had_seen(*target, *by) => target.1.time < until,
+            Change::Prolong(until, _) => target.1.time - target.1.time % INTERVAL < until,
             _ => false,
         };
         if !all.iter().any(is_cause) {
-            return Err(format!("{value} is lost: {:?}", last.1));
+            return Err(format!("{value} is lost: {:?}", target.1));
         }
     }
     Ok(())
@@ -323,26 +329,27 @@ fn check_prolonged(
     shown: &BTreeSet<usize>,
     now: u64,
 ) -> Result<(), String> {
-    for last in all.iter().filter(|(_, op)| op.must_survive) {
-        let Change::Prolong(until, values) = &last.1.change else {
+    for target in all.iter().filter(|(_, op)| op.must_survive) {
+        let Change::Prolong(until, values) = &target.1.change else {
             continue;
         };
 
-        // A removal repeats an expiry that had passed at its site. Here, a removal can have taken what had prolonged it.
+        // A concurrent removal re-applies an expiry that had already passed at its site.
         let repeats = |by: &(usize, &Operation)| {
             let passed = |op: &Operation| matches!(op.change, Change::Prolong(until, _) if until <= by.1.time);
-            !saw(*last, *by) && all.iter().any(|op| passed(op.1) && saw(*by, *op))
+            !had_seen(*target, *by) && all.iter().any(|op| passed(op.1) && had_seen(*by, *op))
         };
         let is_undone = all
             .iter()
-            .filter(|by| by.0 != last.0)
+            .filter(|by| by.0 != target.0)
             .any(|by| match &by.1.change {
-                Change::Clear(_) | Change::Flush => saw(*by, *last) || repeats(by),
+                Change::Clear(_) | Change::Flush => had_seen(*by, *target) || repeats(by),
                 Change::Prolong(earlier, _) => {
-                    saw(*by, *last) || !saw(*last, *by) && *earlier <= last.1.time + SKEW + INTERVAL
+                    had_seen(*by, *target)
+                        || !had_seen(*target, *by) && *earlier <= target.1.time + SKEW + INTERVAL
                 }
                 Change::Retain { until, .. } => {
-                    !saw(*last, *by) && *until <= last.1.time + SKEW + INTERVAL
+                    !had_seen(*target, *by) && *until <= target.1.time + SKEW + INTERVAL
                 }
                 _ => false,
             });
@@ -352,14 +359,14 @@ fn check_prolonged(
             let mut removals = all
                 .iter()
                 .filter(|(_, op)| matches!(op.change, Change::Clear(_) | Change::Flush));
-            added.is_some_and(|added| removals.any(|by| saw(*by, *added)))
+            added.is_some_and(|added| removals.any(|by| had_seen(*by, *added)))
         };
         let lost = values.difference(shown).find(|value| !is_removed(value));
         if let Some(lost) = lost
             && *until > now + SKEW
             && !is_undone
         {
-            return Err(format!("{lost} was prolonged, and is lost: {:?}", last.1));
+            return Err(format!("{lost} was prolonged, and is lost: {:?}", target.1));
         }
     }
     Ok(())

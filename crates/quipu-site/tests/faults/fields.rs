@@ -1,7 +1,7 @@
-//! The guarantee about expiries of hash fields: a field is there until the latest of the expiries that nobody has replaced,
+//! Checks the expiry of hash fields: a field lives until the latest of its expiries that no client has replaced,
 //! regardless of when the sites exchange their changes.
 //!
-//! Each field of the hash `xh` is written once. The history knows the field `3` as the key `xh3`.
+//! Each field of the hash `xh` is written once. The history records field `3` under the key `xh3`.
 
 use quipu_store::Reply;
 
@@ -9,7 +9,7 @@ use crate::history::{Change, Operation};
 use crate::world::World;
 
 impl World {
-    /// Executes a command of a client on a new field, or on one of the latest.
+    /// Creates a field, or changes the expiry of a recent one or deletes it, and records the command.
     pub(crate) fn execute_on_field(&mut self, site: usize) {
         let count = self.count_fields();
         let kind = self.rng.u8(..10);
@@ -56,7 +56,7 @@ impl World {
         for field in 0..self.count_fields() {
             let alive = self
                 .history
-                .alive(&format!("xh{field}"), &version, incarnation);
+                .live_operations(&format!("xh{field}"), &version, incarnation);
             let expiry = |(_, op): &(usize, &Operation)| {
                 if let Change::Prolong(until, _) = op.change {
                     Some(until)
@@ -83,6 +83,7 @@ impl World {
         Ok(())
     }
 
+    /// Returns the number of fields that have been created, which is also the name of the next one.
     fn count_fields(&self) -> usize {
         let fields = self
             .history

@@ -1,6 +1,8 @@
 //! The specification: all executed commands, the changes that each had seen, and the data that must result.
 //!
-//! A command removes the changes that it covers and had seen. Every other change counts exactly once.
+//! A command removes the changes that it [covers](Change::covers) and [had seen](had_seen). Every other change is
+//! *live*, and counts exactly once. A pair `(usize, &Operation)` is an operation with its index in the history. Content
+//! is compared as text, in which `-` stands for a missing value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,32 +14,34 @@ const NEVER: u64 = u64::MAX;
 /// The effect of a command on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// Adds to the string or to a field.
+    /// Increments the string (`None`), or a hash field or a member's score.
     Step(Option<u8>, i64),
-    /// Adds to the string, unless the id has counted.
+    /// Increments the string, unless this idempotency id has already been applied.
     Once(u8, i64),
-    /// Writes the string or a field.
+    /// Overwrites the string (`None`), or a hash field or a member's score.
     Write(Option<u8>, i64),
     /// Writes a score, unless the member has a higher one.
     Raise(u8, i64),
     /// Removes the key or a field.
     Clear(Option<u8>),
-    /// Removes all keys, and with them what is remembered of ids.
+    /// Removes all keys, and the idempotency ids that they remember.
     Flush,
     /// Removes the key because it has expired.
     Expired,
+    /// Adds a member to a set, or sets a bit.
     Add(u8),
+    /// Removes a member from a set, or clears a bit.
     Remove(u8),
+    /// Sets the expiry of an `e` key. `u64::MAX` removes it.
     Expire(u64),
+    /// Adds an element to a `HyperLogLog`.
     Sketch(usize),
-    /// Writes a string. With a patch, most of it is what its site showed.
+    /// Overwrites a long string. A patch is recorded this way too, with the whole text that results at its site.
     Text(String),
     /// Changes a part of a string. Edits apply in the order of their times.
-    Edit {
-        time: u64,
-        edit: TextEdit,
-    },
-    /// Writes a value at a position of a list. An element that was pushed to an end has its value as its position.
+    Edit { time: u64, edit: TextEdit },
+    /// Writes a value into a list element. `position` identifies the element: it is the value that it was created with.
+    /// `end` is the end that it was pushed to, or `None` for `LINSERT` and `LSET`.
     Element {
         position: usize,
         value: usize,
@@ -47,13 +51,10 @@ pub(crate) enum Change {
     Take(BTreeSet<usize>),
     /// Adds a value that no other operation adds under the same key.
     Value(usize),
-    /// Sets an expiry, with the values that the client saw.
+    /// Sets the expiry of an `x` key, and records the values that the client saw. `u64::MAX` removes the expiry.
     Prolong(u64, BTreeSet<usize>),
     /// Records the expiry that the writer of a value saw.
-    Retain {
-        value: usize,
-        until: u64,
-    },
+    Retain { value: usize, until: u64 },
 }
 
 /// An end of a list.
@@ -68,11 +69,11 @@ pub(crate) enum End {
 pub(crate) struct Operation {
     pub(crate) key: String,
     pub(crate) change: Change,
-    /// The id that the site wrote as.
+    /// The incarnation that executed the command.
     pub(crate) incarnation: ReplicaId,
-    /// The last number of the frame with the change, or `None` until the frame has ended.
+    /// The last change number of the frame that has the change, or `None` until it is committed.
     pub(crate) frame: Option<u64>,
-    /// Everything that had arrived before, except the current frame.
+    /// The site's version before the command. It excludes the site's uncommitted changes.
     pub(crate) seen: VersionVector,
     /// The site's clock.
     pub(crate) time: u64,
@@ -89,7 +90,7 @@ pub(crate) struct History {
 impl History {
     /// Returns the operations on a key that a site has. These include the uncommitted operations of its own
     /// `incarnation`.
-    pub(crate) fn known(
+    pub(crate) fn known_operations(
         &self,
         key: &str,
         version: &VersionVector,
@@ -99,31 +100,31 @@ impl History {
             Some(number) => version.of(op.1.incarnation) >= number,
             None => op.1.incarnation == incarnation,
         };
-        let there = self
+        let on_key = self
             .operations
             .iter()
             .enumerate()
             .filter(|(_, op)| op.key == key);
-        there.filter(|op| is_known(&op)).collect()
+        on_key.filter(|op| is_known(&op)).collect()
     }
 
     /// Returns the known operations on a key that no other known operation has removed.
-    pub(crate) fn alive(
+    pub(crate) fn live_operations(
         &self,
         key: &str,
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
-        let known = self.known(key, version, incarnation);
+        let known = self.known_operations(key, version, incarnation);
         let removed = |(at, op): (usize, &Operation)| {
-            known
-                .iter()
-                .any(|(by, other)| other.change.covers(&op.change) && saw((*by, other), (at, op)))
+            known.iter().any(|(by, other)| {
+                other.change.covers(&op.change) && had_seen((*by, other), (at, op))
+            })
         };
         known.iter().filter(|op| !removed(**op)).copied().collect()
     }
 
-    /// Returns the content of a key as text, and the time from which it is hidden.
+    /// Returns the expected content of a key as text, and its expiry or [`NEVER`].
     pub(crate) fn content(
         &self,
         key: &str,
@@ -131,7 +132,7 @@ impl History {
         incarnation: ReplicaId,
     ) -> (String, u64) {
         let alive: Vec<&Operation> = self
-            .alive(key, version, incarnation)
+            .live_operations(key, version, incarnation)
             .into_iter()
             .map(|(_, op)| op)
             .collect();
@@ -179,7 +180,7 @@ impl History {
         now: u64,
     ) -> u64 {
         let times = self
-            .alive(key, version, by)
+            .live_operations(key, version, by)
             .into_iter()
             .filter_map(|(_, op)| match op.change {
                 Change::Edit { time, .. } => Some(time + u64::from(op.incarnation != by)),
@@ -188,7 +189,7 @@ impl History {
         times.fold(now, u64::max)
     }
 
-    /// Returns the position of a value in a list.
+    /// Returns the `position` of the list element into which this value was written.
     pub(crate) fn position_of(&self, key: &str, expected: usize) -> Option<usize> {
         self.operations
             .iter()
@@ -201,7 +202,8 @@ impl History {
             })
     }
 
-    /// Checks that a list has each element beyond those that its author had seen when it was pushed.
+    /// Checks the order of a list: each pushed element lies on the correct side of all elements that its author had
+    /// seen.
     pub(crate) fn check_order(
         &self,
         key: &str,
@@ -216,12 +218,12 @@ impl History {
             _ => None,
         };
 
-        let alive = self.alive(key, version, incarnation);
+        let alive = self.live_operations(key, version, incarnation);
         for op in &alive {
             let Some((at, Some(end))) = index(op.1) else {
                 continue;
             };
-            for other in alive.iter().filter(|other| saw(*op, **other)) {
+            for other in alive.iter().filter(|other| had_seen(*op, **other)) {
                 let is_right =
                     index(other.1).is_none_or(|(seen, _)| (at > seen) == (end == End::Tail));
                 if !is_right {
@@ -235,8 +237,8 @@ impl History {
         Ok(())
     }
 
-    /// Returns an acknowledged expiry after `until` that was set for content which a site still has, and that has not
-    /// arrived there.
+    /// Returns an operation that makes it wrong to purge a key: an acknowledged expiry later than `until`, which has
+    /// not reached the site, and was set for content that the site still has.
     pub(crate) fn longer_expiry(
         &self,
         key: &str,
@@ -244,7 +246,7 @@ impl History {
         incarnation: ReplicaId,
         until: u64,
     ) -> Option<&Operation> {
-        let here = self.alive(key, version, incarnation);
+        let here = self.live_operations(key, version, incarnation);
         let mut longer = self.operations.iter().enumerate().filter(|(_, op)| {
             op.key == key
                 && op.must_survive
@@ -256,11 +258,11 @@ impl History {
 
         // A write at the other site may have ended the old expiry there. The longer one is then for that write.
         let extends = |longer: &(usize, &Operation)| {
-            here.iter()
-                .any(|op| op.1.is_content() && saw(*longer, *op) && !self.is_removed(*longer, *op))
-                && here
-                    .iter()
-                    .any(|op| op.1.is_expiry() && !self.is_removed(*longer, *op))
+            here.iter().any(|op| {
+                op.1.is_content() && had_seen(*longer, *op) && !self.is_removed(*longer, *op)
+            }) && here
+                .iter()
+                .any(|op| op.1.is_expiry() && !self.is_removed(*longer, *op))
         };
         let (_, longer) = longer.find(extends)?;
         Some(longer)
@@ -273,17 +275,17 @@ impl History {
             .iter()
             .enumerate()
             .filter(|(_, op)| op.key == old.1.key);
-        others.any(|op| op.1.change.covers(&old.1.change) && saw(by, op) && saw(op, old))
+        others.any(|op| op.1.change.covers(&old.1.change) && had_seen(by, op) && had_seen(op, old))
     }
 
-    /// Returns a removal of the expired key at another site, if that one had seen content which is alive here.
+    /// Returns a purge of the key as expired that has not reached the site, but had seen content that is live there.
     pub(crate) fn early_removal(
         &self,
         key: &str,
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> Option<&Operation> {
-        let here = self.alive(key, version, incarnation);
+        let here = self.live_operations(key, version, incarnation);
         let (_, removal) = self.operations.iter().enumerate().find(|removal| {
             let (_, op) = *removal;
             op.key == key
@@ -293,14 +295,14 @@ impl History {
                     .is_some_and(|number| version.of(op.incarnation) < number)
                 && here
                     .iter()
-                    .any(|op| op.1.is_content() && saw(*removal, *op))
+                    .any(|op| op.1.is_content() && had_seen(*removal, *op))
         })?;
         Some(removal)
     }
 
-    /// Returns true if others have removed the key's content and only expiries are left, one of them set under this id.
-    /// The site then removes them.
-    pub(crate) fn is_given_up(
+    /// Returns true if the key has no live content, but still has an expiry that `incarnation` set. That incarnation
+    /// then removes the key.
+    pub(crate) fn has_orphaned_expiry(
         &self,
         key: &str,
         version: &VersionVector,
@@ -311,11 +313,11 @@ impl History {
         if !self.operations.iter().any(is_own) {
             return false;
         }
-        let alive = self.alive(key, version, incarnation);
+        let alive = self.live_operations(key, version, incarnation);
         alive.iter().any(|(_, op)| is_own(op)) && !alive.iter().any(|(_, op)| op.is_content())
     }
 
-    /// Returns true if the next write to the key first removes what is there: it has expired, or has only an expiry.
+    /// Returns true if the key has expired, or has an expiry but no content. The next write first removes such a key.
     pub(crate) fn is_stale(
         &self,
         key: &str,
@@ -347,7 +349,7 @@ impl Operation {
     }
 }
 
-/// Returns the string or field: the latest written value, and all steps.
+/// Returns the expected value of the string or of a field: the latest write plus all increments.
 pub(crate) fn value(alive: &[&Operation], field: Option<u8>) -> String {
     let written = alive.iter().filter_map(|op| match op.change {
         Change::Write(at, value) if at == field => Some((op.time, op.incarnation, value)),
@@ -430,7 +432,7 @@ impl TextEdit {
     }
 }
 
-/// Returns the elements of a list in the order of their positions. Of concurrent values at a position, the later is shown.
+/// Returns the values of a list as a set. Of concurrent writes to one element, the latest wins.
 fn elements(alive: &[&Operation]) -> BTreeSet<usize> {
     let mut shown: BTreeMap<usize, (u64, String, usize)> = BTreeMap::new();
     for op in alive {
@@ -446,7 +448,7 @@ fn elements(alive: &[&Operation]) -> BTreeSet<usize> {
     shown.into_values().map(|(.., value)| value).collect()
 }
 
-/// Returns the score of a member: all writes in the order of the clocks, and all steps.
+/// Returns the expected score of a member: its writes applied in the order of their times, plus all increments.
 fn score(alive: &[&Operation], member: u8) -> String {
     let mut writes: Vec<(u64, bool, i64)> = Vec::new();
     let mut steps = None;
@@ -475,7 +477,7 @@ fn score(alive: &[&Operation], member: u8) -> String {
 }
 
 /// Returns true if the author of the first operation had seen the second. Each comes with its index in the history.
-pub(crate) fn saw((by, op): (usize, &Operation), (at, other): (usize, &Operation)) -> bool {
+pub(crate) fn had_seen((by, op): (usize, &Operation), (at, other): (usize, &Operation)) -> bool {
     match other.frame {
         _ if op.incarnation == other.incarnation => at < by,
         Some(number) => op.seen.of(other.incarnation) >= number,

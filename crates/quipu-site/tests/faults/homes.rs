@@ -1,6 +1,8 @@
-//! Clients that rely on a home: each element and each token has one receiver, and each lock one holder.
+//! Clients of coordinated commands: pops, consumer groups, locks and `WATCH`. Each element and each one-time token must
+//! have one receiver, and each lock one holder.
 //!
-//! The keys begin with `x`, so that the other checks leave them alone.
+//! The keys are the set `xq`, the lists `xr0` and `xr1`, the stream `xs`, the tokens `xt…`, the lock `xl` and the
+//! counter `xn`. They begin with `x`, so that the checks in `clients.rs` skip them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,38 +32,40 @@ const RELEASE: &str =
 /// The elements, tokens and locks that clients have received.
 #[derive(Default)]
 pub(crate) struct HomeClients {
-    /// The calls that wait for a home.
+    /// The calls without a reply, by incarnation and request number.
     waiting: BTreeMap<(ReplicaId, u64), Call>,
     /// The number of entries that were added to the stream.
     entries: usize,
-    /// The number of added elements, and of tokens.
+    /// The number of elements that were added to the set and the lists.
     added: usize,
+    /// The number of one-time tokens that were written.
     tokens: usize,
     /// Everything that was handed out.
-    taken: BTreeSet<String>,
+    handed_out: BTreeSet<String>,
     /// The holders of the lock, each with its site and the time until which it relies on the lock.
     holders: BTreeMap<usize, (usize, u64)>,
+    /// The number of clients that have asked for the lock.
     clients: usize,
-    /// The fencing tokens of the holders, each with the time at which it was received.
-    pub(crate) fences: Vec<(u64, i64)>,
-    /// The number of calls whose site was killed, so that an element can be lost.
-    pub(crate) killed: usize,
+    /// The fencing tokens of the holders, as pairs of the time of receipt and the token.
+    pub(crate) fencing_tokens: Vec<(u64, i64)>,
+    /// The number of pops whose site was killed before the reply. Each can lose one element.
+    pub(crate) killed_pops: usize,
 }
 
 impl HomeClients {
-    /// Returns true if no element can have been put back.
+    /// Returns true if no element can have been popped for a client that has gone, and then pushed back.
     fn has_no_put_backs(&self) -> bool {
-        self.killed == 0 && self.waiting.values().all(|call| !call.has_left)
+        self.killed_pops == 0 && self.waiting.values().all(|call| !call.has_left)
     }
 }
 
-/// A command whose reply is missing.
+/// A client's command that has no reply yet.
 pub(crate) struct Call {
     line: String,
     since: u64,
-    /// The elements that the client's site showed where the command takes one.
+    /// For `SPOP` and `LPOP`, the elements that the client's site showed in that key before the call.
     shown: BTreeSet<String>,
-    /// True if the client does not wait any more.
+    /// True if the client has disconnected or timed out.
     has_left: bool,
     /// The connection that has forwarded the command. A blocked client has a request of its own instead.
     connection: Option<Connection>,
@@ -78,21 +82,21 @@ impl Call {
         }
     }
 
-    /// Returns true if the client waits for an element.
-    fn waits(&self) -> bool {
+    /// Returns true if the command blocks until there is an element.
+    fn is_blocking(&self) -> bool {
         self.line.starts_with('B') || self.line.contains("BLOCK")
     }
 }
 
 impl World {
-    /// Sets clocks that differ, and creates the consumer group.
+    /// Skews the clocks, and creates the consumer group.
     pub(crate) fn begin_homes(&mut self) {
         self.skew_clocks();
-        self.ask(0, "XGROUP CREATE xs g 0 MKSTREAM", None);
+        self.submit_command(0, "XGROUP CREATE xs g 0 MKSTREAM", None);
         self.converge().expect("no fault has happened");
     }
 
-    /// Sets clocks that differ.
+    /// Gives each machine a random clock offset, and lets the cluster converge.
     pub(crate) fn skew_clocks(&mut self) {
         for machine in &mut self.machines {
             machine.clock_offset = self.rng.i64(-SKEW..SKEW);
@@ -102,22 +106,22 @@ impl World {
     }
 
     /// Acknowledges an entry that a consumer has received.
-    fn end_entry(&mut self, at: usize) {
-        let pending = self.pending(at);
-        let values = self.entries(at);
-        let is_taken = |id: &&String| {
+    fn ack_entry(&mut self, at: usize) {
+        let pending = self.pending_ids(at);
+        let values = self.read_entries(at);
+        let is_handed_out = |id: &&String| {
             values
                 .get(*id)
-                .is_some_and(|value| self.home_clients.taken.contains(value))
+                .is_some_and(|value| self.home_clients.handed_out.contains(value))
         };
-        if let Some(id) = pending.iter().find(is_taken) {
+        if let Some(id) = pending.iter().find(is_handed_out) {
             let reply = self.call(at, &format!("XACK xs g {id}"));
             self.trace(|| format!("s{at}: XACK {id} -> {reply:?}"));
         }
     }
 
     /// Returns the ids of the pending entries.
-    fn pending(&mut self, at: usize) -> BTreeSet<String> {
+    fn pending_ids(&mut self, at: usize) -> BTreeSet<String> {
         let pending = parts(self.call(at, "XPENDING xs g - + 100000")).into_iter();
         pending
             .filter_map(|one| text(parts(one).swap_remove(0)))
@@ -125,7 +129,7 @@ impl World {
     }
 
     /// Returns the values in the stream by id.
-    fn entries(&mut self, at: usize) -> BTreeMap<String, String> {
+    fn read_entries(&mut self, at: usize) -> BTreeMap<String, String> {
         let entries = parts(self.call(at, "XRANGE xs - +")).into_iter().map(parts);
         let entry = |mut entry: Vec<Reply>| {
             Some((text(entry.remove(0))?, text(parts(entry.remove(0)).pop()?)?))
@@ -133,27 +137,27 @@ impl World {
         entries.filter_map(entry).collect()
     }
 
-    /// Checks that each entry of the stream was given to a client, or to one that has left.
+    /// Reads the rest of the stream, and checks that each entry was received by a client or is still pending.
     fn check_entries(&mut self) -> Result<(), String> {
-        self.ask(0, "XREADGROUP GROUP g last STREAMS xs >", None);
-        self.end_calls();
+        self.submit_command(0, "XREADGROUP GROUP g last STREAMS xs >", None);
+        self.await_calls();
         self.converge()?;
 
-        let entries = self.entries(0);
-        let pending = self.pending(0);
+        let entries = self.read_entries(0);
+        let pending = self.pending_ids(0);
         let mut entries = entries.into_iter();
-        match entries
-            .find(|(id, value)| !self.home_clients.taken.contains(value) && !pending.contains(id))
-        {
+        match entries.find(|(id, value)| {
+            !self.home_clients.handed_out.contains(value) && !pending.contains(id)
+        }) {
             Some((id, value)) => Err(format!("nobody has received {value} with the id {id}")),
             None => Ok(()),
         }
     }
 
-    /// Stops a site as its operator does: first it drains its requests, and passes its homes on.
-    pub(crate) fn stop_home(&mut self, at: usize) {
+    /// Stops a site cleanly: drains its requests, hands over its homes, and waits until its peers have its WAL.
+    pub(crate) fn stop_cleanly(&mut self, at: usize) {
         let is_drained = self.drain(at);
-        let killed = self.home_clients.killed;
+        let killed_pops = self.home_clients.killed_pops;
 
         let now = self.clocks(at);
         let successor = self.site(at).hand_over(now);
@@ -162,10 +166,10 @@ impl World {
             self.trace(|| format!("s{at} passes the home to {successor}"));
         }
 
-        self.hand_wal_over(at);
+        self.await_wal_replication(at);
         self.stop(at);
         if is_drained {
-            self.home_clients.killed = killed;
+            self.home_clients.killed_pops = killed_pops;
         }
         self.trace(|| format!("s{at} stops"));
     }
@@ -191,7 +195,7 @@ impl World {
                 self.rng.u8(1..3)
             ),
             42 => format!("XREADGROUP GROUP g c{site} COUNT 1 BLOCK 0 STREAMS xs >"),
-            43 => return self.end_entry(site),
+            43 => return self.ack_entry(site),
             0..4 => {
                 self.home_clients.added += 1;
                 format!("SADD xq e{}", self.home_clients.added)
@@ -223,25 +227,25 @@ impl World {
                     _ => format!("SET xl {client} PX {millis} NX"),
                 }
             }
-            18 => return self.release(),
-            19..22 => return self.leave(site),
-            22..26 => return self.count(site),
+            18 => return self.release_lock(),
+            19..22 => return self.disconnect_client(site),
+            22..26 => return self.increment_watched(site),
             _ => format!("QUIPU.HOME * s{}", self.rng.usize(..self.machines.len())),
         };
-        self.ask(site, &line, None);
+        self.submit_command(site, &line, None);
     }
 
-    /// Lets a client take the next number in a transaction that watches it.
-    fn count(&mut self, at: usize) {
+    /// Lets a client take the next number of `xn`, in a transaction that watches the key.
+    fn increment_watched(&mut self, at: usize) {
         let last = match self.call(at, "GET xn") {
             Reply::Bulk(number) => String::from_utf8_lossy(&number).parse().expect("a number"),
             _ => 0,
         };
-        self.ask(at, &format!("SET xn {}", last + 1), Some("xn"));
+        self.submit_command(at, &format!("SET xn {}", last + 1), Some("xn"));
     }
 
-    /// Lets a holder release its lock at its own site.
-    fn release(&mut self) {
+    /// Lets a holder release its lock, with a script or with a local check and `DEL`.
+    fn release_lock(&mut self) {
         let Some((client, (site, _))) = self.home_clients.holders.pop_first() else {
             return;
         };
@@ -251,7 +255,7 @@ impl World {
             .as_ref()
             .is_some_and(|site| !site.is_loading());
         if is_open && self.rng.bool() {
-            return self.ask(site, &format!("EVAL {RELEASE} 1 xl {client}"), None);
+            return self.submit_command(site, &format!("EVAL {RELEASE} 1 xl {client}"), None);
         }
         if is_open && self.call(site, "GET xl") == Reply::Bulk(client.to_string().into_bytes()) {
             self.trace(|| format!("s{site}: {client} releases the lock"));
@@ -260,7 +264,7 @@ impl World {
     }
 
     /// Lets a client that waits at a site close its connection, or time out.
-    fn leave(&mut self, site: usize) {
+    fn disconnect_client(&mut self, site: usize) {
         let incarnation = self.site(site).id();
         let mut calls = self
             .home_clients
@@ -268,7 +272,7 @@ impl World {
             .range_mut((incarnation, 0)..=(incarnation, u64::MAX));
         if let Some(((_, number), call)) = calls.find(|(_, call)| !call.has_left) {
             let number = *number;
-            if call.waits() && self.rng.bool() {
+            if call.is_blocking() && self.rng.bool() {
                 return self.time_out(site, number);
             }
 
@@ -282,20 +286,21 @@ impl World {
         }
     }
 
-    /// Executes a command where it has to run. If it is a transaction, the key `watched` must not have changed there.
-    pub(crate) fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
+    /// Submits a command as a client: runs it locally, forwards it to its home, or blocks. With `watched`, it is a
+    /// transaction that watches that key.
+    pub(crate) fn submit_command(&mut self, at: usize, line: &str, watched: Option<&str>) {
         let now = self.clocks(at);
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).expect("the command exists");
         let call = Call {
-            shown: self.listed(at, &source_of(line)),
+            shown: self.read_strings(at, &listing_command(line)),
             ..Call::new(line, self.now)
         };
 
         let site = self.site(at);
         site.set_trusted_time(now.wall);
         if command.waits(&args[1..]) {
-            return self.wait(at, call, to_owned_args(&args));
+            return self.run_blocking(at, call, to_owned_args(&args));
         }
 
         let mut connection = Connection::default();
@@ -337,8 +342,8 @@ impl World {
             .insert((incarnation, number), call);
     }
 
-    /// Executes a command that waits for an element.
-    fn wait(&mut self, at: usize, call: Call, args: Vec<ByteBuf>) {
+    /// Runs a blocking command, and records it as waiting if there is no element yet.
+    fn run_blocking(&mut self, at: usize, call: Call, args: Vec<ByteBuf>) {
         let now = self.clocks(at);
         let key = if call.line.starts_with('X') {
             b"xs"
@@ -352,7 +357,7 @@ impl World {
         };
 
         match self.site(at).run_or_block(task, now) {
-            Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
+            Ok(reply) => self.finish_call(at, &call, &decode_reply(&reply)),
             Err(number) => {
                 let incarnation = self.site(at).id();
                 self.trace(|| format!("s{at} waits: {} ({number})", call.line));
@@ -369,7 +374,7 @@ impl World {
             .home_clients
             .waiting
             .iter()
-            .filter(|(_, call)| call.waits() && !call.has_left);
+            .filter(|(_, call)| call.is_blocking() && !call.has_left);
         for (incarnation, number) in calls.map(|(asked, _)| *asked).collect::<Vec<_>>() {
             if let Some(at) = self
                 .running()
@@ -425,7 +430,7 @@ impl World {
         }
     }
 
-    /// Ends the calls of a site that stops.
+    /// Drops the calls of an incarnation that has ended, and counts its unanswered pops as possibly lost elements.
     pub(crate) fn drop_calls(&mut self, at: usize, incarnation: ReplicaId) {
         let ended = self
             .home_clients
@@ -436,11 +441,12 @@ impl World {
                 .iter()
                 .any(|name| call.line.starts_with(name))
         };
-        self.home_clients.killed += ended.filter(|(_, call)| takes(call)).count();
-        self.home_clients.killed += self.pipelines.end_incarnation(at, incarnation);
+        self.home_clients.killed_pops += ended.filter(|(_, call)| takes(call)).count();
+        self.home_clients.killed_pops += self.pipelines.end_incarnation(at, incarnation);
     }
 
-    /// Ends the calls of a site that has loaded a snapshot. It must report to each client that the outcome is unknown.
+    /// Ends the calls of an incarnation that a received snapshot has replaced. Checks that `effects` report an unknown
+    /// outcome to each waiting client.
     pub(crate) fn end_incarnation(
         &mut self,
         at: usize,
@@ -468,11 +474,11 @@ impl World {
         let args: Vec<&str> = call.line.split(' ').collect();
         match (args[0], reply) {
             ("SPOP" | "GETDEL" | "LPOP", Reply::Bulk(element)) => {
-                self.take(&String::from_utf8_lossy(element));
+                self.record_handed_out(&String::from_utf8_lossy(element));
             }
             ("BLPOP" | "BRPOP", Reply::Array(parts)) => {
                 if let [Reply::Bulk(_), Reply::Bulk(element)] = &parts[..] {
-                    self.take(&String::from_utf8_lossy(element));
+                    self.record_handed_out(&String::from_utf8_lossy(element));
                 }
             }
             ("XREADGROUP", Reply::Array(_)) => {
@@ -484,18 +490,18 @@ impl World {
                     .filter_map(|entry| parts(entry).pop());
                 let values = entries.filter_map(|texts| text(parts(texts).pop()?));
                 for value in values {
-                    self.take(&value);
+                    self.record_handed_out(&value);
                 }
             }
             ("SPOP" | "LPOP", Reply::Null) if self.home_clients.has_no_put_backs() => {
-                let left = self.listed(at, &source_of(&call.line));
+                let left = self.read_strings(at, &listing_command(&call.line));
                 if let Some(missed) = call.shown.intersection(&left).next() {
                     self.violation
                         .get_or_insert(format!("nothing was popped, but s{at} shows {missed}"));
                 }
             }
             ("SET", Reply::Status(_) | Reply::Array(_)) if args[1] == "xn" => {
-                self.take(&format!("n{}", args[2]));
+                self.record_handed_out(&format!("n{}", args[2]));
             }
             ("SET" | "EVAL", Reply::Status(_)) if args.contains(&"xl") => {
                 let client_index = if args[0] == "SET" { 2 } else { 4 };
@@ -524,16 +530,16 @@ impl World {
         }
     }
 
-    /// Records that a client has received something that exists once.
-    fn take(&mut self, element: &str) {
-        if !self.home_clients.taken.insert(element.to_owned()) {
+    /// Records that a client has received an element, and reports a violation if one already has.
+    fn record_handed_out(&mut self, element: &str) {
+        if !self.home_clients.handed_out.insert(element.to_owned()) {
             self.violation
                 .get_or_insert(format!("{element} is handed out twice"));
         }
     }
 
-    /// Returns the members or elements that a command replies with.
-    fn listed(&mut self, at: usize, line: &str) -> BTreeSet<String> {
+    /// Runs a command, and returns the strings of its array reply.
+    fn read_strings(&mut self, at: usize, line: &str) -> BTreeSet<String> {
         let Reply::Array(members) = self.call(at, line) else {
             return BTreeSet::new();
         };
@@ -544,34 +550,35 @@ impl World {
         members.into_iter().map(text).collect()
     }
 
-    /// Returns everything that was not handed out, and the elements of both lists.
-    fn elements(&mut self, at: usize) -> (BTreeSet<String>, [BTreeSet<String>; 2]) {
-        let lists = ["xr0", "xr1"].map(|list| self.listed(at, &format!("LRANGE {list} 0 -1")));
-        let mut all = self.listed(at, "SMEMBERS xq");
+    /// Returns all elements that remain in the set and the lists, and separately those of each list.
+    fn remaining_elements(&mut self, at: usize) -> (BTreeSet<String>, [BTreeSet<String>; 2]) {
+        let lists =
+            ["xr0", "xr1"].map(|list| self.read_strings(at, &format!("LRANGE {list} 0 -1")));
+        let mut all = self.read_strings(at, "SMEMBERS xq");
         all.extend(lists.iter().flatten().cloned());
         (all, lists)
     }
 
     /// Advances the time, runs a round at each site, and delivers all messages.
-    pub(crate) fn pass(&mut self, millis: u64) {
+    pub(crate) fn advance_time(&mut self, millis: u64) {
         self.now += millis;
-        self.running().into_iter().for_each(|at| self.round(at));
+        self.running().into_iter().for_each(|at| self.run_round(at));
         while self.deliver() {}
     }
 
-    /// Waits until all calls have ended.
-    fn end_calls(&mut self) {
+    /// Runs until no client waits for a reply, or for at most 20 seconds.
+    fn await_calls(&mut self) {
         for _ in 0..100 {
             if self.home_clients.waiting.values().all(|call| call.has_left) {
                 break;
             }
-            self.pass(200);
+            self.advance_time(200);
         }
     }
 
     /// Describes a client that is blocked although there are elements for it.
-    fn starved(&mut self) -> Option<String> {
-        let (_, lists) = self.elements(0);
+    fn find_starved_client(&mut self) -> Option<String> {
+        let (_, lists) = self.remaining_elements(0);
         let is_starved = |call: &Call| {
             let count = if call.line.starts_with("BLMOVE") {
                 1
@@ -590,23 +597,24 @@ impl World {
         Some(format!("{} ({asked:?}): {lists:?}", call.line))
     }
 
-    /// Waits until all calls have ended, and checks that no element is both handed out and there, or neither.
+    /// The final check: no blocked client starves, every call ends, and each element was either handed out or remains,
+    /// except for those that killed sites may have lost.
     pub(crate) fn check_homes(&mut self) -> Result<(), String> {
         self.converge()?;
         let mut starved = None;
         for _ in 0..100 {
-            starved = self.starved();
+            starved = self.find_starved_client();
             if starved.is_none() {
                 break;
             }
-            self.pass(200);
+            self.advance_time(200);
         }
         if let Some(call) = starved {
             return Err(format!("no home serves {call}"));
         }
 
         self.time_out_all();
-        self.end_calls();
+        self.await_calls();
         self.converge()?;
         let mut waiting = self.home_clients.waiting.iter();
         if let Some(((incarnation, number), call)) = waiting.find(|(_, call)| !call.has_left) {
@@ -618,27 +626,29 @@ impl World {
 
         self.check_entries()?;
         self.check_batches()?;
-        let (left, _) = self.elements(0);
-        if let Some(element) = left.intersection(&self.home_clients.taken).next() {
+        let (left, _) = self.remaining_elements(0);
+        if let Some(element) = left.intersection(&self.home_clients.handed_out).next() {
             return Err(format!("{element} is handed out, and still there"));
         }
 
         let all = (1..=self.home_clients.added).map(|number| format!("e{number}"));
         let lost: Vec<String> = all
-            .filter(|element| !left.contains(element) && !self.home_clients.taken.contains(element))
+            .filter(|element| {
+                !left.contains(element) && !self.home_clients.handed_out.contains(element)
+            })
             .collect();
-        if lost.len() > self.home_clients.killed {
+        if lost.len() > self.home_clients.killed_pops {
             return Err(format!(
                 "{lost:?} are lost, and {} calls were killed",
-                self.home_clients.killed
+                self.home_clients.killed_pops
             ));
         }
         Ok(())
     }
 }
 
-/// Returns the command that shows the elements of which another one takes one.
-fn source_of(line: &str) -> String {
+/// Returns the command that lists the key from which `line` pops: its list for `LPOP`, and otherwise the set.
+fn listing_command(line: &str) -> String {
     line.strip_prefix("LPOP ")
         .map_or("SMEMBERS xq".to_owned(), |list| {
             format!("LRANGE {list} 0 -1")
@@ -646,7 +656,7 @@ fn source_of(line: &str) -> String {
 }
 
 /// Decodes a recorded reply.
-pub(crate) fn replayed(reply: &[u8]) -> Reply {
+pub(crate) fn decode_reply(reply: &[u8]) -> Reply {
     let mut replies = Replies::default();
     play(reply, &mut replies);
     // The reply to a client that has timed out is empty.

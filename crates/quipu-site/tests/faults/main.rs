@@ -1,8 +1,12 @@
-//! Several sites with faulty networks, disks, clocks and operators. No acknowledged write is lost, nothing counts
-//! twice, and all sites converge.
+//! The fault search: simulates several sites with faulty networks, disks, clocks and operators. It checks that no
+//! acknowledged write is lost, that none is applied twice, and that all sites converge.
 //!
 //! `QUIPU_SEEDS=10000 cargo test --package quipu-site --test faults class:: -- --nocapture` runs more seeds, from
 //! `QUIPU_FIRST_SEED` on, and `QUIPU_SEED=7` runs one seed and prints its events. Each class of faults is a test.
+//!
+//! `classes.rs` has the main loop, `world.rs` the sites, and `history.rs` the expected results. Most other files add
+//! clients or faults to `World`. `failover/` is a separate simulation for an elected home. In all of them, a parameter
+//! `at` or `site` is the index of a machine.
 
 mod batches;
 mod classes;
@@ -55,7 +59,7 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
     number("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1)
 }
 
-/// Runs the seeds of one class.
+/// Runs the seeds of the class `name`, and panics if any fails. `test` is the test's name, for the replay command.
 fn search(test: &str, name: &str) {
     let class = CLASSES
         .into_iter()

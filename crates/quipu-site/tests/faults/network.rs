@@ -8,7 +8,7 @@ use crate::world::World;
 /// The messages that one direction of a link holds back, in order.
 #[derive(Default)]
 pub(crate) struct Delay {
-    /// The time at which they travel on.
+    /// The time at which the messages are released.
     pub(crate) until: u64,
     pub(crate) messages: Vec<Vec<u8>>,
 }
@@ -19,14 +19,16 @@ impl World {
         self.trace(|| format!("messages from s{from} to s{to} wait for {millis} ms"));
         let delay = self.delays.entry((from, to)).or_default();
         delay.until = self.now + millis;
-        let on_their_way = self
+        let in_flight = self
             .network
             .extract_if(.., |(one, other, _)| (*one, *other) == (from, to));
         delay
             .messages
-            .extend(on_their_way.map(|(.., message)| message));
+            .extend(in_flight.map(|(.., message)| message));
     }
 
+    /// Sends a message, subject to sabotage, cuts, delays, loss and duplication. A part of a snapshot is never lost
+    /// silently: a cut ends its link.
     pub(crate) fn send(&mut self, from: usize, to: usize, message: Vec<u8>) {
         let name = self.machines[from].name.clone();
         let message = match self.sabotage {
@@ -35,7 +37,7 @@ impl World {
         };
         let Some(message) = message else { return };
 
-        let is_snapshot = is_of_snapshot(&message);
+        let is_snapshot = is_snapshot_message(&message);
         if self.cuts.contains(&(from, to)) {
             if is_snapshot {
                 self.unlink(from, to);
@@ -58,7 +60,10 @@ impl World {
         self.network.push((from, to, message));
     }
 
-    /// Delivers a message: the next one of a random connection, or any if messages overtake each other.
+    /// Advances the network by at most one message, or the shared log by one request. Returns false if neither has
+    /// anything left to do now.
+    ///
+    /// The message is the oldest one of a random link, or any message if the class reorders them.
     pub(crate) fn deliver(&mut self) -> bool {
         for ((from, to), delay) in self
             .delays
@@ -78,18 +83,18 @@ impl World {
 
         let mut at = self.rng.usize(..self.network.len());
         let (from, to, _) = self.network[at];
-        let is_snapshot = is_of_snapshot(&self.network[at].2);
+        let is_snapshot = is_snapshot_message(&self.network[at].2);
         if !self.class.loses_messages || is_snapshot {
             let is_next = |(one, other, message): &(usize, usize, Vec<u8>)| {
                 (*one, *other) == (from, to)
-                    && (!self.class.loses_messages || is_of_snapshot(message))
+                    && (!self.class.loses_messages || is_snapshot_message(message))
             };
             at = self.network.iter().position(is_next).unwrap_or(at);
         }
 
         let (from, to, message) = self.network.remove(at);
         if self.cuts.contains(&(from, to)) {
-            if is_of_snapshot(&message) {
+            if is_snapshot_message(&message) {
                 self.unlink(from, to);
             }
             return true;
@@ -108,7 +113,7 @@ impl World {
     }
 }
 
-fn is_of_snapshot(message: &[u8]) -> bool {
+fn is_snapshot_message(message: &[u8]) -> bool {
     let message = Message::decode(message);
     matches!(
         message,

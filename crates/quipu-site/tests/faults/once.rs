@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_store::Reply;
 
-use crate::history::{Change, History, Operation, saw, value};
+use crate::history::{Change, History, Operation, had_seen, value};
 use crate::world::World;
 
 impl World {
-    /// Changes a list or a stream, or a counter whose steps have ids.
-    pub(crate) fn change_another(&mut self, site: usize) {
+    /// Changes a list, a stream, or a counter with idempotency ids.
+    pub(crate) fn change_list_or_id_counter(&mut self, site: usize) {
         if self.rng.bool() {
             self.change_list(site);
         } else {
@@ -18,7 +18,7 @@ impl World {
         }
     }
 
-    /// Changes a counter whose steps have ids. The number follows from the id, as with clients that repeat a command.
+    /// Changes a counter with idempotency ids. The amount follows from the id, as when a client retries a command.
     fn count_once(&mut self, site: usize) {
         let key = format!("o{}", self.rng.u8(..2));
         let id = self.rng.u8(..12);
@@ -60,20 +60,21 @@ fn number(reply: &Reply) -> i64 {
 }
 
 impl History {
-    /// Returns the value of a counter whose steps have ids. An id counts unless a removal has taken one of its steps.
+    /// Returns the expected value of a counter with idempotency ids. Concurrent increments with the same id count once,
+    /// and not at all if a removal has seen one of them.
     pub(crate) fn once(
         &self,
         key: &str,
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> String {
-        let alive = self.alive(key, version, incarnation);
+        let alive = self.live_operations(key, version, incarnation);
         let alive_indexes: BTreeSet<usize> = alive.iter().map(|(at, _)| *at).collect();
-        let known = self.known(key, version, incarnation);
+        let known = self.known_operations(key, version, incarnation);
         let is_flushed = |op: &&(usize, &Operation)| {
             known
                 .iter()
-                .any(|other| other.1.change == Change::Flush && saw(*other, **op))
+                .any(|other| other.1.change == Change::Flush && had_seen(*other, **op))
         };
 
         let mut counted: BTreeMap<u8, Vec<Counted<'_>>> = BTreeMap::new();
@@ -81,7 +82,9 @@ impl History {
             if let Change::Once(id, by) = op.1.change {
                 let earlier = counted.entry(id).or_default();
                 // A site that counts an id again has forgotten it, because the id has expired.
-                let seen = earlier.iter().filter(|other| saw(*op, other.operation));
+                let seen = earlier
+                    .iter()
+                    .filter(|other| had_seen(*op, other.operation));
                 let round = seen.map(|other| other.round + 1).max().unwrap_or(0);
                 earlier.push(Counted {
                     operation: *op,
@@ -114,7 +117,7 @@ impl History {
     }
 }
 
-/// A counted step with an id, and how often the id had been forgotten before.
+/// An increment with an idempotency id. `round` is how often that id had expired and been reused before.
 struct Counted<'a> {
     operation: (usize, &'a Operation),
     round: usize,

@@ -39,7 +39,8 @@ impl Access {
         }
     }
 
-    /// Returns the position of this access in the order of a log, if it has one. Reads lie between appends.
+    /// Returns the rank of this access in the order of a log, or `None` for an append that is not in it. Appends have
+    /// odd ranks, and reads the even ranks between them.
     fn position(&self, log: &[usize]) -> Option<usize> {
         match &self.completion {
             Completion::Read { values, .. } => Some(2 * values.len()),

@@ -30,9 +30,11 @@ const MAX_INPUT: usize = 6;
 pub(crate) struct Pipelines {
     /// The open connection at each site.
     clients: BTreeMap<usize, Client>,
+    /// The number of connections that have been replaced.
     closed: usize,
     /// The number of pops of each incarnation whose replies no client has received.
     unanswered_pops: BTreeMap<ReplicaId, usize>,
+    /// The number of pushes so far. Each pushes its own number.
     pushes: usize,
     acknowledged: BTreeSet<usize>,
     popped: Vec<usize>,
@@ -85,7 +87,7 @@ impl Pipelines {
 }
 
 impl World {
-    /// Lets the client of a site, the operator or the network do something.
+    /// Takes one random action at a site: of its client, of the operator or of the network.
     pub(crate) fn use_pipelines(&mut self, at: usize) {
         if self.site(at).is_loading() {
             return;
@@ -95,7 +97,7 @@ impl World {
         match self.rng.u8(..32) {
             0..18 => self.send_requests(at),
             18..20 => self.close_connection(at),
-            20..22 => self.ask(at, &format!("QUIPU.HOME * s{other}"), None),
+            20..22 => self.submit_command(at, &format!("QUIPU.HOME * s{other}"), None),
             22..24 => self.move_and_return(at),
             24..26 => self.unlink(at, other),
             26..28 => {
@@ -107,8 +109,8 @@ impl World {
                 self.trace(|| format!("s{at} flushes its scripts"));
                 self.script_command(at, &[b"FLUSH"]);
             }
-            29 => (0..4).for_each(|_| self.pass(800)),
-            _ => self.pass(50),
+            29 => (0..4).for_each(|_| self.advance_time(800)),
+            _ => self.advance_time(50),
         }
     }
 
@@ -117,7 +119,7 @@ impl World {
         for _ in 0..self.rng.usize(1..4) {
             self.send_request(at);
             if self.rng.bool() {
-                self.round(at);
+                self.run_round(at);
             }
         }
     }
@@ -190,7 +192,7 @@ impl World {
                 )
             });
         }
-        self.take_replies(at, &local, replies);
+        self.record_replies(at, &local, replies);
     }
 
     fn must_wait(&mut self, at: usize, line: &str) -> bool {
@@ -219,6 +221,7 @@ impl World {
         }
     }
 
+    /// Returns a random command with its line. Records it in the history if it accesses a log.
     fn draw_command(&mut self, at: usize, may_be_script: bool) -> (Command, String) {
         let connection = self.pipelines.client(at).id;
         if self.class.clients == Clients::MixedPipelines && self.rng.u8(..3) == 0 {
@@ -292,15 +295,16 @@ impl World {
             self.delay(other, at, 500);
         }
         for [from, to] in [others, [others[1], others[0]]] {
-            self.ask(from, &format!("QUIPU.HOME * s{to}"), None);
+            self.submit_command(from, &format!("QUIPU.HOME * s{to}"), None);
             for _ in 0..2 {
                 self.send_requests(at);
-                self.pass(20);
+                self.advance_time(20);
             }
         }
     }
 
-    /// Passes the outcome of a request to its connection. Returns false if the request has none.
+    /// Passes the outcome of a request to the site's pipelining connection. Returns false if the request is not from
+    /// it.
     pub(crate) fn end_pipelined(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
         if !self
             .pipelines
@@ -319,7 +323,7 @@ impl World {
                 .remove(&number)
                 .expect("the request is open");
             match result {
-                Ok(replies) => self.take_replies(at, &commands, replies),
+                Ok(replies) => self.record_replies(at, &commands, replies),
                 Err(ForwardError::Indeterminate) => {
                     self.trace(|| format!("s{at}: request {number} times out"));
                 }
@@ -329,6 +333,7 @@ impl World {
         true
     }
 
+    /// Records that commands have not run, and never will.
     fn refuse_commands(&mut self, commands: &[Command]) {
         for command in commands {
             if let Command::Access(index) = command {
@@ -337,7 +342,8 @@ impl World {
         }
     }
 
-    fn take_replies(&mut self, at: usize, commands: &[Command], replies: Vec<Reply>) {
+    /// Records and checks the replies to commands.
+    fn record_replies(&mut self, at: usize, commands: &[Command], replies: Vec<Reply>) {
         if replies.len() != commands.len() {
             self.violation.get_or_insert(format!(
                 "{} commands get the replies {replies:?}",
@@ -393,10 +399,10 @@ impl World {
         }
 
         let lost: Vec<_> = self.pipelines.acknowledged.difference(&found).collect();
-        if lost.len() > self.home_clients.killed {
+        if lost.len() > self.home_clients.killed_pops {
             return Err(format!(
                 "{lost:?} are lost, and {} pops were killed",
-                self.home_clients.killed
+                self.home_clients.killed_pops
             ));
         }
         Ok(())

@@ -6,14 +6,17 @@ use quipu_store::Reply;
 use crate::world::World;
 
 impl World {
-    /// Makes a backup of a home, or restores it. Another site has all its decisions, and links late.
-    pub(crate) fn restore_home(&mut self, any: usize) {
+    /// Backs up a home, or restores it from its backup. `fallback` is the site to use if no home is running.
+    ///
+    /// Before a restore, one other site receives all of the home's decisions and is then isolated, while the third
+    /// misses them. The restored home must not decide again before it has caught up.
+    pub(crate) fn restore_home(&mut self, fallback: usize) {
         self.cuts.clear();
         let site = self
             .running()
             .into_iter()
             .find(|at| self.site(*at).home_map().has_own())
-            .unwrap_or(any);
+            .unwrap_or(fallback);
         if self.machines[site].backup.is_none() {
             return self.restore(site);
         }
@@ -26,7 +29,7 @@ impl World {
 
         self.isolate(behind);
         (0..3).for_each(|_| self.use_home(site));
-        (0..5).for_each(|_| self.pass(200));
+        (0..5).for_each(|_| self.advance_time(200));
         self.commit(site);
         let version = self.site(site).inspect().version();
         let is_kept = self.site(ahead).inspect().version().includes(&version);
@@ -35,7 +38,7 @@ impl World {
         if is_kept {
             self.isolate(ahead);
             self.restore(site);
-            (0..self.rng.u8(..6)).for_each(|_| self.pass(3000));
+            (0..self.rng.u8(..6)).for_each(|_| self.advance_time(3000));
             (0..3).for_each(|_| self.use_home(site));
         }
     }
@@ -47,7 +50,8 @@ impl World {
         }
     }
 
-    /// Checks that the new holder of the lock has a higher token than all who got it before its call.
+    /// Checks that the new holder of the lock has a higher fencing token than every holder from before its call at
+    /// `since`. Does nothing if the site no longer shows that holder.
     pub(crate) fn check_token(&mut self, at: usize, client: usize, since: u64) {
         if self.call(at, "GET xl") != Reply::Bulk(client.to_string().into_bytes()) {
             return;
@@ -60,13 +64,13 @@ impl World {
 
         if let Some((_, earlier)) = self
             .home_clients
-            .fences
+            .fencing_tokens
             .iter()
             .find(|(time, other)| *time < since && *other >= token)
         {
             self.violation
                 .get_or_insert(format!("{client} gets the token {token} after {earlier}"));
         }
-        self.home_clients.fences.push((self.now, token));
+        self.home_clients.fencing_tokens.push((self.now, token));
     }
 }

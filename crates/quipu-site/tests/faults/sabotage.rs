@@ -1,6 +1,7 @@
-//! Runs that violate an assumption of the state machine. The search must find a loss in each.
+//! Tests of the fault search itself. Each *sabotage* makes the simulator violate an assumption of the state machine,
+//! and the search must then find a failure.
 //!
-//! The rules of the state machine itself are removed by patches in `museum/`.
+//! Patches in `museum/` do the same for the rules of the state machine.
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{Message, MonotonicTime};
@@ -11,7 +12,7 @@ use crate::classes::{CLASSES, run};
 /// An assumption that the simulator violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sabotage {
-    /// A start writes under the same incarnation as the previous one.
+    /// A restarted site keeps its previous incarnation.
     ReusesIncarnation,
     /// A write is acknowledged before it is durable.
     AcknowledgesEarly,
@@ -21,9 +22,9 @@ pub(crate) enum Sabotage {
     DropsWal,
     /// A site never learns which of its heartbeats have arrived, so it never resends lost frames.
     HidesArrivals,
-    /// Frames of other sites are not passed on.
+    /// Frames are not relayed: only their author's own messages arrive.
     DropsPassedOn,
-    /// A site that starts again does not say so.
+    /// Heartbeats always name the same incarnation, so peers do not notice a restart.
     HidesStarts,
     /// Frames do not list what their authors had seen.
     StripsSeen,

@@ -1,4 +1,4 @@
-//! An engine that keeps the shared log, and its faults.
+//! A simulated engine for the shared log, in place of NATS JetStream, and its faults.
 
 use quipu_crdt::NodeName;
 use quipu_site::{EngineReply, EngineRequest, Input, SnapshotStep, StoredMessage, WalOffset};
@@ -19,7 +19,7 @@ pub(crate) struct Engine {
     snapshot: Option<Vec<Vec<u8>>>,
 }
 
-/// The requests on their way, and the state of each site's session.
+/// The engine, the requests in flight, and each site's session.
 #[derive(Default)]
 pub(crate) struct SharedLog {
     engine: Engine,
@@ -40,12 +40,13 @@ struct Session {
     number: u64,
     /// The parts of an unfinished snapshot.
     snapshot: Vec<Vec<u8>>,
-    /// The next part of the snapshot that is being read, as it was at the beginning.
+    /// The index of the next part of `loading`.
     part: usize,
+    /// The snapshot that the site is loading, as it was at the first request.
     loading: Option<Vec<Vec<u8>>>,
 }
 
-/// An answer of the engine.
+/// An owned [`EngineReply`].
 pub(crate) enum Answer {
     Began(u64, u64, u64),
     Appended(u64),
@@ -77,13 +78,15 @@ impl Engine {
         (self.trimmed + self.messages.len()) as u64
     }
 
-    fn own(&self, site: NodeName) -> u64 {
+    /// Returns the position of a site's last message, or 0.
+    fn last_position_of(&self, site: NodeName) -> u64 {
         self.messages
             .iter()
             .rfind(|stored| stored.site == site)
             .map_or(0, |stored| stored.position)
     }
 
+    /// Returns the messages after a position.
     fn after(&self, position: u64) -> &[StoredMessage] {
         let from = usize::try_from(position)
             .expect("few messages")
@@ -91,8 +94,9 @@ impl Engine {
         self.messages.get(from..).unwrap_or_default()
     }
 
+    /// Appends a message, but only if the site's previous message is at the position `after`.
     fn append(&mut self, site: NodeName, after: u64, message: Vec<u8>) -> Answer {
-        if self.own(site) != after {
+        if self.last_position_of(site) != after {
             return Answer::Failed;
         }
         let position = self.last() + 1;
@@ -131,6 +135,7 @@ impl SharedLog {
         matches!(request, EngineRequest::Read(after) if self.engine.after(*after).is_empty())
     }
 
+    /// Starts a new session for a site, and drops its requests in flight except appends.
     pub(crate) fn end_session(&mut self, at: usize) {
         let number = self.session(at).number + 1;
         *self.session(at) = Session {
@@ -142,14 +147,17 @@ impl SharedLog {
             .retain(|call| call.at != at || matches!(call.request, EngineRequest::Append(..)));
     }
 
+    /// Executes a request of the site `at`, whose name is `site`.
     pub(crate) fn answer(&mut self, at: usize, site: NodeName, request: EngineRequest) -> Answer {
         self.session(at);
         let engine = &mut self.engine;
         let session = &mut self.sessions[at];
         match request {
-            EngineRequest::Begin => {
-                Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site))
-            }
+            EngineRequest::Begin => Answer::Began(
+                engine.trimmed as u64 + 1,
+                engine.last(),
+                engine.last_position_of(site),
+            ),
             EngineRequest::Append(after, message) => engine.append(site, after, message),
             EngineRequest::Read(after) => Answer::Read(
                 engine
@@ -206,7 +214,7 @@ impl World {
     /// Ends the session of a site whose process has ended.
     pub(crate) fn leave_shared_log(&mut self, at: usize) {
         self.shared_log.end_session(at);
-        // All links have ended, but sites that only read ask without one.
+        // All links have ended, but read-only sites send requests without a link.
         self.network.retain(|(_, to, _)| *to != at);
     }
 
@@ -248,7 +256,7 @@ impl World {
             u8::MAX
         };
         let site = NodeName::new(&self.machines[at].name);
-        if self.machines[at].only_reads
+        if self.machines[at].is_read_only
             && matches!(
                 request,
                 EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_)
@@ -300,7 +308,7 @@ impl World {
         }
     }
 
-    /// Returns the number of a site's last change that the shared log has.
+    /// Returns the number of a site's last change that it knows to be in the shared log, or 0.
     pub(crate) fn last_in_shared_log(&self, at: usize) -> u64 {
         let Machine {
             site: Some(site),
@@ -318,11 +326,11 @@ impl World {
         )
     }
 
-    /// Lets a new site join while all others are stopped.
-    pub(crate) fn join_alone(&mut self) -> Result<(), String> {
+    /// Stops all sites, and checks that a new site can load all their data from the shared log alone.
+    pub(crate) fn check_join_from_shared_log(&mut self) -> Result<(), String> {
         for _ in 0..20 {
             // A snapshot can be due.
-            self.pass(200);
+            self.advance_time(200);
         }
 
         let version = self.site(0).inspect().version();
@@ -332,7 +340,7 @@ impl World {
 
         for _ in 0..100 {
             self.now += 200;
-            self.round(at);
+            self.run_round(at);
             while self.deliver() {}
             if !self.site(at).is_loading() && self.site(at).knows(&version) {
                 return self.check_content(at);
@@ -348,13 +356,13 @@ impl World {
     /// Starts a site that only reads the shared log.
     pub(crate) fn add_reader(&mut self) {
         let at = self.add_machine(Directory::default());
-        self.machines[at].only_reads = true;
+        self.machines[at].is_read_only = true;
         self.start(at);
     }
 
-    /// Returns the site of this name if `at` only reads. It asks sites without a link.
+    /// Returns the running site with this name if `at` is a read-only site, which sends requests without a link.
     pub(crate) fn asked_by_reader(&self, at: usize, name: NodeName) -> Option<usize> {
-        if !self.machines[at].only_reads {
+        if !self.machines[at].is_read_only {
             return None;
         }
 
@@ -363,10 +371,10 @@ impl World {
         (0..self.machines.len()).find(is_asked)
     }
 
-    /// Checks that no other site knows those that only read.
+    /// Checks that no site has a read-only site as a peer or a member, or has changes from it.
     pub(crate) fn check_readers(&mut self) -> Result<(), String> {
         let readers: Vec<usize> = (0..self.machines.len())
-            .filter(|at| self.machines[*at].only_reads)
+            .filter(|at| self.machines[*at].is_read_only)
             .collect();
         for reader in readers {
             let name = self.machines[reader].name.clone();
@@ -383,7 +391,7 @@ impl World {
         Ok(())
     }
 
-    /// Rolls the engine back to its last synced state.
+    /// Rolls the engine back to its last synced state, as in a power cut, and fails the sessions of all sites.
     pub(crate) fn roll_back_engine(&mut self) {
         self.trace(|| "the engine loses its end".to_owned());
         // The snapshot is in another file.

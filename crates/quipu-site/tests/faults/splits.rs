@@ -3,7 +3,8 @@
 use crate::world::World;
 
 impl World {
-    /// Cuts the sites with even numbers off from the others, and lets each half forget the other one. Or ends the cut.
+    /// Partitions the even sites from the odd ones, and lets each half forget the other. If they are already
+    /// partitioned, heals the network with a chance of one in three.
     pub(crate) fn split_or_heal(&mut self) {
         if !self.cuts.is_empty() {
             if self.rng.u8(..3) == 0 {

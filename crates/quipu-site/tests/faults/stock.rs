@@ -1,6 +1,7 @@
-//! Clients that buy from stocks: no unit is sold twice, none is lost, and a buyer is refused only for a good reason.
+//! Clients that buy from stocks (bounded counters). No unit is sold twice or lost, and a buyer gets `SOLDOUT` only if
+//! too few units were left.
 //!
-//! The keys begin with `x`, so that the other checks leave them alone.
+//! The keys begin with `x`, so that the checks in `clients.rs` skip them.
 
 use std::collections::BTreeMap;
 
@@ -30,13 +31,13 @@ pub(crate) struct Escrow {
     attempts: i64,
 }
 
-/// Numbers of units.
+/// The units of one stock.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     added: i64,
-    /// Those that clients have received.
+    /// The units whose sale was confirmed to a client.
     sold: i64,
-    /// Those of buyers whose site was killed before the reply.
+    /// The units whose site was killed before the sale was synced. They may or may not be sold.
     unknown: i64,
 }
 
@@ -52,8 +53,9 @@ struct Sale {
 struct Buyer {
     key: usize,
     count: i64,
-    /// The fewest units that were left since the buyer came, without those that were added meanwhile. These can come too late.
+    /// The fewest units that were left while the buyer waited, not counting `added`.
     min_left: i64,
+    /// The units that were added while the buyer waited. They can come too late for it.
     added: i64,
 }
 
@@ -71,7 +73,7 @@ impl Escrow {
 }
 
 impl World {
-    /// Executes a command of a client.
+    /// Adds, transfers or buys units at a site, or disconnects a buyer. Then runs one command on [`RETRIED`].
     pub(crate) fn use_stock(&mut self, at: usize) {
         if self.site(at).is_loading() {
             return;
@@ -110,7 +112,8 @@ impl World {
         self.retry_order(at);
     }
 
-    /// Tries one of the latest orders, which other sites may have served, or adds or moves units for them.
+    /// Runs one command on [`RETRIED`]: adds units, transfers them, or tries the current order. Each order is tried
+    /// four times with the same idempotency id, at any site.
     fn retry_order(&mut self, at: usize) {
         let action = match self.rng.u8(..8) {
             0 | 1 => {
@@ -154,6 +157,7 @@ impl World {
         Ok(())
     }
 
+    /// Lets a client take `count` units. It waits if the site must first get rights from other sites.
     fn buy(&mut self, at: usize, key: usize, count: i64) {
         let args = ["QUIPU.STOCK", "TAKE", KEYS[key], &count.to_string()]
             .map(|arg| ByteBuf::from(arg.as_bytes()));
@@ -195,7 +199,7 @@ impl World {
         }
     }
 
-    /// Ends the wait of a buyer. Returns false if the request is another one.
+    /// Passes the outcome of a request to its buyer. Returns false if the request is not a buyer's.
     pub(crate) fn serve_buyer(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
         let Some(buyer) = self.escrow.waiting.remove(&(at, number)) else {
             return false;
@@ -242,12 +246,12 @@ impl World {
                 }
             }
             Some(Reply::Error(error)) if error.starts_with("SOLDOUT") => {
-                // Nobody can sell the part of a copied directory or a forgotten site.
-                let is_whole = !matches!(
+                // No site can sell the rights of a copied directory or of a forgotten site.
+                let are_all_sellable = !matches!(
                     self.class.event,
                     Event::Backup | Event::Twin | Event::Forget
                 );
-                if is_whole && min_left.min(self.escrow.left(key) - added) >= count {
+                if are_all_sellable && min_left.min(self.escrow.left(key) - added) >= count {
                     self.violation
                         .get_or_insert(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
                 }
@@ -261,8 +265,8 @@ impl World {
         }
     }
 
-    /// Syncs unsynced sales and transfers, with a chance of one in `one_of`.
-    pub(crate) fn save_escrow(&mut self, at: usize, one_of: u8) {
+    /// Syncs a site that has unsynced sales or transfers, with a chance of one in `one_of`.
+    pub(crate) fn maybe_sync_escrow(&mut self, at: usize, one_of: u8) {
         let Machine {
             directory, site, ..
         } = &self.machines[at];
@@ -274,8 +278,8 @@ impl World {
         }
     }
 
-    /// Delivers the replies to buyers whose sales are on disk.
-    pub(crate) fn hand_over_units(&mut self, at: usize) {
+    /// Counts a site's synced sales as sold, since their replies may now be sent.
+    pub(crate) fn confirm_synced_sales(&mut self, at: usize) {
         let synced = self.machines[at].directory.wal.synced();
         let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced.0;
         for sale in self.escrow.unsaved.extract_if(.., is_saved) {
@@ -283,9 +287,9 @@ impl World {
         }
     }
 
-    /// Ends the connections to a site that stops.
+    /// Drops the waiting buyers of a site that stops. Its unsynced sales become indeterminate.
     pub(crate) fn disconnect_buyers(&mut self, at: usize) {
-        self.hand_over_units(at);
+        self.confirm_synced_sales(at);
         self.escrow.waiting.retain(|(one, _), _| *one != at);
         for sale in self.escrow.unsaved.extract_if(.., |sale| sale.site == at) {
             self.escrow.counts[sale.key].unknown += sale.count;
@@ -293,7 +297,7 @@ impl World {
     }
 
     /// Waits until every buyer has a reply.
-    fn serve_buyers(&mut self) -> Result<(), String> {
+    fn await_buyers(&mut self) -> Result<(), String> {
         for _ in 0..50 {
             self.converge()?;
             if self.escrow.waiting.is_empty() {
@@ -304,7 +308,7 @@ impl World {
     }
 
     /// Waits until all sites are linked to each other. Until then, a buyer may be refused.
-    fn link_all(&mut self) -> Result<(), String> {
+    fn await_links(&mut self) -> Result<(), String> {
         for _ in 0..50 {
             let sites = self.running();
             let is_linked = |at: &usize| {
@@ -321,7 +325,7 @@ impl World {
 
     /// Sells everything that is left, and checks the sums.
     pub(crate) fn check_stocks(&mut self) -> Result<(), String> {
-        self.serve_buyers()?;
+        self.await_buyers()?;
         self.check_retried()?;
         for (key, name) in KEYS.iter().enumerate() {
             let at = self.rng.usize(..self.machines.len());
@@ -329,9 +333,9 @@ impl World {
             for _ in 0..3 {
                 let left = stock_of(self.site(at).inspect(), name.as_bytes()).left();
                 if left > 0 {
-                    self.link_all()?;
+                    self.await_links()?;
                     self.buy(at, key, left);
-                    self.serve_buyers()?;
+                    self.await_buyers()?;
                 }
             }
             self.running().into_iter().for_each(|at| self.sync(at));

@@ -2,7 +2,8 @@
 
 use crate::world::World;
 
-/// A site that knows only an earlier move cancels a request at the former home, after the present one has taken an element for it.
+/// A site with an outdated home map cancels a request at the former home, after the current home has popped an element
+/// for it.
 #[test]
 fn a_former_home_does_not_answer_a_cancellation() {
     let class = crate::CLASSES
@@ -18,7 +19,8 @@ fn a_former_home_does_not_answer_a_cancellation() {
 const MAX_DRAIN: u64 = 60_000;
 
 impl World {
-    /// Recalls the requests of a site that stops, and waits for their results. Returns false if a home is not linked.
+    /// Recalls the requests of a site that stops, waits for their results, and closes the site to new requests. Returns
+    /// true if none remains, and false if the home of one is not linked.
     pub(crate) fn drain(&mut self, at: usize) -> bool {
         self.site(at).recall_requests();
         self.trace(|| format!("s{at} recalls its requests"));
@@ -33,7 +35,7 @@ impl World {
     }
 
     /// Waits until the linked sites have the WAL of a site that stops.
-    pub(crate) fn hand_wal_over(&mut self, at: usize) {
+    pub(crate) fn await_wal_replication(&mut self, at: usize) {
         let end = quipu_site::Wal::end(&self.machines[at].directory.wal);
         self.run_until("the linked sites have the WAL", |world| {
             world
@@ -43,6 +45,8 @@ impl World {
         });
     }
 
+    /// Runs rounds until `is_reached`. Records a violation that names `wait_for` if that takes longer than
+    /// [`MAX_DRAIN`].
     fn run_until(&mut self, wait_for: &str, is_reached: impl Fn(&mut Self) -> bool) {
         let limit = self.now + MAX_DRAIN;
         while !is_reached(self) {
@@ -53,7 +57,9 @@ impl World {
             }
             // Delays last for seconds.
             self.now += if self.delays.is_empty() { 20 } else { 200 };
-            self.running().into_iter().for_each(|site| self.round(site));
+            self.running()
+                .into_iter()
+                .for_each(|site| self.run_round(site));
             while self.deliver() {}
         }
     }

@@ -15,7 +15,7 @@ use crate::connection::{Connection, Submitted};
 use crate::order::{Access, Completion, check_at_most_once, check_linearizable, check_visibility};
 use crate::world::World;
 
-/// A list that is always in strong mode, through one entry or another.
+/// A list that is always in strong mode, whichever prefix decides its home.
 pub(crate) const LIST: &str = "xs:list";
 
 /// A string that is always in strong mode. An append replaces its whole value, so it merges as a register does.
@@ -66,7 +66,7 @@ impl Logs {
         )
     }
 
-    /// Records the reply to an access.
+    /// Records the reply to an access. Fails if the reply has the wrong type.
     pub(crate) fn complete(&mut self, index: usize, reply: Reply) -> Result<(), String> {
         self.step += 1;
         let access = &mut self.history[index];
@@ -132,14 +132,16 @@ impl World {
                 0..8 => self.access(at, LIST),
                 8..14 => self.access(at, STRING),
                 14..20 => self.access(at, CHANGING),
-                20..22 => self.ask(at, &format!("QUIPU.HOME * s{other}"), None),
+                20..22 => self.submit_command(at, &format!("QUIPU.HOME * s{other}"), None),
                 // A prefix with a home of its own is in strong mode too.
-                22 => self.ask(at, &format!("QUIPU.HOME xs: s{other}"), None),
-                23 => self.ask(at, "QUIPU.HOME xs: REMOVE", None),
-                24 => self.ask(at, &format!("QUIPU.CONSISTENCY * {mode}"), None),
-                25..27 => self.ask(at, &format!("QUIPU.CONSISTENCY {CHANGING} {mode}"), None),
+                22 => self.submit_command(at, &format!("QUIPU.HOME xs: s{other}"), None),
+                23 => self.submit_command(at, "QUIPU.HOME xs: REMOVE", None),
+                24 => self.submit_command(at, &format!("QUIPU.CONSISTENCY * {mode}"), None),
+                25..27 => {
+                    self.submit_command(at, &format!("QUIPU.CONSISTENCY {CHANGING} {mode}"), None);
+                }
                 27 => self.unlink(at, other),
-                _ => self.pass(100),
+                _ => self.advance_time(100),
             }
         }
     }
@@ -246,7 +248,7 @@ impl World {
             {
                 return self.converge();
             }
-            self.pass(200);
+            self.advance_time(200);
         }
         Err("a request has no end".to_owned())
     }
@@ -267,7 +269,7 @@ pub(crate) fn read_command(key: &str) -> String {
     }
 }
 
-/// Returns the values of a list or a string.
+/// Returns the values in a list or a string, each of which has [`DIGITS`] digits.
 pub(crate) fn values(reply: Reply) -> Vec<usize> {
     let digits: String = match reply {
         Reply::Array(_) => parts(reply).into_iter().filter_map(text).collect(),

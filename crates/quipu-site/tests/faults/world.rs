@@ -42,11 +42,12 @@ const UPGRADE_STEP: usize = 20;
 /// The approximate size of a frame in bytes. It converts a number of frames into a size of the WAL.
 const FRAME_BYTES: u64 = 25;
 
+/// The whole state of one run: the machines, the network, the clients and their history.
 pub(crate) struct World {
     pub(crate) class: Class,
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) rng: fastrand::Rng,
-    /// Milliseconds since the beginning.
+    /// The true time, in milliseconds.
     pub(crate) now: u64,
     pub(crate) machines: Vec<Machine>,
     pub(crate) history: History,
@@ -54,14 +55,15 @@ pub(crate) struct World {
     pub(crate) escrow: Escrow,
     pub(crate) logs: Logs,
     pub(crate) pipelines: Pipelines,
-    /// The key and the value of each write that has expired: all sites had received it, and no site showed it any more.
+    /// The key and the value of each write that has expired everywhere: all sites had received it, and none still
+    /// showed it.
     pub(crate) expired: BTreeSet<(usize, usize)>,
     pub(crate) shared_log: SharedLog,
     /// Messages in flight: sender, receiver, bytes.
     pub(crate) network: Vec<(usize, usize, Vec<u8>)>,
     /// Linked sites, the lower number first.
     links: BTreeSet<(usize, usize)>,
-    /// Directions that lose everything, by sender and receiver.
+    /// The directions that drop all messages, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
     /// Directions that hold their messages back, by sender and receiver.
     pub(crate) delays: BTreeMap<(usize, usize), Delay>,
@@ -75,7 +77,7 @@ pub(crate) struct World {
     pub(crate) upgrade_at_step: Option<usize>,
     /// True once a site has merged two snapshots.
     pub(crate) has_merged: bool,
-    /// The first violation that the final data does not show.
+    /// The first violation that was detected during the run. The final check reports it.
     pub(crate) violation: Option<String>,
     /// The events so far, if they are recorded.
     pub(crate) events: Option<Vec<String>>,
@@ -97,7 +99,7 @@ pub(crate) struct Machine {
     /// True if the site uses the shared log from its next start on.
     pub(crate) is_on_shared_log: bool,
     /// True if the site only reads the shared log.
-    pub(crate) only_reads: bool,
+    pub(crate) is_read_only: bool,
 }
 
 impl Machine {
@@ -108,12 +110,13 @@ impl Machine {
 }
 
 impl World {
+    /// Bootstraps a converged cluster for a class, before any fault.
     pub(crate) fn new(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Self {
         let mut world = Self {
             class,
             sabotage: None,
             rng: fastrand::Rng::with_seed(seed),
-            now: Self::beginning(class.event),
+            now: Self::start_time(class.event),
             machines: Vec::new(),
             history: History::default(),
             home_clients: HomeClients::default(),
@@ -212,7 +215,7 @@ impl World {
             format,
             peers,
             is_on_shared_log,
-            only_reads: false,
+            is_read_only: false,
         });
         at
     }
@@ -221,6 +224,7 @@ impl World {
         self.machines[at].site.as_mut().expect("the site runs")
     }
 
+    /// Returns the machines whose site is running.
     pub(crate) fn running(&self) -> Vec<usize> {
         (0..self.machines.len())
             .filter(|at| self.machines[*at].site.is_some())
@@ -238,6 +242,7 @@ impl World {
         (0..self.machines.len()).filter(has_loaded).collect()
     }
 
+    /// Returns the current readings of a machine's clocks.
     pub(crate) fn clocks(&self, at: usize) -> Now {
         Now {
             wall: WallTime(
@@ -248,7 +253,7 @@ impl World {
         }
     }
 
-    /// Starts a site. A corrupt directory is replaced with an empty one, as the server's message says.
+    /// Starts a site. A corrupt directory is replaced with an empty one, as the server's error message advises.
     pub(crate) fn start(&mut self, at: usize) {
         let incarnation = self.rng.u64(1..);
         let wall = self.clocks(at).wall;
@@ -272,7 +277,7 @@ impl World {
         }
 
         let is_on_shared_log = self.machines[at].is_on_shared_log;
-        let address = if self.machines[at].only_reads {
+        let address = if self.machines[at].is_read_only {
             String::new()
         } else {
             at.to_string()
@@ -316,7 +321,7 @@ impl World {
         self.commit_expired(at);
     }
 
-    /// Replaces a directory. Operations that only the old directory had no longer have to survive.
+    /// Replaces a machine's directory. Operations that no other running site has received no longer have to survive.
     pub(crate) fn lose_directory(&mut self, at: usize, directory: Directory) {
         self.machines[at].directory = directory;
         let others = self.running().into_iter().filter(|other| *other != at);
@@ -334,7 +339,7 @@ impl World {
         }
     }
 
-    /// Ends a site's process, and forgets the operations that it never committed.
+    /// Ends a site's process with its links and clients, and removes its uncommitted operations from the history.
     pub(crate) fn stop(&mut self, at: usize) {
         for other in 0..self.machines.len() {
             self.unlink(at, other);
@@ -353,7 +358,7 @@ impl World {
         }
     }
 
-    /// Appends the changes since the last commit to the WAL.
+    /// Appends the changes since the last commit to the WAL, and assigns the pending operations to their frames.
     pub(crate) fn commit(&mut self, at: usize) {
         let incarnation = self.site(at).id();
         let version = self.site(at).inspect().version();
@@ -365,7 +370,7 @@ impl World {
             .retain(|op| op.incarnation != incarnation || op.frame.is_some());
     }
 
-    /// Appends the changes since the last commit to the WAL, and returns the new frames.
+    /// Appends the changes since the last commit to the WAL, and returns the new frames. The history is not updated.
     pub(crate) fn commit_frames(&mut self, at: usize) -> Vec<Frame> {
         let now = self.clocks(at);
 
@@ -379,7 +384,7 @@ impl World {
         directory.frames_from(from)
     }
 
-    /// Records what new frames of the WAL mean for the history. `version` is the site's version before these frames.
+    /// Updates the history for the new frames that `incarnation` wrote. `version` is the site's version before them.
     fn record_frames(
         &mut self,
         at: usize,
@@ -401,7 +406,7 @@ impl World {
         self.commit(at);
         self.machines[at].directory.sync();
         self.acknowledge(at);
-        self.hand_over_units(at);
+        self.confirm_synced_sales(at);
     }
 
     /// Marks a site's committed operations as acknowledged. For a diskless site, their frames must be in the shared log.
@@ -423,7 +428,8 @@ impl World {
         }
     }
 
-    /// Passes an event to a site, and carries out the effects.
+    /// Commits, passes an input to a site, and carries out the effects. Checks the site's data if it has just finished
+    /// loading.
     pub(crate) fn step(&mut self, at: usize, input: Input<'_>) {
         self.commit(at);
         let now = self.clocks(at);
@@ -528,7 +534,7 @@ impl World {
         self.links.contains(&(at.min(other), at.max(other)))
     }
 
-    /// Links two sites, if both agree and every direction works.
+    /// Links two sites, if both run, neither direction is cut, and both accept the handshake.
     fn connect(&mut self, at: usize, other: usize) {
         let is_cut = self.cuts.contains(&(at, other)) || self.cuts.contains(&(other, at));
         if at == other
@@ -565,13 +571,14 @@ impl World {
         }
     }
 
+    /// Notifies the site `at` that its link to `other` has ended.
     fn site_unlinked(&mut self, at: usize, other: usize) {
         let name = NodeName::new(&self.machines[other].name);
         self.step(at, Input::Unlinked(name));
     }
 
     /// Lets a site do its periodic work, and signals that its links and its disk are writable.
-    pub(crate) fn round(&mut self, at: usize) {
+    pub(crate) fn run_round(&mut self, at: usize) {
         self.commit(at);
         self.set_time(at);
         self.step(at, Input::Tick);
@@ -595,10 +602,11 @@ impl World {
                 self.step(at, Input::Writable(name, CHUNK * 100));
             }
         }
-        self.save_escrow(at, 4);
+        self.maybe_sync_escrow(at, 4);
     }
 
-    /// Ends all faults and waits until all sites have the same version.
+    /// Heals the network, starts all stopped sites, and runs until all sites are idle and have the same version. Fails
+    /// if that takes too many rounds.
     pub(crate) fn converge(&mut self) -> Result<(), String> {
         self.cuts.clear();
         self.delays.values_mut().for_each(|delay| delay.until = 0);
@@ -611,10 +619,10 @@ impl World {
 
         for round in 0..300 {
             self.now += 200;
-            // If both sites of a link lost what their directories had, only the operator can help.
-            let may_help = self.class.loses_directories() && round > 100;
+            // If both sites of a link have lost data, only the operator can help, by emptying one directory.
+            let may_reset = self.class.loses_directories() && round > 100;
             if let Some(at) = self.needs_reset.take()
-                && may_help
+                && may_reset
             {
                 self.stop(at);
                 self.lose_directory(at, Directory::default());
@@ -622,8 +630,8 @@ impl World {
             }
 
             for at in self.running() {
-                self.round(at);
-                self.save_escrow(at, 1);
+                self.run_round(at);
+                self.maybe_sync_escrow(at, 1);
             }
             while self.deliver() {}
 
@@ -665,7 +673,7 @@ impl World {
         Err(format!("the sites do not converge{states}"))
     }
 
-    /// Runs a command on the store of a site, whatever its home.
+    /// Runs a command directly on a site's store, without forwarding it to its home. The caller commits the changes.
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();

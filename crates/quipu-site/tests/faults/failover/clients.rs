@@ -1,4 +1,4 @@
-//! The clients of all sites, and the operator's commands. The clients check their replies.
+//! The clients of all sites, and the operator's commands. Each client checks its replies as they arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use super::memory::{CACHE_TTL, CACHES};
 use super::nemesis::Fault;
 use crate::clients::text;
 use crate::connection::{Connection, RequestResult, Submitted, result_of_blocked};
-use crate::homes::replayed;
+use crate::homes::decode_reply;
 use crate::strong::{LIST, Logs, STRING, read_command, values};
 
 /// The keys that hold jobs, each with the command that lists them.
@@ -35,7 +35,7 @@ const INCREMENT: &str = "redis.call('INCR',KEYS[1])\treturn\tredis.call('PEXPIRE
 const READ_CLOCK: &str =
     "redis.call('SET',KEYS[1],1,'NX','PX',ARGV[1])\treturn\tredis.call('PTTL',KEYS[1])";
 
-/// Something that a client does.
+/// One kind of client action. A profile lists the kinds from which its clients draw.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Work {
     /// Adds a job with a plain write.
@@ -51,8 +51,9 @@ pub(super) enum Work {
     Lock,
     Extend,
     Release,
-    /// Looks for the own name in the lock with a plain read, while the reply is missing.
+    /// Reads the lock locally. A client that finds its own name there acts as the holder before its reply arrives.
     Look,
+    /// Reads the TTL of a long-lived key at the home, to measure the clock by which locks expire.
     ReadClock,
     /// Appends to strong logs or reads them, without waiting for the connection's earlier replies.
     Pipeline,
@@ -80,8 +81,9 @@ pub(super) struct Clients {
     pipelines: BTreeMap<usize, Connection>,
     /// The ids of these connections in the history.
     pipeline_ids: BTreeMap<usize, usize>,
+    /// The number of connection ids that have been assigned.
     connected: usize,
-    /// The mix of commands. It is empty while the clients rest.
+    /// The actions from which clients draw. It is empty while the clients are stopped.
     pub(super) work: &'static [Work],
     pub(super) jobs: Jobs,
     pub(super) locks: Locks,
@@ -93,7 +95,7 @@ pub(super) struct Clients {
     pub(super) published: BTreeSet<usize>,
     /// The numbers that transactions have taken.
     pub(super) numbers: BTreeSet<usize>,
-    /// The ended requests, except those that wait for an element.
+    /// The waiting times of the ended requests, except those of blocking commands that got a reply.
     pub(super) waits: Vec<Wait>,
 }
 
@@ -101,7 +103,7 @@ struct Request {
     purpose: Purpose,
     incarnation: ReplicaId,
     since: u64,
-    /// The keys for whose elements the client waits.
+    /// The keys on which the command blocks. Empty for a command that does not block.
     sources: Vec<String>,
     /// The connection of a forwarded request, unless it is the one for pipelines.
     connection: Option<Connection>,
@@ -120,16 +122,16 @@ enum Purpose {
     Lock(usize),
     Extend(usize),
     ReadClock,
-    /// The accesses to logs with these indexes, on the site's connection for pipelines or on a new one.
+    /// The accesses to logs with these indexes. The flag is true if they use the site's connection for pipelines.
     Accesses(Vec<usize>, bool),
     Watch(usize),
-    /// The reply is at least this number.
+    /// A read of a counter, whose reply must be at least this number.
     Count(i64),
     /// The command with this number in the database that is flushed.
     Flushed(usize),
     /// The command must succeed, whatever its reply.
     Other,
-    /// The command may fail.
+    /// A command of the operator, which may fail.
     Operate,
 }
 
@@ -150,7 +152,7 @@ impl Clients {
         self.pipeline_ids.remove(&at);
     }
 
-    /// Returns the site and the beginning of each open request that waits for no element.
+    /// Returns the site and the start time of each open request that does not block.
     pub(super) fn unanswered(&self) -> impl Iterator<Item = (usize, u64)> {
         self.open
             .iter()
@@ -181,6 +183,7 @@ impl Cluster {
         self.next_command();
     }
 
+    /// Runs one random client action at a serving site, and schedules the next. Stops when `work` is empty.
     pub(super) fn next_command(&mut self) {
         if self.clients.work.is_empty() {
             return;
@@ -190,11 +193,12 @@ impl Cluster {
         self.schedule(delay, Action::NextCommand);
         if let Some(at) = self.rng.choice(self.serving()) {
             let work = self.draw(self.clients.work);
-            self.work(at, work);
+            self.run_work(at, work);
         }
     }
 
-    pub(super) fn work(&mut self, at: usize, work: Work) {
+    /// Runs one client action at a site.
+    pub(super) fn run_work(&mut self, at: usize, work: Work) {
         self.set_time(at);
         // A full site refuses most commands before they reach a home.
         if self.site(at).rejection(true).is_some()
@@ -227,7 +231,7 @@ impl Cluster {
                 self.submit(at, Purpose::Other, &[line]);
             }
             Work::Stream => self.use_stream(at),
-            Work::Leave => self.leave(at),
+            Work::Leave => self.disconnect_client(at),
             Work::Lock | Work::Extend | Work::Release | Work::Look => self.use_lock(at, work),
             Work::ReadClock => {
                 self.submit(
@@ -251,7 +255,7 @@ impl Cluster {
             }
             Work::Peek => self.peek(at),
             Work::Watch => {
-                let next = self.number(at) + 1;
+                let next = self.last_number(at) + 1;
                 self.submit(
                     at,
                     Purpose::Watch(next),
@@ -262,7 +266,7 @@ impl Cluster {
                 );
             }
             Work::Count => {
-                if let Reply::Integer(count) = self.write(at, "INCR count") {
+                if let Reply::Integer(count) = self.run_plain_write(at, "INCR count") {
                     self.submit(at, Purpose::Count(count), &[&in_script("GET count")]);
                 }
             }
@@ -270,12 +274,12 @@ impl Cluster {
     }
 
     /// Sends a command of the operator, which may fail.
-    pub(super) fn operate(&mut self, at: usize, line: &str) {
+    pub(super) fn submit_admin_command(&mut self, at: usize, line: &str) {
         self.set_time(at);
         self.submit(at, Purpose::Operate, &[line]);
     }
 
-    /// Times out a client that waits for an element. It awaits the answer if the home may have one.
+    /// Times out a blocked client. If the home may already have popped an element, it keeps waiting for the answer.
     pub(super) fn time_out(&mut self, at: usize, number: u64) {
         self.trace(|| format!("s{at}: the time of {number} is over"));
         if !self.site(at).time_out_blocked(number) {
@@ -292,7 +296,7 @@ impl Cluster {
     /// Passes the outcome of a request to its connection, and checks the results that the client gets.
     pub(super) fn answer(&mut self, at: usize, number: u64, outcome: &Outcome) {
         let Some(request) = self.clients.open.get_mut(&(at, number)) else {
-            return self.expect(Err(format!(
+            return self.record_check(Err(format!(
                 "s{at} answers request {number}, for which nobody waits: {outcome:?}"
             )));
         };
@@ -312,6 +316,7 @@ impl Cluster {
         }
     }
 
+    /// Removes an open request, and checks its replies or records its error.
     fn end_request(&mut self, at: usize, number: u64, result: RequestResult) {
         let request = self
             .clients
@@ -321,11 +326,11 @@ impl Cluster {
         match result {
             Ok(replies) => {
                 self.trace(|| format!("s{at}: ({number}) -> {replies:?}"));
-                self.finish(at, &request, replies);
+                self.check_replies(at, &request, replies);
             }
             Err(error) => {
                 self.trace(|| format!("s{at}: ({number}) -> {error:?}"));
-                self.fail(at, &request, error != ForwardError::Indeterminate);
+                self.record_error(at, &request, error != ForwardError::Indeterminate);
             }
         }
     }
@@ -335,26 +340,26 @@ impl Cluster {
         let value = values(Reply::Bulk(payload.to_vec()))[0];
         let is_applied = values(self.call(at, &format!("LRANGE {LIST} 0 -1"))).contains(&value);
         if !is_applied || !self.clients.published.insert(value) {
-            self.expect(Err(format!(
+            self.record_check(Err(format!(
                 "s{at} publishes {value} before its commit, or twice"
             )));
         }
-        self.count("published messages");
+        self.count_event("published messages");
     }
 
     /// Returns the latest number that a transaction has taken, as a site knows it.
-    pub(super) fn number(&mut self, at: usize) -> usize {
+    pub(super) fn last_number(&mut self, at: usize) -> usize {
         text(self.call(at, "GET number")).map_or(0, |number| number.parse().expect("a number"))
     }
 
-    /// Runs a plain write, which must neither wait nor fail, whatever the state of the election.
-    pub(super) fn write(&mut self, at: usize, line: &str) -> Reply {
+    /// Runs and commits a plain write. Records a violation if it would be forwarded or refused, or if it fails.
+    pub(super) fn run_plain_write(&mut self, at: usize, line: &str) -> Reply {
         let is_local = placement(self, at, line) == Placement::Everywhere
             && self.site(at).rejection(true).is_none();
         let reply = self.call(at, line);
         self.trace(|| format!("s{at}: {line} -> {reply:?}"));
         if !is_local || matches!(reply, Reply::Error(_)) {
-            self.expect(Err(format!(
+            self.record_check(Err(format!(
                 "s{at} does not run the plain write {line} at once"
             )));
         }
@@ -368,13 +373,13 @@ impl Cluster {
         let store = self.site(at).inspect();
         let change = (store.id(), store.version().of(store.id()) + 1);
         self.clients.jobs.record_added(Some(change));
-        self.write(at, &line);
+        self.run_plain_write(at, &line);
     }
 
     fn use_cache(&mut self, at: usize) {
         let key = self.draw(&CACHES);
         if self.rng.bool() {
-            self.write(at, &format!("SET {key} 0 PX {CACHE_TTL}"));
+            self.run_plain_write(at, &format!("SET {key} 0 PX {CACHE_TTL}"));
         } else {
             self.submit(
                 at,
@@ -384,6 +389,7 @@ impl Cluster {
         }
     }
 
+    /// Sends a flush, or an addition to one of the sets that flushes remove.
     pub(super) fn use_flushed(&mut self, at: usize, kind: Kind) {
         let incarnation = self.site(at).id();
         let number = self.clients.flushes.invoke(kind, incarnation);
@@ -395,7 +401,7 @@ impl Cluster {
         };
         self.submit(at, Purpose::Flushed(number), &[&line]);
         if kind == Kind::Flush {
-            self.count("flushes");
+            self.count_event("flushes");
         }
     }
 
@@ -409,10 +415,11 @@ impl Cluster {
         }
         let line = format!("XADD stream * job {}", self.clients.jobs.next_name());
         self.clients.jobs.record_added(None);
-        self.write(at, &line);
+        self.run_plain_write(at, &line);
     }
 
-    fn leave(&mut self, at: usize) {
+    /// Picks an open request of a site, and lets its client disconnect or time out.
+    fn disconnect_client(&mut self, at: usize) {
         let open = self.clients.open.range((at, 0)..=(at, u64::MAX));
         let Some(((_, number), request)) = self.rng.choice(open.collect::<Vec<_>>()) else {
             return;
@@ -433,6 +440,7 @@ impl Cluster {
         }
     }
 
+    /// Disconnects the client of a request, which cancels it.
     fn abandon(&mut self, at: usize, number: u64) {
         let Some(request) = self.clients.open.remove(&(at, number)) else {
             return;
@@ -469,7 +477,7 @@ impl Cluster {
             (Work::Release, Some((client, _))) => {
                 self.clients.locks.release(client);
                 if shown == Some(client) && self.rng.bool() {
-                    self.write(at, "DEL lock");
+                    self.run_plain_write(at, "DEL lock");
                 } else {
                     self.submit(
                         at,
@@ -484,13 +492,14 @@ impl Cluster {
                     |open: &&Request| matches!(open.purpose, Purpose::Lock(own) if own == client);
                 if let Some(request) = self.clients.open.values().find(is_shown) {
                     let result = self.clients.locks.hold(client, request.since, self.now);
-                    self.expect(result);
+                    self.record_check(result);
                 }
             }
             _ => {}
         }
     }
 
+    /// Sends one or two log accesses on the site's connection for pipelines.
     fn send_pipelined(&mut self, at: usize) {
         let placement = self
             .site(at)
@@ -527,14 +536,15 @@ impl Cluster {
         );
     }
 
-    /// Reads what a site shows of decisions. A transaction is there completely, or not at all.
+    /// Reads a site's local replica. Records the scripted log for the final check, and checks that each transaction is
+    /// visible completely or not at all.
     fn peek(&mut self, at: usize) {
         let log = values(self.call(at, &format!("LRANGE {SCRIPTED} 0 -1")));
         self.clients.peeked.insert(log);
-        let number = self.number(at);
+        let number = self.last_number(at);
         let numbers = values(self.call(at, "LRANGE numbers 0 -1"));
         if !numbers.iter().copied().eq(1..=number) {
-            self.expect(Err(format!(
+            self.record_check(Err(format!(
                 "s{at} shows the number {number}, and the list {numbers:?}"
             )));
         }
@@ -584,8 +594,8 @@ impl Cluster {
             Submitted::Forwarded(number) => self.await_home(at, number, request, lines),
             // The client gives up commands that would have to wait.
             Submitted::MustWait | Submitted::Rejected => {
-                self.trace(|| format!("s{at} refuses {}", shown(lines)));
-                self.fail(at, &request, true);
+                self.trace(|| format!("s{at} refuses {}", format_for_trace(lines)));
+                self.record_error(at, &request, true);
             }
         }
     }
@@ -614,7 +624,7 @@ impl Cluster {
         }
     }
 
-    /// Runs a command that waits for an element. Its task has no key yet.
+    /// Runs a blocking command. It first sets the key of `task`, by which the command is routed.
     fn submit_blocking(&mut self, at: usize, request: Request, line: &str, mut task: Task) {
         if let Placement::Home { key, .. } = placement(self, at, line) {
             task.key = ByteBuf::from(key);
@@ -622,33 +632,33 @@ impl Cluster {
 
         let now = self.clocks(at);
         match self.site(at).run_or_block(task, now) {
-            Ok(reply) => self.finish_here(at, &request, &[line], vec![replayed(&reply)]),
+            Ok(reply) => self.finish_here(at, &request, &[line], vec![decode_reply(&reply)]),
             Err(number) => self.await_home(at, number, request, &[line]),
         }
     }
 
     /// Ends commands that have run at the client's site.
     fn finish_here(&mut self, at: usize, request: &Request, lines: &[&str], replies: Vec<Reply>) {
-        self.trace(|| format!("s{at}: {} -> {replies:?}", shown(lines)));
+        self.trace(|| format!("s{at}: {} -> {replies:?}", format_for_trace(lines)));
         self.commit(at);
-        self.finish(at, request, replies);
+        self.check_replies(at, request, replies);
     }
 
     /// Records that commands were sent as the request with this number.
     fn await_home(&mut self, at: usize, number: u64, request: Request, lines: &[&str]) {
-        self.trace(|| format!("s{at} asks: {} ({number})", shown(lines)));
+        self.trace(|| format!("s{at} asks: {} ({number})", format_for_trace(lines)));
         if self
             .site(at)
             .election()
             .is_some_and(|status| status.is_relayed)
         {
-            self.count("relayed requests");
+            self.count_event("relayed requests");
         }
         self.clients.open.insert((at, number), request);
         self.flush_request(at, number);
     }
 
-    /// Wakes the link over which a request travels.
+    /// Wakes the link over which a request travels, and commits.
     fn flush_request(&mut self, at: usize, number: u64) {
         if let Some(home) = self.site(at).next_hop_of_request(number) {
             self.flush_link(at, home);
@@ -657,7 +667,7 @@ impl Cluster {
     }
 
     /// Checks the replies to a request.
-    fn finish(&mut self, at: usize, request: &Request, mut replies: Vec<Reply>) {
+    fn check_replies(&mut self, at: usize, request: &Request, mut replies: Vec<Reply>) {
         let Request {
             purpose,
             incarnation,
@@ -669,7 +679,7 @@ impl Cluster {
             self.sync_now(at);
         }
 
-        self.count("replies");
+        self.count_event("replies");
         self.record_wait(at, request, true);
         // A result without replies counts as a null.
         replies.resize(replies.len().max(1), Reply::Null);
@@ -720,12 +730,12 @@ impl Cluster {
             | (Purpose::Other, _) => Ok(()),
             _ => Err(format!("{purpose:?} at s{at} gets {replies:?}")),
         };
-        self.expect(result);
+        self.record_check(result);
     }
 
-    /// Records an error instead of a reply. If the request `is_refused`, it has not run and never will.
-    fn fail(&mut self, at: usize, request: &Request, is_refused: bool) {
-        self.count("errors");
+    /// Records an error instead of a reply. If `is_refused`, the request has not run and never will.
+    fn record_error(&mut self, at: usize, request: &Request, is_refused: bool) {
+        self.count_event("errors");
         self.record_wait(at, request, false);
         if !is_refused {
             return;
@@ -753,12 +763,12 @@ impl Cluster {
         }
     }
 
-    /// Reads the fencing token of a new holder, if its site still shows the lock.
+    /// Checks the fencing token of a new holder, if its site still shows that holder.
     fn check_token(&mut self, at: usize, client: usize, since: u64) -> Result<(), String> {
         if text(self.call(at, "GET lock")) != Some(client.to_string()) {
             return Ok(());
         }
-        self.count("fencing tokens");
+        self.count_event("fencing tokens");
         match self.call(at, "QUIPU.FENCE lock") {
             Reply::Integer(token) => self.clients.locks.check_token(token, since, self.now),
             reply => Err(format!("{client} holds the lock with the token {reply:?}")),
@@ -774,15 +784,15 @@ fn placement(cluster: &mut Cluster, at: usize, line: &str) -> Placement {
         .placement(Database::STORED, command, &args[1..], false)
 }
 
-/// Returns a script that runs a command on one key.
+/// Wraps a command on one key in an `EVAL`.
 fn in_script(line: &str) -> String {
     let mut args: Vec<&str> = line.split(' ').collect();
     args.swap(0, 1);
     format!("EVAL {RUN} 1 {}", args.join(" "))
 }
 
-/// Returns commands without the texts of their scripts.
-fn shown(lines: &[&str]) -> String {
+/// Formats commands for the trace, without the source of their scripts.
+fn format_for_trace(lines: &[&str]) -> String {
     lines
         .join(", ")
         .split(' ')

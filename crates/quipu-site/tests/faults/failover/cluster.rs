@@ -1,5 +1,4 @@
-//! The event queue (*agenda*) of a run, and the sites on their machines. It simulates what `quipu serve` does around
-//! a [`Site`].
+//! The event queue of a run, and the sites on their machines. It simulates what `quipu serve` does around a [`Site`].
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -42,7 +41,8 @@ pub(super) struct Cluster {
     /// Milliseconds since the beginning.
     pub(super) now: u64,
     /// The future actions by time, and then in the order of their scheduling.
-    agenda: BTreeMap<(u64, u64), Action>,
+    queue: BTreeMap<(u64, u64), Action>,
+    /// The number of actions that have been scheduled. It orders actions with the same time.
     scheduled: u64,
     pub(super) machines: Vec<Machine>,
     pub(super) network: Network,
@@ -81,11 +81,13 @@ pub(super) struct Machine {
     pub(super) paused_until: u64,
     /// The time before which no sync ends.
     pub(super) stalled_until: u64,
+    /// The time at which the process started.
     started: u64,
     /// The offset of the wall clock from the world's time, in milliseconds.
     clock_offset: u64,
-    /// The position up to which the checks have seen the WAL, and that before which it was trimmed.
+    /// The position up to which the checks have seen the WAL.
     checked: WalOffset,
+    /// The latest position before which the site has asked to drop its WAL.
     trimmed: WalOffset,
     /// The incarnation as of the latest step.
     incarnation: Option<ReplicaId>,
@@ -96,9 +98,9 @@ pub(super) struct Machine {
     pub(super) is_disk_failing: bool,
 }
 
-/// Something that happens at a certain time. Numbers of machines are their indexes.
+/// An event in the queue. Machines are identified by their indexes.
 pub(super) enum Action {
-    /// A task of one process of a machine. It ends with the process.
+    /// A task of a machine's process with this number. It is dropped if that process has ended.
     Process(usize, u64, ProcessTask),
     Deliver(Packet),
     Engine(EngineAction),
@@ -108,14 +110,18 @@ pub(super) enum Action {
     NextCommand,
 }
 
-/// A task of a server.
+/// A timer or an I/O completion inside a server process.
 pub(super) enum ProcessTask {
     Tick,
+    /// Completes the background sync.
     EndSync,
+    /// Notifies the site of a sync that has already completed.
     Synced,
     SaveChunk,
-    OfferRoom(usize),
+    /// Signals that the link to this machine is writable.
+    SignalWritable(usize),
     Connect(usize),
+    /// Delivers the packets that were held back while the process was suspended.
     Resume,
     RepairDisk,
     FreeMemory,
@@ -145,7 +151,7 @@ impl Cluster {
             elects: rng.bool(),
             rng,
             now: 0,
-            agenda: BTreeMap::new(),
+            queue: BTreeMap::new(),
             scheduled: 0,
             machines,
             network: Network::new(profile.roles.len()),
@@ -163,7 +169,8 @@ impl Cluster {
         self.run_until(millis, &|_| false).map(drop)
     }
 
-    /// Runs for at most `millis`, and returns true right after an action that makes a condition hold.
+    /// Runs for at most `millis`. Returns true right after an action that makes `is_reached` hold, and false at the end
+    /// of the time. Fails at the first violation.
     pub(super) fn run_until(
         &mut self,
         millis: u64,
@@ -172,7 +179,7 @@ impl Cluster {
         let end = self.now + millis;
         while self.violation.is_none()
             && let Some(entry) = self
-                .agenda
+                .queue
                 .first_entry()
                 .filter(|entry| entry.key().0 <= end)
         {
@@ -189,7 +196,7 @@ impl Cluster {
 
     pub(super) fn schedule(&mut self, delay: u64, action: Action) {
         self.scheduled += 1;
-        self.agenda
+        self.queue
             .insert((self.now + delay, self.scheduled), action);
     }
 
@@ -199,7 +206,7 @@ impl Cluster {
     }
 
     /// Records the result of a check. The run ends at the first violation.
-    pub(super) fn expect(&mut self, result: Result<(), String>) {
+    pub(super) fn record_check(&mut self, result: Result<(), String>) {
         if let Err(violation) = result {
             self.trace(|| format!("VIOLATION: {violation}"));
             self.violation.get_or_insert(violation);
@@ -213,11 +220,11 @@ impl Cluster {
     }
 
     /// Counts a notable event.
-    pub(super) fn count(&mut self, event: &'static str) {
+    pub(super) fn count_event(&mut self, event: &'static str) {
         *self.tally.entry(event).or_default() += 1;
     }
 
-    /// Returns a random one of some values.
+    /// Returns a random element of `values`.
     pub(super) fn draw<T: Copy>(&mut self, values: &[T]) -> T {
         values[self.rng.usize(..values.len())]
     }
@@ -274,13 +281,14 @@ impl Cluster {
         self.clients.disconnect(at);
     }
 
-    /// Passes an event to a site, and carries out what follows from it.
+    /// Passes an input to a site, carries out the effects, and commits.
     pub(super) fn step(&mut self, at: usize, input: Input<'_>) {
         self.drive(at, input);
         self.commit(at);
     }
 
-    /// Appends a site's changes to its WAL, and wakes the tasks that have work now.
+    /// Appends a site's changes to its WAL, polls it, checks the new frames, and starts the syncs and link writes that
+    /// are due.
     pub(super) fn commit(&mut self, at: usize) {
         let now = self.clocks(at);
         let Machine {
@@ -315,7 +323,7 @@ impl Cluster {
         }
     }
 
-    /// Lets another voter lead, if this site does. Returns that voter.
+    /// Transfers the leadership to another voter, if this site leads. Returns that voter.
     pub(super) fn transfer_leadership(&mut self, at: usize) -> Option<NodeName> {
         let now = self.clocks(at);
         let mut effects = Vec::new();
@@ -382,7 +390,7 @@ impl Cluster {
     }
 
     /// Returns the machine of a site.
-    pub(super) fn find(&self, name: NodeName) -> Option<usize> {
+    pub(super) fn machine_of(&self, name: NodeName) -> Option<usize> {
         self.machines
             .iter()
             .position(|machine| machine.name == name)
@@ -433,7 +441,7 @@ impl Cluster {
             Action::Process(at, _, ProcessTask::EndSync) => {
                 self.machines[at].has_disk_error = !self.machines[at].directory.end_sync();
                 if self.machines[at].has_disk_error {
-                    self.count("failed syncs");
+                    self.count_event("failed syncs");
                 }
                 self.on_synced(at);
             }
@@ -441,7 +449,7 @@ impl Cluster {
             Action::Process(at, _, ProcessTask::FreeMemory) => self.step(at, Input::Full(false)),
             Action::Process(at, _, ProcessTask::Synced) => self.on_synced(at),
             Action::Process(at, _, ProcessTask::SaveChunk) => self.save_chunk(at),
-            Action::Process(at, _, ProcessTask::OfferRoom(to)) => self.offer_room(at, to),
+            Action::Process(at, _, ProcessTask::SignalWritable(to)) => self.signal_writable(at, to),
             Action::Process(at, _, ProcessTask::Connect(to)) => self.connect(at, to),
             Action::Process(_, _, ProcessTask::Resume) => self.release_packets(),
             Action::Deliver(packet) => self.deliver(packet),
@@ -506,7 +514,8 @@ impl Cluster {
         self.continue_stop(at);
     }
 
-    /// Passes an event to a site, and carries out the effects.
+    /// Passes an input to a site, carries out the effects, and checks the election. Unlike [`step`](Self::step), it
+    /// does not commit.
     fn drive(&mut self, at: usize, input: Input<'_>) {
         let now = self.clocks(at);
         let mut effects = Vec::new();
@@ -525,7 +534,7 @@ impl Cluster {
         let previous = self.machines[at].incarnation.replace(id);
         if previous.is_some_and(|previous| previous != id) {
             self.trace(|| format!("s{at} has received a snapshot, and continues as {id}"));
-            self.count("received snapshots");
+            self.count_event("received snapshots");
         }
     }
 
@@ -534,7 +543,7 @@ impl Cluster {
             Effect::Send(name, message) => self.send(at, name, message.into_vec()),
             Effect::Unlink(name, reason) => {
                 self.trace(|| format!("s{at} ends its link to {name}: {}", reason.text));
-                if let Some(other) = self.find(name) {
+                if let Some(other) = self.machine_of(name) {
                     self.unlink(at, other);
                 }
             }
@@ -552,7 +561,7 @@ impl Cluster {
                 if matches!(step, SnapshotStep::Begin)
                     && self.site(at).election().is_some_and(has_open)
                 {
-                    self.count("snapshots with open entries");
+                    self.count_event("snapshots with open entries");
                 }
                 if let Some((position, size)) = self.machines[at].directory.save(step) {
                     self.drive(at, Input::SnapshotSaved(WalOffset(position), size));
@@ -576,7 +585,7 @@ impl Cluster {
         }
     }
 
-    /// Shows the new frames of a WAL to the checks. Returns true if there are any.
+    /// Passes the new frames of a WAL to the checks. Returns true if there are any.
     fn check_new_frames(&mut self, at: usize) -> bool {
         let begin = self.machines[at].checked;
         loop {
@@ -599,7 +608,7 @@ impl Cluster {
             if result == Ok(true) {
                 self.trace(|| format!("s{at} commits {first}..={last} of {id}"));
             }
-            self.expect(result.map(drop));
+            self.record_check(result.map(drop));
         }
     }
 
@@ -610,10 +619,10 @@ impl Cluster {
             Ok(None) => {}
             Ok(Some(term)) => {
                 self.trace(|| format!("s{at} leads in term {term}"));
-                self.count("elections");
+                self.count_event("elections");
                 self.maybe_inject_after_vote(at, true);
             }
-            Err(violation) => self.expect(Err(violation)),
+            Err(violation) => self.record_check(Err(violation)),
         }
     }
 

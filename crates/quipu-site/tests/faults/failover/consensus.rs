@@ -15,14 +15,15 @@ pub(super) struct Consensus {
     answered: BTreeSet<(ReplicaId, u64)>,
     /// The leader of each term of each group, and its process.
     leaders: BTreeMap<(ReplicaId, Term), (NodeName, u64)>,
-    /// The latest vote that has left each directory, and its group.
+    /// The latest vote that each voter has sent, with its group, by the voter's directory id.
     votes: BTreeMap<u64, (ReplicaId, Ballot)>,
 }
 
 impl Consensus {
-    /// Records a frame in the WAL of a site. Returns true if it is an entry that no site had applied.
+    /// Records a frame in a site's WAL. Returns true if it is a Raft entry that no site had applied before. Fails if it
+    /// conflicts with an applied entry, or answers a request for the second time.
     ///
-    /// Clients see only applied frames. If all sites apply the same entries, none shows a dropped one.
+    /// Clients see only applied frames. If all sites apply the same entries, none can show one that was dropped.
     pub(super) fn record_applied(&mut self, frame: &Frame) -> Result<bool, String> {
         let Frame {
             incarnation: group,
@@ -50,7 +51,7 @@ impl Consensus {
         }
     }
 
-    /// Records a vote that is sent. Each voter has one for each term.
+    /// Records a vote that is sent. Fails if the voter has voted for another candidate in the same term.
     pub(super) fn record_vote(
         &mut self,
         group: ReplicaId,
@@ -72,7 +73,8 @@ impl Consensus {
         }
     }
 
-    /// Records the state of a site. Returns its term if it has just become the leader.
+    /// Records the state of a site. Returns its term if it has just become the leader. Fails if the term has another
+    /// leader, or if the site has forgotten a vote.
     pub(super) fn record_state(
         &mut self,
         site: &Site,

@@ -1,4 +1,5 @@
-//! The beginning and the end of a run. Both wait until the cluster has converged.
+//! The bootstrap at the start of a run, and the recovery and final checks at its end. Both wait until the cluster has
+//! converged.
 
 use quipu_site::{Role, Site};
 use quipu_store::Reply;
@@ -27,7 +28,7 @@ pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
     let sync = std::mem::replace(&mut cluster.timing.sync, 2);
     cluster.start(0);
     // Otherwise any site could bootstrap the cluster of a shared log.
-    reach(cluster, |cluster| {
+    run_until_goal(cluster, |cluster| {
         ensure(cluster.is_serving(0), || {
             "s0 bootstraps no cluster".to_owned()
         })
@@ -47,16 +48,16 @@ pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
     }
     cluster.commit(0);
 
-    reach(cluster, all_serve)?;
-    reach(cluster, |cluster| {
+    run_until_goal(cluster, check_all_serving)?;
+    run_until_goal(cluster, |cluster| {
         let is_elected = cluster.site(0).home_map().raft_group().is_some();
         if !is_elected && !cluster.elects {
-            cluster.operate(0, "QUIPU.HOME * AUTO");
+            cluster.submit_admin_command(0, "QUIPU.HOME * AUTO");
         }
         ensure(is_elected, || "the home is not elected".to_owned())
     })?;
-    reach(cluster, |cluster| {
-        has_leader(cluster).and_then(|()| are_equal(cluster))
+    run_until_goal(cluster, |cluster| {
+        check_leader(cluster).and_then(|()| check_same_version(cluster))
     })?;
 
     cluster.timing.sync = sync;
@@ -64,38 +65,39 @@ pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// Ends all faults. The cluster must decide again and converge, to data that explains all replies.
+/// Ends all faults, and checks that the cluster runs coordinated commands again, and converges to data that is
+/// consistent with all replies.
 pub(super) fn check(cluster: &mut Cluster) -> Result<(), String> {
     cluster.trace(|| "all faults end".to_owned());
     cluster.nemesis.end();
     cluster.clients.work = &[];
     cluster.timing.sync = 2;
-    cluster.separate(&[]);
+    cluster.partition(&[]);
 
-    reach(cluster, |cluster| {
+    run_until_goal(cluster, |cluster| {
         (0..cluster.machines.len()).for_each(|at| cluster.start(at));
-        all_serve(cluster)
+        check_all_serving(cluster)
     })?;
 
     cluster.clients.waits.clear();
-    reach(cluster, all_decide)?;
-    reach(cluster, |cluster| {
-        are_equal(cluster).and_then(|()| serves_blocked(cluster))
+    run_until_goal(cluster, probe_decisions)?;
+    run_until_goal(cluster, |cluster| {
+        check_same_version(cluster).and_then(|()| check_no_starvation(cluster))
     })?;
 
     for (at, number, _) in cluster.clients.blocked() {
         cluster.time_out(at, number);
     }
-    reach(cluster, |cluster| {
-        has_leader(cluster)
-            .and_then(|()| are_equal(cluster))
-            .and_then(|()| are_idle(cluster))
+    run_until_goal(cluster, |cluster| {
+        check_leader(cluster)
+            .and_then(|()| check_same_version(cluster))
+            .and_then(|()| check_idle(cluster))
     })?;
     check_content(cluster)
 }
 
-/// Lets time pass until a goal is reached.
-fn reach(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
+/// Runs until `goal` succeeds. Fails with the goal's error after [`RECOVERY_TIMEOUT`].
+fn run_until_goal(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
     let deadline = cluster.now + RECOVERY_TIMEOUT;
     loop {
         cluster.run(TICK / 2)?;
@@ -129,7 +131,7 @@ fn members(cluster: &Cluster) -> Vec<usize> {
 }
 
 /// Checks that all processes run, and that each site with content accepts commands.
-fn all_serve(cluster: &mut Cluster) -> Result<(), String> {
+fn check_all_serving(cluster: &mut Cluster) -> Result<(), String> {
     let is_up = |at: usize| cluster.is_awake(at) && !cluster.nemesis.is_stopping(at);
     let are_up = (0..cluster.machines.len()).all(is_up);
     ensure(are_up && cluster.serving() == members(cluster), || {
@@ -137,9 +139,10 @@ fn all_serve(cluster: &mut Cluster) -> Result<(), String> {
     })
 }
 
-/// Asks for a decision at each site, until one has a reply.
-fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
-    all_serve(cluster)?;
+/// Succeeds once every site has answered a coordinated command. Until then, each call submits one at the sites that
+/// have neither a reply nor an open request.
+fn probe_decisions(cluster: &mut Cluster) -> Result<(), String> {
+    check_all_serving(cluster)?;
     let mut undecided = members(cluster);
     undecided.retain(|at| {
         !cluster
@@ -156,7 +159,7 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
                 cluster.set_time(*at);
                 cluster.use_flushed(*at, Kind::StrongAddition);
             } else {
-                cluster.work(*at, Work::Script);
+                cluster.run_work(*at, Work::Script);
             }
         }
     }
@@ -165,9 +168,10 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
     })
 }
 
-/// Checks that all sites follow one leader, and that it has found a full list of voters that exist.
-fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
-    all_serve(cluster)?;
+/// Checks that all sites follow one leader and have applied all entries, and that the Raft group has its full number of
+/// voters, each with its current directory. With a fixed home, it checks only that all sites serve.
+fn check_leader(cluster: &mut Cluster) -> Result<(), String> {
+    check_all_serving(cluster)?;
     let Some(group) = cluster.site(0).home_map().raft_group().cloned() else {
         return Ok(());
     };
@@ -192,7 +196,7 @@ fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
         .filter(|role| **role != Role::NonVoter)
         .count();
     let exist = group.voters.iter().all(|voter| {
-        cluster.find(voter.name).is_some_and(|at| {
+        cluster.machine_of(voter.name).is_some_and(|at| {
             cluster.machines[at].role != Role::NonVoter
                 && cluster.site(at).inspect().directories.own() == voter.directory
         })
@@ -204,8 +208,8 @@ fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
 }
 
 /// Checks that all sites have the same version.
-fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
-    all_serve(cluster)?;
+fn check_same_version(cluster: &mut Cluster) -> Result<(), String> {
+    check_all_serving(cluster)?;
     let first = cluster.site(0).inspect().version();
     members(cluster).into_iter().try_for_each(|at| {
         let version = cluster.site(at).inspect().version();
@@ -215,8 +219,8 @@ fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
     })
 }
 
-/// Checks that no client waits for an element that is there.
-fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
+/// Checks that no client is blocked on a key that has an element.
+fn check_no_starvation(cluster: &mut Cluster) -> Result<(), String> {
     cluster
         .clients
         .blocked()
@@ -231,8 +235,8 @@ fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
         })
 }
 
-/// Checks that no requests and no draft keys remain, and that expired keys are purged.
-fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
+/// Checks that no requests, blocked clients, watches or draft keys remain, and that expired keys are purged.
+fn check_idle(cluster: &mut Cluster) -> Result<(), String> {
     if let Some((at, since)) = cluster.clients.unanswered().next() {
         return Err(format!("a client of s{at} waits since {since}"));
     }
@@ -304,7 +308,7 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
 
     let [scripted, list, string, numbers] =
         [SCRIPTED, LIST, STRING, "numbers"].map(|key| values(cluster.call(0, &read_command(key))));
-    let number = cluster.number(0);
+    let number = cluster.last_number(0);
     let clients = &cluster.clients;
     for (key, log) in [(SCRIPTED, &scripted), (LIST, &list), (STRING, &string)] {
         clients.logs.check(key, log)?;

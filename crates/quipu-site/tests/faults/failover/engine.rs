@@ -12,7 +12,7 @@ pub(super) struct Nats {
     reads: Vec<EngineAction>,
 }
 
-/// A request or an answer that is on its way.
+/// A request or an answer in flight.
 pub(super) struct EngineAction {
     at: usize,
     session: u64,
@@ -72,6 +72,7 @@ pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
     }
 }
 
+/// Executes a request at the engine, and sends the answer, except for a trim. An append also wakes the waiting reads.
 fn serve(cluster: &mut Cluster, at: usize, session: u64, request: EngineRequest) {
     let is_trim = matches!(request, EngineRequest::Trim(_));
     let answer = if cluster.network.is_isolated(at) {

@@ -11,7 +11,8 @@ pub(super) const PLAIN_SET: &str = "flushed";
 pub(super) struct Flushes {
     commands: Vec<Command>,
     events: u64,
-    /// True if the strong set may have had another home than a flush, which is a plain write for it then.
+    /// True if the strong set may have had a different home than the flushes. A flush is then not ordered with its
+    /// additions.
     has_second_home: bool,
 }
 
@@ -65,7 +66,8 @@ impl Flushes {
         self.commands[number].is_refused = true;
     }
 
-    /// Records that a command was refused because its keys have several homes.
+    /// Records that a command was refused because its keys have several homes. Fails unless it is a flush and there may
+    /// have been a second home.
     pub(super) fn record_several_homes(&mut self, number: usize) -> Result<(), String> {
         self.refuse(number);
 
@@ -77,8 +79,8 @@ impl Flushes {
         }
     }
 
-    /// Checks the final members of both sets. `alive` are the incarnations that have lost no write.
-    pub(super) fn check(&self, left: &[usize], alive: &[ReplicaId]) -> Result<(), String> {
+    /// Checks the final members of both sets. `alive` has the incarnations that still run, and so have lost no write.
+    pub(super) fn check(&self, survivors: &[usize], alive: &[ReplicaId]) -> Result<(), String> {
         let flushes = || {
             self.commands
                 .iter()
@@ -93,7 +95,7 @@ impl Flushes {
 
             let is_ordered = is_strong && !self.has_second_home;
 
-            if left.contains(&number) {
+            if survivors.contains(&number) {
                 // A flush sees the plain writes of its own site, and maybe no others.
                 let removes = |flush: &Command| {
                     flush.completed.is_some()
@@ -108,9 +110,9 @@ impl Flushes {
 
             let is_durable = addition.completed.is_some()
                 && (is_strong || alive.contains(&addition.incarnation));
-            // A flush that has spared an earlier decision was before that.
+            // If an earlier strong addition has survived, all flushes ran before it, and so before this one.
             let follows_survivor = !self.has_second_home
-                && left
+                && survivors
                     .iter()
                     .map(|earlier| &self.commands[*earlier])
                     .any(|earlier| {

@@ -6,9 +6,9 @@ use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_store::{Frame, Reply, results_of};
 
 use crate::clients::text;
-use crate::homes::replayed;
+use crate::homes::decode_reply;
 
-/// The beginning of the name of a job.
+/// The prefix of a job's name, which its number follows.
 const JOB: &str = "job";
 
 #[derive(Default)]
@@ -30,6 +30,7 @@ impl Jobs {
         format!("{JOB}{}", self.added.len())
     }
 
+    /// Records the next job. `change` is the incarnation and number of its push, or `None` for a stream entry.
     pub(super) fn record_added(&mut self, change: Option<(ReplicaId, u64)>) {
         self.added.push(change);
     }
@@ -38,7 +39,7 @@ impl Jobs {
         *self.unanswered.entry(incarnation).or_default() += 1;
     }
 
-    /// Records the reply to a pop.
+    /// Records the reply to a pop. Fails if one of its jobs was already received.
     pub(super) fn receive(&mut self, incarnation: ReplicaId, reply: &Reply) -> Result<(), String> {
         self.unanswered
             .entry(incarnation)
@@ -55,25 +56,29 @@ impl Jobs {
             results_of(&frame.bytes).filter(|(id, _)| self.results.insert(*id))
         {
             self.takers.extend(
-                jobs_in(&replayed(reply))
+                jobs_in(&decode_reply(reply))
                     .into_iter()
                     .map(|job| (job, asker)),
             );
         }
     }
 
-    /// Checks the final state: the jobs that are left, the version of all sites, and their incarnations.
+    /// Checks that each job was received or remains, exactly once. `remaining` has the jobs in the queues, `version` is
+    /// that of all sites, and `alive` has their current incarnations.
     ///
-    /// As with Redis, a job can be lost with the reply to a client whose own site has ended. A power cut can
-    /// also take a push that no decision has seen.
+    /// As with Redis, a job can be lost with the reply to a client whose own site has ended. A power cut can also lose
+    /// a push that no decision has seen.
     pub(super) fn check(
         &mut self,
-        left: &Reply,
+        remaining: &Reply,
         version: &VersionVector,
         alive: &[ReplicaId],
     ) -> Result<(), String> {
         let mut found = self.received.clone();
-        if let Some(job) = jobs_in(left).into_iter().find(|job| !found.insert(*job)) {
+        if let Some(job) = jobs_in(remaining)
+            .into_iter()
+            .find(|job| !found.insert(*job))
+        {
             return Err(format!("{JOB}{job} exists twice"));
         }
 
@@ -83,7 +88,7 @@ impl Jobs {
             };
             let taker = self.takers.get(&job).filter(|taker| !alive.contains(taker));
             // Each unanswered pop explains one lost job.
-            let excuse = |taker: &ReplicaId| match self.unanswered.get_mut(taker) {
+            let explains_loss = |taker: &ReplicaId| match self.unanswered.get_mut(taker) {
                 Some(count) if *count > 0 => {
                     *count -= 1;
                     true
@@ -92,7 +97,7 @@ impl Jobs {
             };
 
             match (version.of(pusher) >= number, found.contains(&job)) {
-                (true, false) if !taker.is_some_and(excuse) => {
+                (true, false) if !taker.is_some_and(explains_loss) => {
                     return Err(format!("{JOB}{job} is lost"));
                 }
                 (false, true) => {

@@ -1,8 +1,7 @@
 //! The connections between sites. As with TCP, a connection loses nothing until it ends.
 //!
-//! A cut direction holds its packets back. Each end notices by itself that the connection is over: by a
-//! closing packet, or after five silent seconds. Within a connection, only messages of one class keep their
-//! order.
+//! A cut direction holds its packets back. Each end notices by itself that the connection is over: from a closing
+//! packet, or after five seconds of silence. Within a connection, only messages of the same [`Class`] keep their order.
 
 use std::collections::VecDeque;
 
@@ -20,8 +19,8 @@ const HEARTBEAT_INTERVAL: u64 = 100;
 /// The shortest time between two `Writable` inputs of a link, in milliseconds. Requests do not wait for it.
 const MIN_INTERVAL: u64 = 2;
 
-/// The bytes that a link is offered at a time. A snapshot needs several offers.
-const ROOM: usize = 2000;
+/// The bytes that a site may write to a link for each `Writable` input. A snapshot needs several.
+const WRITABLE_BYTES: usize = 2000;
 
 pub(super) struct Network {
     /// The directions, by sender and receiver.
@@ -97,7 +96,7 @@ impl Network {
 
 impl Cluster {
     /// Cuts all directions between a group of machines and the others, and heals the rest.
-    pub(super) fn separate(&mut self, group: &[usize]) {
+    pub(super) fn partition(&mut self, group: &[usize]) {
         for (from, routes) in self.network.routes.iter_mut().enumerate() {
             for (to, route) in routes.iter_mut().enumerate() {
                 route.is_cut = group.contains(&from) != group.contains(&to);
@@ -148,7 +147,7 @@ impl Cluster {
                 arrivals: [0; Class::COUNT],
             };
             self.network.routes[from][to].socket = Some(socket);
-            self.schedule_task(from, 0, ProcessTask::OfferRoom(to));
+            self.schedule_task(from, 0, ProcessTask::SignalWritable(to));
         }
 
         if agrees == [true; 2] {
@@ -185,10 +184,13 @@ impl Cluster {
         }
     }
 
+    /// Sends a message to the site `name`, if they are linked. Votes are also recorded for the checks.
     pub(super) fn send(&mut self, from: usize, name: NodeName, message: Vec<u8>) {
-        let Some(to) = self.find(name) else { return };
+        let Some(to) = self.machine_of(name) else {
+            return;
+        };
         let class = Class::of(&message);
-        let delay = self.delay();
+        let delay = self.draw_latency();
         let Route {
             socket: Some(socket),
             congested_until,
@@ -215,7 +217,7 @@ impl Cluster {
         {
             self.trace(|| format!("s{from} votes for s{to} in term {}", ballot.term));
             let result = self.consensus.record_vote(group, voter, ballot);
-            self.expect(result);
+            self.record_check(result);
             self.maybe_inject_after_vote(from, false);
         }
 
@@ -230,6 +232,7 @@ impl Cluster {
         );
     }
 
+    /// Delivers a packet that has arrived, or holds it back if its direction is blocked.
     pub(super) fn deliver(&mut self, packet: Packet) {
         let Packet { from, to, .. } = packet;
         if self.is_blocked(from, to) || !self.network.routes[from][to].held.is_empty() {
@@ -246,12 +249,13 @@ impl Cluster {
 
     /// Makes the link to a site take a request or a result at once.
     pub(super) fn flush_link(&mut self, at: usize, name: NodeName) {
-        if let Some(to) = self.find(name) {
+        if let Some(to) = self.machine_of(name) {
             self.wake_link(at, to, 0);
         }
     }
 
-    pub(super) fn offer_room(&mut self, at: usize, to: usize) {
+    /// Passes a `Writable` input for the link to `to` if one is due, and schedules the next.
+    pub(super) fn signal_writable(&mut self, at: usize, to: usize) {
         let now = self.now;
         let name = self.machines[to].name;
         let socket = self.network.routes[at][to].socket.as_mut();
@@ -261,15 +265,15 @@ impl Cluster {
 
         socket.last_offer = now;
         socket.next_offer = now + HEARTBEAT_INTERVAL;
-        self.schedule_task(at, HEARTBEAT_INTERVAL, ProcessTask::OfferRoom(to));
-        self.step(at, Input::Writable(name, ROOM));
+        self.schedule_task(at, HEARTBEAT_INTERVAL, ProcessTask::SignalWritable(to));
+        self.step(at, Input::Writable(name, WRITABLE_BYTES));
         if !self.site(at).peer(name).is_none_or(Peer::is_idle) {
             self.wake_link(at, to, MIN_INTERVAL);
         }
     }
 
-    /// Returns the time that the next packet takes.
-    pub(super) fn delay(&mut self) -> u64 {
+    /// Draws the latency of a packet, in milliseconds. It varies only while faults are active.
+    pub(super) fn draw_latency(&mut self) -> u64 {
         let latency = self.timing.latency;
         if self.nemesis.is_active() {
             self.rng.u64(latency..=2 * latency)
@@ -286,10 +290,11 @@ impl Cluster {
         let time = self.now.max(socket.last_offer + interval);
         if time < socket.next_offer {
             socket.next_offer = time;
-            self.schedule_task(at, time - self.now, ProcessTask::OfferRoom(to));
+            self.schedule_task(at, time - self.now, ProcessTask::SignalWritable(to));
         }
     }
 
+    /// Returns true if a direction is cut, or its receiver is suspended.
     fn is_blocked(&self, from: usize, to: usize) -> bool {
         self.network.routes[from][to].is_cut || self.machines[to].paused_until > self.now
     }
@@ -320,7 +325,7 @@ impl Cluster {
         }
     }
 
-    /// Drops a socket. Returns false if there is none.
+    /// Closes the socket of `at`, and sends a closing packet. Returns false if there is no socket.
     fn close(&mut self, at: usize, other: usize) -> bool {
         let Some(socket) = self.network.routes[at][other].socket.take() else {
             return false;
@@ -331,7 +336,7 @@ impl Cluster {
 
     fn send_close(&mut self, from: usize, to: usize, connection: u64) {
         if self.machines[from].has_power {
-            let delay = self.delay();
+            let delay = self.draw_latency();
             self.schedule(
                 delay,
                 Action::Deliver(Packet {

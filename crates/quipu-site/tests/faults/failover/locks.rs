@@ -17,7 +17,8 @@ pub(super) struct Locks {
     readings: Vec<ClockReading>,
 }
 
-/// The bounds of the time by which the clock of decisions was behind the world's, and when they were known.
+/// One measurement of how far the home's lock clock lags behind the true time. The read ran at an unknown moment of its
+/// request, so the lag has two bounds. `at` is the time of the reply.
 struct ClockReading {
     at: u64,
     min_lag: i64,
@@ -31,7 +32,7 @@ impl Locks {
         self.ttls.len() - 1
     }
 
-    /// Returns the latest holder and its TTL.
+    /// Returns the newest client that has held the lock and not released it, with its TTL.
     pub(super) fn holder(&self) -> Option<(usize, u64)> {
         self.holders
             .keys()
@@ -45,7 +46,8 @@ impl Locks {
         self.released.insert(client);
     }
 
-    /// Records that a client has got or extended the lock, with a command from the time `since`.
+    /// Records that a client has acquired or extended the lock, with a command sent at `since`. Fails if another client
+    /// still relies on the lock. Does nothing if the client's lease is already over.
     pub(super) fn hold(&mut self, client: usize, since: u64, now: u64) -> Result<(), String> {
         let until = (since + self.ttls[client]).saturating_sub(DRIFT);
         if until <= now || self.released.contains(&client) {
@@ -100,7 +102,7 @@ impl Locks {
         }
     }
 
-    /// Returns the time that the clock of decisions has certainly lost. Locks last that much longer.
+    /// Returns the time that the lock clock has certainly lost during the run. Locks last that much longer.
     pub(super) fn clock_loss(&self) -> i64 {
         let smallest = self.readings.iter().map(|reading| reading.max_lag).min();
         let largest = self.readings.iter().map(|reading| reading.min_lag).max();

@@ -31,7 +31,7 @@ impl Cluster {
                 break;
             };
             self.trace(|| format!("s{at} evicts {}", name.escape_ascii()));
-            self.count("evicted keys");
+            self.count_event("evicted keys");
 
             // As in Redis, an evicted lock is free. Any other holder must keep it.
             if name == b"lock"
@@ -43,7 +43,7 @@ impl Cluster {
         self.commit(at);
     }
 
-    /// Lets a site refuse commands for some milliseconds, as a server with `noeviction` does.
+    /// Makes a site's memory full for some milliseconds, so that it refuses commands as with `noeviction`.
     pub(super) fn fill_memory(&mut self, at: usize, millis: u64) {
         if self.is_serving(at) {
             self.site(at).release_copies();

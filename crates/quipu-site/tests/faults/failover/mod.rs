@@ -3,7 +3,7 @@
 //! Elections depend on timeouts, so this world is a discrete-event simulation: messages and syncs take time, and
 //! sites tick and write to their links as in `quipu serve`. A run depends only on its seed.
 //!
-//! - `profiles.rs`: the classes of runs. `cluster.rs`: the agenda, and the sites on their machines.
+//! - `profiles.rs`: the classes of runs. `cluster.rs`: the event queue, and the sites on their machines.
 //! - `links.rs`, `engine.rs`: connections and the shared log. `nemesis.rs`: faults. `clients.rs`: commands.
 //! - `consensus.rs`, `jobs.rs`, `locks.rs`, `flushes.rs`: the checks during a run. `ending.rs`: those after it.
 //! - `memory.rs`: caches, and their eviction.
@@ -45,7 +45,7 @@ const FAULTY_TIME: u64 = 4000;
 /// The number of events that are shown before a failure. `QUIPU_SEED` prints all of them.
 const SHOWN_EVENTS: usize = 60;
 
-/// The numbers of notable events, which show that runs reach the situations they are for.
+/// The counts of notable events, which show that the runs reach the situations that they are meant to test.
 type Tally = BTreeMap<&'static str, u64>;
 
 #[test]
@@ -72,12 +72,12 @@ fn single_faults() {
     println!("{table}");
 }
 
-/// Runs random faults. The profiles take turns.
+/// Runs the seeds of a class with random faults. The seed selects the profile, round robin.
 fn search_profiles(class: &str, profiles: &[Profile]) {
     let profile = |seed| profiles[usize::try_from(seed).expect("a small seed") % profiles.len()];
     search(class, profile, |cluster, _| {
         if let Some(trap) = cluster.profile.trap {
-            traps::set(cluster, trap)?;
+            traps::run(cluster, trap)?;
         }
         cluster.begin_work();
         cluster.begin_faults();

@@ -32,16 +32,19 @@ pub(super) enum Fault {
     FillMemory,
     /// The route to one other site is cut, in one direction or both.
     Cut,
+    /// The site is cut off from all others.
     Isolate,
     /// The site and one other are cut off from the rest.
     Pair,
-    /// The sites fall into two halves.
+    /// The sites are partitioned into two halves.
     Split,
+    /// All cuts end.
     Heal,
     /// One connection ends.
     Reset,
     /// The site's frames are late, while its heartbeats and requests are not.
     Congest,
+    /// The site's directory is copied, for a later `Restore`.
     Backup,
     /// The site starts from its backup.
     Restore,
@@ -55,8 +58,9 @@ pub(super) enum Fault {
     Stop,
     /// The operator asks for another leader.
     HandOver,
-    /// The operator changes between a fixed and an elected home: for all keys, or for the strong ones.
+    /// The operator switches all keys between a fixed and an elected home.
     Switch,
+    /// The operator gives the strong keys their own home, fixed or elected, or removes it.
     SwitchPrefix,
 }
 
@@ -66,10 +70,11 @@ pub(super) struct Nemesis {
     backups: BTreeMap<usize, Volume>,
     /// The ids of the directories that can no longer vote.
     lost: BTreeSet<u64>,
-    /// The lists of voters that sites had when they went down.
-    dormant: BTreeSet<Vec<Voter>>,
-    /// The number of each machine's directory when it last went down.
+    /// The voter configurations that sites had when they went down. A returning site may still use one.
+    offline_configurations: BTreeSet<Vec<Voter>>,
+    /// The id of each machine's directory when it last went down.
     directories: BTreeMap<usize, u64>,
+    /// The number of sites that have been forgotten.
     forgotten: usize,
     stops: BTreeMap<usize, CleanStop>,
 }
@@ -138,18 +143,18 @@ impl Cluster {
     pub(super) fn inject_if_active(&mut self, fault: Fault, at: usize) {
         if self.nemesis.is_active && self.is_awake(at) {
             self.trace(|| format!("FAULT {fault:?} at s{at}"));
-            self.count("faults");
+            self.count_event("faults");
             self.inject(fault, at);
         }
     }
 
-    /// Ends the process of a site, and starts it again after `downtime` milliseconds.
+    /// Ends the process of a site, if it runs. It restarts after `downtime` milliseconds, or stays down for `None`.
     pub(super) fn crash(&mut self, at: usize, loses_power: bool, downtime: Option<u64>) {
         let Some(site) = &self.machines[at].site else {
             return;
         };
         self.nemesis
-            .dormant
+            .offline_configurations
             .extend(site.election().map(|status| status.voters));
         self.nemesis
             .directories
@@ -166,6 +171,7 @@ impl Cluster {
         }
     }
 
+    /// Suspends the process of a site for some milliseconds.
     pub(super) fn pause(&mut self, at: usize, millis: u64) {
         self.machines[at].paused_until = self.now + millis;
         self.schedule_task(at, millis, ProcessTask::Resume);
@@ -266,13 +272,13 @@ impl Cluster {
                     self.network.cut(from, to);
                 }
             }
-            Fault::Isolate => self.separate(&[at]),
-            Fault::Pair => self.separate(&[at, other]),
+            Fault::Isolate => self.partition(&[at]),
+            Fault::Pair => self.partition(&[at, other]),
             Fault::Split => {
                 let half = self.rng.choose_multiple(0..count, count / 2);
-                self.separate(&half);
+                self.partition(&half);
             }
-            Fault::Heal => self.separate(&[]),
+            Fault::Heal => self.partition(&[]),
             Fault::Reset => self.unlink(at, other),
             Fault::Congest => self.network.congest(at, self.now + self.rng.u64(..1500)),
             Fault::Backup => {
@@ -295,9 +301,10 @@ impl Cluster {
         }
     }
 
-    /// Starts a site from its backup or with an empty directory, unless that could lose decisions.
+    /// Restarts a site from its backup if `restores`, and otherwise with an empty directory. Does nothing if that could
+    /// lose decisions. If there is no backup to restore, takes one instead.
     fn replace_directory(&mut self, at: usize, restores: bool, downtime: u64) {
-        // While the other site is away, a witness lets decisions rest on one disk.
+        // With a witness, a decision can be on only one site's disk while the other site is away.
         let may_have_only_copy =
             self.machines[at].role != Role::Witness && self.profile.roles.contains(&Role::Witness);
         let number = self.site(at).inspect().directories.own();
@@ -307,7 +314,7 @@ impl Cluster {
         }
         if !may_have_only_copy && self.can_lose(number) {
             self.trace(|| format!("s{at} loses the directory {number}"));
-            self.count("lost directories");
+            self.count_event("lost directories");
             self.nemesis.lost.insert(number);
             self.crash(at, true, Some(downtime));
             self.machines[at].directory = if restores {
@@ -336,7 +343,7 @@ impl Cluster {
             && self.site(at).forget(name.as_str()) == Ok(true)
         {
             self.trace(|| format!("s{at} forgets {name}"));
-            self.count("forgotten sites");
+            self.count_event("forgotten sites");
             self.nemesis.forgotten += 1;
             self.nemesis.lost.insert(number);
             self.commit(at);
@@ -352,20 +359,20 @@ impl Cluster {
                 .filter_map(|machine| machine.site.as_ref())
         };
         if sites().count() == self.machines.len() {
-            self.nemesis.dormant.clear();
+            self.nemesis.offline_configurations.clear();
         }
 
         let proposed = sites().filter_map(|site| Some(site.election()?.voters));
         let committed =
             sites().filter_map(|site| Some(site.home_map().raft_group()?.voters.clone()));
-        let is_left = |voter: &&Voter| {
+        let can_vote = |voter: &&Voter| {
             voter.directory != number && !self.nemesis.lost.contains(&voter.directory)
         };
         let mut lists = proposed
             .chain(committed)
-            .chain(self.nemesis.dormant.iter().cloned());
+            .chain(self.nemesis.offline_configurations.iter().cloned());
         lists.all(|voters| {
-            voters.is_empty() || 2 * voters.iter().filter(is_left).count() > voters.len()
+            voters.is_empty() || 2 * voters.iter().filter(can_vote).count() > voters.len()
         })
     }
 
@@ -390,6 +397,6 @@ impl Cluster {
             Fault::Switch => "* AUTO".to_owned(),
             _ => format!("* AUTO {site}"),
         };
-        self.operate(at, &format!("QUIPU.HOME {arguments}"));
+        self.submit_admin_command(at, &format!("QUIPU.HOME {arguments}"));
     }
 }

@@ -30,12 +30,12 @@ const WORK: &[Work] = &[
 /// A fault, and the function that injects it. The function gets the leader and another site with data.
 struct Scenario {
     name: &'static str,
-    /// True if the leader must stay.
+    /// True if the fault must not cause an election.
     is_harmless: bool,
     inject: fn(&mut Cluster, usize, usize) -> Injected,
 }
 
-/// The sites whose clients may get errors from now on.
+/// The result of injecting a fault: the sites whose clients may get errors from now on.
 type Injected = Result<Vec<usize>, String>;
 
 const fn harmless(
@@ -69,7 +69,7 @@ const SCENARIOS: [Scenario; 17] = [
         Ok(crash(cluster, &[leader], true))
     }),
     harmful("the leader is cut off", |cluster, leader, _| {
-        cluster.separate(&[leader]);
+        cluster.partition(&[leader]);
         Ok(vec![leader])
     }),
     harmful("the leader receives nothing", |cluster, leader, _| {
@@ -84,7 +84,7 @@ const SCENARIOS: [Scenario; 17] = [
         Ok(Vec::new())
     }),
     harmful("the leader hands over", |cluster, leader, other| {
-        cluster.operate(leader, &format!("QUIPU.HOME * AUTO s{other}"));
+        cluster.submit_admin_command(leader, &format!("QUIPU.HOME * AUTO s{other}"));
         Ok(Vec::new())
     }),
     harmless("one link of the leader is cut", |cluster, leader, other| {
@@ -95,9 +95,9 @@ const SCENARIOS: [Scenario; 17] = [
         Ok(Vec::new())
     }),
     harmless("a voter is cut off, and returns", |cluster, _, other| {
-        cluster.separate(&[other]);
+        cluster.partition(&[other]);
         cluster.run(2000)?;
-        cluster.separate(&[]);
+        cluster.partition(&[]);
         Ok(vec![other])
     }),
     harmful("a voter that has missed a term must lead", elect_newcomer),
@@ -148,7 +148,8 @@ const SCENARIOS: [Scenario; 17] = [
 #[derive(Default)]
 pub(super) struct Table(BTreeMap<usize, BTreeMap<u64, Vec<u64>>>);
 
-/// Returns the profile of a seed. Scenarios and round trips take turns.
+/// Returns the profile of a seed. The seed selects the scenario and the latency, round robin. The part of a scenario's
+/// name before a colon selects the roles.
 pub(super) fn profile(seed: u64) -> Profile {
     let (index, latencies) = case(seed);
     let name = SCENARIOS[index].name;
@@ -177,7 +178,7 @@ impl Table {
         let scenario = &SCENARIOS[index];
 
         cluster.begin_work();
-        cluster.work(0, Work::ReadClock);
+        cluster.run_work(0, Work::ReadClock);
         let warm_up = 4 * TICK + cluster.rng.u64(..TICK);
         cluster.run(warm_up)?;
 
@@ -254,7 +255,8 @@ fn case(seed: u64) -> (usize, &'static [u64]) {
     (seed % SCENARIOS.len(), LATENCIES[seed % LATENCIES.len()])
 }
 
-/// Returns the longest time for which a client has waited so far, except at the `lost` sites.
+/// Returns the longest time for which a client has waited so far, except at the `lost` sites. Fails if one of these
+/// clients got an error.
 fn longest_wait(cluster: &Cluster, lost: &[usize]) -> Result<u64, String> {
     let open = cluster.clients.unanswered().map(|(at, since)| Wait {
         at,
@@ -302,7 +304,7 @@ fn cut_inbound(cluster: &mut Cluster, at: usize) -> Vec<usize> {
     vec![at]
 }
 
-/// Waits until all decisions are committed, and lets the clients make only plain writes during `interlude`.
+/// Lets the pending decisions commit, and restricts the clients to local reads during `interlude`.
 fn without_decisions(
     cluster: &mut Cluster,
     interlude: impl FnOnce(&mut Cluster) -> Result<(), String>,
@@ -314,8 +316,8 @@ fn without_decisions(
     Ok(())
 }
 
-/// Lets a site miss a whole term. It then learns the term's entries long after their time, and can win the
-/// next election. Only the votes show it how far the clock of decisions has come.
+/// Lets a site miss a whole term, and then makes it a candidate. It receives that term's entries long after they were
+/// written, so only the votes can tell it the current time of the lock clock.
 fn elect_newcomer(cluster: &mut Cluster, leader: usize, newcomer: usize) -> Injected {
     let mut lost = Vec::new();
     without_decisions(cluster, |cluster| {

@@ -1,4 +1,5 @@
-//! The kinds of runs. A class is a list of profiles. Where a profile has a list, each run draws from it.
+//! The profiles: the configurations of runs. Each test has a list of profiles. Where a field of a profile is a list, a
+//! run draws from it, so a repeated value is more likely.
 
 use quipu_site::Role::{self, NonVoter, Voter, Witness};
 
@@ -24,7 +25,7 @@ pub(super) struct Profile {
     pub(super) skews: &'static [u64],
     /// The growth of a WAL, in bytes, after which a snapshot is saved and the WAL is trimmed.
     pub(super) snapshots: &'static [u64],
-    /// The faults before the random ones.
+    /// A scripted sequence of faults that runs before the random ones.
     pub(super) trap: Option<Trap>,
     pub(super) faults: &'static [Fault],
     /// The bounds of the time between two faults.
@@ -75,6 +76,7 @@ const EVERYTHING: &[Work] = &[
 ];
 const FLUSHES: &[Work] = &[Add, Add, Add, Add, Add, Add, Flush];
 
+/// The default profile, which the others modify.
 pub(super) const USUAL: Profile = Profile {
     name: "three sites",
     roles: &[Voter; 3],
@@ -98,7 +100,7 @@ pub(super) const USUAL: Profile = Profile {
     interval: 50,
 };
 
-/// Many short terms, each of which leaves open entries behind.
+/// Many short terms, each of which leaves unapplied entries behind.
 const STORM: Profile = Profile {
     name: "a storm of elections",
     timeouts: &[300],
@@ -108,7 +110,7 @@ const STORM: Profile = Profile {
     ..USUAL
 };
 
-/// Times in which a trap can aim its faults between two messages.
+/// The timing for traps. It is predictable enough to place a fault between two messages.
 const TRAPPED: Profile = Profile {
     timeouts: &[400, 1000],
     latencies: &[10],

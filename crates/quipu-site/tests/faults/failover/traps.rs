@@ -18,6 +18,7 @@ const STEP_TIMEOUT: u64 = 5000;
 /// The reason for which a trap ends early.
 pub(super) enum Interruption {
     Violation(String),
+    /// The run has not reached the state that the trap's next step needs.
     Diverged,
 }
 
@@ -28,15 +29,15 @@ impl From<String> for Interruption {
 }
 
 /// Runs a trap, lets each side of its last partition elect a leader if it can, and heals the network.
-pub(super) fn set(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
+pub(super) fn run(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
     let leader = cluster.leader().ok_or("the first leader has resigned")?;
     match trap(cluster, leader) {
-        Ok(()) => cluster.count("completed traps"),
-        Err(Interruption::Diverged) => cluster.count("abandoned traps"),
+        Ok(()) => cluster.count_event("completed traps"),
+        Err(Interruption::Diverged) => cluster.count_event("abandoned traps"),
         Err(Interruption::Violation(violation)) => return Err(violation),
     }
     cluster.run(3 * cluster.timing.timeout)?;
-    cluster.separate(&[]);
+    cluster.partition(&[]);
     Ok(())
 }
 
@@ -44,11 +45,11 @@ pub(super) fn set(cluster: &mut Cluster, trap: Trap) -> Result<(), String> {
 pub(super) fn stale_candidate(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [follower, stale] = others(cluster, &[leader])?;
     cluster.network.cut(leader, stale);
-    cluster.work(leader, Work::Script);
+    cluster.run_work(leader, Work::Script);
     await_state(cluster, |cluster| status(cluster, follower).open.0 > 0)?;
     cluster.network.cut(leader, follower);
     cluster.run(TICK)?;
-    cluster.separate(&[leader]);
+    cluster.partition(&[leader]);
     Ok(())
 }
 
@@ -61,26 +62,26 @@ pub(super) fn lost_past(cluster: &mut Cluster, leader: usize) -> Result<(), Inte
         cluster.machines[at].stalled_until = cluster.now + 2 * TICK;
     }
     for (at, work) in [(writer, Work::Push), (leader, Work::Script)] {
-        cluster.work(at, work);
+        cluster.run_work(at, work);
         cluster.run(TICK / 2)?;
     }
     for at in [leader, writer] {
         cluster.unlink(follower, at);
         cluster.crash(at, true, Some(TICK));
     }
-    cluster.separate(&[]);
+    cluster.partition(&[]);
     Ok(())
 }
 
 /// An entry reaches a majority in a later term, and is then replaced (figure 8 of the Raft paper).
 pub(super) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(), Interruption> {
-    cluster.separate(&[first]);
+    cluster.partition(&[first]);
     // These entries fill several messages, so that a follower can get some without that of a later term.
-    (0..20).for_each(|_| cluster.work(first, Work::Script));
+    (0..20).for_each(|_| cluster.run_work(first, Work::Script));
 
     let rival = await_leader(cluster, first)?;
     let [follower] = others(cluster, &[first, rival])?;
-    cluster.separate(&[rival]);
+    cluster.partition(&[rival]);
     await_state(cluster, |cluster| {
         status(cluster, first).term > status(cluster, rival).term
     })?;
@@ -95,17 +96,17 @@ pub(super) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(),
     cluster.unlink(rival, first);
     cluster.crash(first, true, Some(1));
     cluster.machines[first].stalled_until = 0;
-    cluster.separate(&[follower]);
+    cluster.partition(&[follower]);
     Ok(())
 }
 
-/// A lock is extended just before its end, and slow disks keep that entry open for long after it.
+/// A lock is extended just before it expires, and slow disks delay the commit of that entry until long after.
 pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let ttl = 1500;
     cluster.set_time(leader);
     let client = cluster.clients.locks.add_client(ttl);
-    // A site purges its own expired keys at once. With those of decisions, it waits for two seconds.
-    cluster.write(leader, &format!("SET lock {client} PX {ttl}"));
+    // A site purges its own expired keys at once. For keys that decisions wrote, it waits two seconds.
+    cluster.run_plain_write(leader, &format!("SET lock {client} PX {ttl}"));
     cluster
         .clients
         .locks
@@ -116,9 +117,9 @@ pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(),
     for machine in &mut cluster.machines {
         machine.stalled_until = end;
     }
-    cluster.work(leader, Work::Extend);
+    cluster.run_work(leader, Work::Extend);
     cluster.run(ttl - 2 * TICK)?;
-    cluster.work(leader, Work::Lock);
+    cluster.run_work(leader, Work::Lock);
     Ok(())
 }
 
@@ -126,12 +127,12 @@ pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(),
 pub(super) fn restored_voter(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     let [restored, stale] = others(cluster, &[leader])?;
     cluster.inject(Fault::Backup, restored);
-    cluster.separate(&[stale]);
-    cluster.work(leader, Work::Script);
+    cluster.partition(&[stale]);
+    cluster.run_work(leader, Work::Script);
     cluster.run(2 * TICK)?;
     cluster.unlink(stale, restored);
     cluster.inject(Fault::Restore, restored);
-    cluster.separate(&[leader]);
+    cluster.partition(&[leader]);
     Ok(cluster.run(2000)?)
 }
 
@@ -140,9 +141,9 @@ pub(super) fn absent_voter(cluster: &mut Cluster, leader: usize) -> Result<(), I
     let voter = status(cluster, leader)
         .voters
         .into_iter()
-        .rfind(|voter| cluster.find(voter.name) != Some(leader));
+        .rfind(|voter| cluster.machine_of(voter.name) != Some(leader));
     let absent = voter
-        .and_then(|voter| cluster.find(voter.name))
+        .and_then(|voter| cluster.machine_of(voter.name))
         .ok_or(Interruption::Diverged)?;
 
     let timeout = cluster.timing.timeout;
@@ -152,15 +153,15 @@ pub(super) fn absent_voter(cluster: &mut Cluster, leader: usize) -> Result<(), I
     await_state(cluster, |cluster| status(cluster, leader).voters.len() == 2)?;
     let delay = cluster.rng.u64(..2 * TICK);
     cluster.run(delay)?;
-    cluster.separate(&[leader]);
+    cluster.partition(&[leader]);
     Ok(())
 }
 
-/// A leader in a minority of five voters has reasons to remove two of the majority.
+/// A leader in the minority of five voters is told to forget two sites of the majority.
 pub(super) fn two_removals(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
     await_voters(cluster)?;
     let [partner, _, fourth, fifth] = others(cluster, &[leader])?;
-    cluster.separate(&[leader, partner]);
+    cluster.partition(&[leader, partner]);
     forget(cluster, leader, fourth)?;
     forget(cluster, leader, fifth)
 }
@@ -176,13 +177,14 @@ pub(super) fn rival_changes(cluster: &mut Cluster, first: usize) -> Result<(), I
         })?;
     }
 
-    cluster.separate(&[first, added]);
+    cluster.partition(&[first, added]);
     let second = await_leader(cluster, first)?;
     let [partner, _] = others(cluster, &[first, added, second])?;
-    cluster.separate(&[second, partner]);
+    cluster.partition(&[second, partner]);
     forget(cluster, second, first)
 }
 
+/// Runs until `is_reached`, or abandons the trap after [`STEP_TIMEOUT`].
 fn await_state(
     cluster: &mut Cluster,
     is_reached: impl Fn(&Cluster) -> bool,
@@ -211,10 +213,13 @@ fn await_voters(cluster: &mut Cluster) -> Result<(), Interruption> {
     Ok(cluster.run(TICK)?)
 }
 
-/// Returns all sites except the `known` ones.
-fn others<const N: usize>(cluster: &Cluster, known: &[usize]) -> Result<[usize; N], Interruption> {
+/// Returns all sites except the `excluded` ones. Abandons the trap unless there are exactly `N`.
+fn others<const N: usize>(
+    cluster: &Cluster,
+    excluded: &[usize],
+) -> Result<[usize; N], Interruption> {
     let others: Vec<usize> = (0..cluster.machines.len())
-        .filter(|at| !known.contains(at))
+        .filter(|at| !excluded.contains(at))
         .collect();
     others.try_into().map_err(|_| Interruption::Diverged)
 }
