@@ -2,7 +2,8 @@
 //! expiry is kept, and so is a value whose TTL a client extended in time. A value that survives a removal keeps the
 //! expiry that its writer saw.
 //!
-//! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a counter.
+//! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a
+//! counter.
 
 use std::collections::BTreeSet;
 

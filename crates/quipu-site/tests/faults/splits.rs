@@ -1,4 +1,5 @@
-//! Halves of a cluster that forget each other. Once both have shortened their WALs, only a merge of snapshots unites them.
+//! Halves of a cluster that forget each other. Once both have trimmed their WALs, only a merge of snapshots can reunite
+//! them.
 
 use crate::world::World;
 

@@ -38,7 +38,8 @@ pub(crate) struct Logs {
 }
 
 impl Logs {
-    /// Records the beginning of an append or a read. Returns its index, which is also the appended value, and its command.
+    /// Records the invocation of an append or a read. Returns its index, which is also the appended value, and its
+    /// command line.
     pub(crate) fn invoke(
         &mut self,
         key: &'static str,

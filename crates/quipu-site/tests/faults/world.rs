@@ -271,7 +271,8 @@ impl World {
         if !matches!(self.class.event, Event::Forget | Event::Split) {
             opened.store.recent.set_max_bytes(RECENT_FRAME_BYTES);
         }
-        // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the shared log.
+        // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the shared
+        // log.
         if self.class.event == Event::Cut && !self.class.cuts_power && !self.class.shared_log {
             opened.store.set_id_retention(ID_RETENTION_MS);
         }
@@ -409,7 +410,8 @@ impl World {
         self.confirm_synced_sales(at);
     }
 
-    /// Marks a site's committed operations as acknowledged. For a diskless site, their frames must be in the shared log.
+    /// Marks a site's committed operations as acknowledged. For a diskless site, their frames must be in the shared
+    /// log.
     pub(crate) fn acknowledge(&mut self, at: usize) {
         let incarnation = self.site(at).id();
         let last = if self.class.event == Event::Diskless {
