@@ -9,6 +9,9 @@
 //! They measure CPU time, and each library's result is checked. A row also has the targets for quipu-crdt, and
 //! the table shows which are missed.
 //!
+//! A **peer** is another CRDT library. A **floor** is a minimal implementation of the task, such as merging two sorted
+//! vectors. It is a lower bound for the cost, not a competitor.
+//!
 //! Peers run as their documentation recommends, each in its best mode for the task, with the smallest ids that they
 //! accept. Notes under the tables state what favours one side.
 //!

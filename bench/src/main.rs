@@ -72,15 +72,16 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
     Ok(options)
 }
 
-/// Returns true if all targets are met.
+/// Measures the selected rows and prints the tables, or only lists the rows for `--list`. Returns false if a target was
+/// missed.
 fn run(options: &Options) -> Result<bool, String> {
-    let wanted = |row: &Row| {
+    let is_selected = |row: &Row| {
         let name = row.name().to_lowercase();
-        let named = options.filters.is_empty()
+        let matches_filter = options.filters.is_empty()
             || options.filters.iter().any(|filter| name.contains(filter));
-        named && !(options.quick && row.is_long)
+        matches_filter && !(options.quick && row.is_long)
     };
-    let rows: Vec<Row> = cases::all()?.into_iter().filter(wanted).collect();
+    let rows: Vec<Row> = cases::all()?.into_iter().filter(is_selected).collect();
 
     if rows.is_empty() {
         return Err("no row matches; --list prints all".into());
@@ -130,6 +131,7 @@ fn run(options: &Options) -> Result<bool, String> {
     Ok(missed.is_empty())
 }
 
+/// Measures each row, and prints progress to stderr.
 fn measure_all(rows: Vec<Row>, plan: &Plan) -> Result<Vec<quipu_bench::run::Measured>, String> {
     let meter = Meter::new(plan.sample_milliseconds);
     let count = rows.len();

@@ -1,7 +1,7 @@
-//! CPU time of repeated calls.
+//! Measures the CPU time of repeated calls.
 //!
 //! This is the CPU time of the process, not wall time, so the work of other processes does not count. Inputs are
-//! made beforehand. A batch is a number of calls between two readings of the clock, and a sample is the median over
+//! created beforehand. A *batch* is the calls between two readings of the clock, and a *sample* is the median over
 //! batches.
 
 use std::hint::black_box;
@@ -14,7 +14,7 @@ fn cpu_nanoseconds() -> f64 {
     time.tv_sec as f64 * 1e9 + time.tv_nsec as f64
 }
 
-/// Takes samples of a given length.
+/// Takes samples of CPU time. Each sample runs batches for a fixed duration.
 #[derive(Clone, Copy, Debug)]
 pub struct Meter {
     /// Measured CPU time, in nanoseconds, after which a sample is complete. A sample has at least one batch.
@@ -77,7 +77,8 @@ impl Meter {
             .unwrap_or(f64::NAN)
     }
 
-    /// Does the same, and calls `check` on each input afterwards, which is not measured.
+    /// Like [`Self::time`], but also calls `check` on each input after its batch, outside the measured time. Returns
+    /// the first error of `check`.
     pub fn time_checked<I, O>(
         &self,
         batch: Batch,
@@ -88,6 +89,7 @@ impl Meter {
         let mut batches = Vec::new();
         let mut measured = 0.0;
         let begin = cpu_nanoseconds();
+        // The second limit bounds the unmeasured time, for inputs that are slow to create or to check.
         while batches.is_empty()
             || (measured < self.sample_nanoseconds
                 && cpu_nanoseconds() - begin < self.sample_nanoseconds * 5.0)
@@ -108,7 +110,7 @@ impl Meter {
         Ok(median(&mut batches))
     }
 
-    /// Returns the CPU time of a call that needs no input, in nanoseconds.
+    /// Returns the CPU time of one call that needs no input, in nanoseconds. Each batch makes `calls` calls.
     pub fn time_of<O>(&self, calls: usize, mut run: impl FnMut() -> O) -> f64 {
         self.time(
             Batch::of_calls(calls),
@@ -127,7 +129,7 @@ pub fn cpu_seconds() -> f64 {
     cpu_nanoseconds() / 1e9
 }
 
-/// Returns the median. For an even number of values, this is the mean of the two in the middle. For no values, it is 0.
+/// Sorts `values` and returns their median: the mean of the two middle ones for an even number, and 0 for none.
 pub fn median(values: &mut [f64]) -> f64 {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;

@@ -44,7 +44,7 @@ pub enum Role {
     Library,
     /// A lower bound: only a part was measured, and scaled up.
     AtLeast,
-    /// The cost of the task without replication. It is a bound, not a peer.
+    /// The cost of a minimal implementation of the task. It is a lower bound, and does not count as a peer.
     Floor,
 }
 
@@ -113,7 +113,7 @@ impl Row {
         self.entry(library, Role::Floor, prepare)
     }
 
-    /// Adds a column.
+    /// Adds a library or a floor, which becomes a column of the table.
     pub fn entry(
         mut self,
         library: &'static str,

@@ -84,7 +84,7 @@ pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String>
     }
 
     running.sort_by_key(|entry| entry.column);
-    let results = running.into_iter().map(Running::measurement).collect();
+    let results = running.into_iter().map(Running::into_measurement).collect();
     Ok(Measured {
         group,
         work,
@@ -95,6 +95,7 @@ pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String>
     })
 }
 
+/// Adds a peer's error to `failed`. An error of our own library is returned instead.
 fn record_failure(
     failed: &mut Vec<(&'static str, String)>,
     library: &'static str,
@@ -107,12 +108,15 @@ fn record_failure(
     Ok(())
 }
 
+/// A library that is being measured in one row, with its samples so far.
 struct Running {
+    /// The index of its entry in the row, to restore the order after the rounds have rotated it.
     column: usize,
     library: &'static str,
     role: Role,
     sampler: Sampler,
     samples: Vec<f64>,
+    /// The total CPU time of its samples, including unmeasured work.
     seconds: f64,
 }
 
@@ -129,6 +133,7 @@ impl Running {
         })
     }
 
+    /// Takes one more sample, unless the library has used up [`Plan::max_seconds`].
     fn sample(&mut self, plan: &Plan, meter: &Meter) -> Result<(), String> {
         if !self.samples.is_empty() && self.seconds >= plan.max_seconds {
             return Ok(());
@@ -140,7 +145,8 @@ impl Running {
         Ok(())
     }
 
-    fn measurement(mut self) -> Measurement {
+    fn into_measurement(mut self) -> Measurement {
+        // This also sorts the samples.
         let median = median(&mut self.samples);
         let lowest = self.samples[0];
         let highest = self.samples[self.samples.len() - 1];
@@ -157,7 +163,7 @@ impl Running {
 }
 
 impl Measured {
-    /// Returns the measurement in a column.
+    /// Returns the measurement of a library or a floor, by its name.
     pub fn measurement(&self, library: &str) -> Option<&Measurement> {
         self.results
             .iter()
@@ -196,7 +202,7 @@ impl Measured {
         let Some(ours) = self.ours().map(|measurement| measurement.median) else {
             return false;
         };
-        let of = |library: &str| {
+        let median_of = |library: &str| {
             self.measurement(library)
                 .map(|measurement| measurement.median)
         };
@@ -205,10 +211,12 @@ impl Measured {
             Target::Fastest => best().is_some_and(|best| ours <= best * 1.02),
             Target::WithinBest(times) => best().is_some_and(|best| ours <= best * times),
             Target::WithinFloor(times, floor) => {
-                of(floor).is_some_and(|floor| ours <= floor * times)
+                median_of(floor).is_some_and(|floor| ours <= floor * times)
             }
             Target::AtMost(limit) => ours <= limit,
-            Target::TimesLess(times, peer) => of(peer).is_some_and(|peer| ours * times <= peer),
+            Target::TimesLess(times, peer) => {
+                median_of(peer).is_some_and(|peer| ours * times <= peer)
+            }
         }
     }
 }
@@ -274,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_with_a_wrong_result_is_left_out_and_named_and_ours_stops_everything() {
+    fn a_wrong_result_excludes_a_peer_but_fails_the_row_if_it_is_ours() {
         let plan = Plan {
             rounds: 2,
             sample_milliseconds: 1.0,

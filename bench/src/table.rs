@@ -12,28 +12,28 @@ pub fn render(groups: &[(&'static str, &'static str)], rows: &[Measured]) -> Str
         let of_group: Vec<&Measured> = rows.iter().filter(|row| row.group == *group).collect();
         if !of_group.is_empty() {
             let _ = write!(text, "## {group}\n\n{}", table(&of_group));
-            let _ = writeln!(text, "\n{}", wrapped(notes));
+            let _ = writeln!(text, "\n{}", wrap(notes));
         }
     }
     text
 }
 
 /// Wraps the notes at 120 characters.
-fn wrapped(notes: &str) -> String {
+fn wrap(notes: &str) -> String {
     let mut text = String::new();
     let mut length = 0;
     for word in notes.split_whitespace() {
-        let (between, after) = if length == 0 {
+        let (separator, start) = if length == 0 {
             ("", 0)
         } else {
             (" ", length + 1)
         };
-        if after + word.chars().count() > 120 {
+        if start + word.chars().count() > 120 {
             let _ = write!(text, "\n{word}");
             length = word.chars().count();
         } else {
-            let _ = write!(text, "{between}{word}");
-            length = after + word.chars().count();
+            let _ = write!(text, "{separator}{word}");
+            length = start + word.chars().count();
         }
     }
 
@@ -41,7 +41,7 @@ fn wrapped(notes: &str) -> String {
     text
 }
 
-/// Returns the failures: library, task and error.
+/// Returns a line for each peer that failed at a task, with its error.
 pub fn failed(rows: &[Measured]) -> Vec<String> {
     let of_row = |row: &Measured| {
         let task = format!("{}: {}", row.group, row.work);
@@ -51,14 +51,15 @@ pub fn failed(rows: &[Measured]) -> Vec<String> {
     rows.iter().flat_map(of_row).collect()
 }
 
-/// Returns the tasks that miss a target, with their targets.
+/// Returns a line for each task that missed a target, with all its targets.
 pub fn missed(rows: &[Measured]) -> Vec<String> {
     let missed = rows.iter().filter(|row| row.is_met() == Some(false));
     missed
-        .map(|row| format!("{}: {} ({})", row.group, row.work, targets(row)))
+        .map(|row| format!("{}: {} ({})", row.group, row.work, format_targets(row)))
         .collect()
 }
 
+/// Formats the rows of one group, with a column for each library that occurs in them.
 fn table(rows: &[&Measured]) -> String {
     let mut libraries = vec![OURS];
     for measurement in rows.iter().flat_map(|row| &row.results) {
@@ -76,7 +77,7 @@ fn table(rows: &[&Measured]) -> String {
             .collect(),
     ];
     lines.extend(rows.iter().map(|row| cells(row, &libraries)));
-    aligned(&lines)
+    format_aligned(&lines)
 }
 
 fn cells(row: &Measured, libraries: &[&str]) -> Vec<String> {
@@ -91,7 +92,7 @@ fn cells(row: &Measured, libraries: &[&str]) -> Vec<String> {
     }));
 
     cells.push(row.ratio().map_or_else(|| "-".to_owned(), format_ratio));
-    cells.push(targets(row));
+    cells.push(format_targets(row));
     cells.push(match row.is_met() {
         Some(true) => "yes".to_owned(),
         Some(false) => "NO".to_owned(),
@@ -100,7 +101,8 @@ fn cells(row: &Measured, libraries: &[&str]) -> Vec<String> {
     cells
 }
 
-fn aligned(lines: &[Vec<String>]) -> String {
+/// Formats lines of cells as a Markdown table with padded columns. The first line is the header.
+fn format_aligned(lines: &[Vec<String>]) -> String {
     let columns = lines.first().map_or(0, Vec::len);
     let width = |column: usize| {
         lines
@@ -125,6 +127,7 @@ fn aligned(lines: &[Vec<String>]) -> String {
     text
 }
 
+/// Formats the median. A time also gets its spread: half the range of the samples, as a percentage of the median.
 fn format_measurement(measurement: &Measurement, unit: Unit) -> String {
     let bound = if measurement.role == Role::AtLeast {
         "≥ "
@@ -148,20 +151,20 @@ fn format_measurement(measurement: &Measurement, unit: Unit) -> String {
 /// Formats a value with a unit that suits its size.
 pub fn format_value(value: f64, unit: Unit) -> String {
     match unit {
-        Unit::Time if value < 999.5 => format!("{} ns", digits(value)),
-        Unit::Time if value < 999.5e3 => format!("{} us", digits(value / 1e3)),
-        Unit::Time if value < 999.5e6 => format!("{} ms", digits(value / 1e6)),
-        Unit::Time => format!("{} s", digits(value / 1e9)),
+        Unit::Time if value < 999.5 => format!("{} ns", three_digits(value)),
+        Unit::Time if value < 999.5e3 => format!("{} us", three_digits(value / 1e3)),
+        Unit::Time if value < 999.5e6 => format!("{} ms", three_digits(value / 1e6)),
+        Unit::Time => format!("{} s", three_digits(value / 1e9)),
         Unit::Bytes if value < 9_999.5 => format!("{value:.0} B"),
-        Unit::Bytes if value < 999.5e3 => format!("{} kB", digits(value / 1e3)),
-        Unit::Bytes => format!("{} MB", digits(value / 1e6)),
-        Unit::BytesEach => format!("{} B", digits(value)),
-        Unit::Percent => format!("{} %", digits(value)),
+        Unit::Bytes if value < 999.5e3 => format!("{} kB", three_digits(value / 1e3)),
+        Unit::Bytes => format!("{} MB", three_digits(value / 1e6)),
+        Unit::BytesEach => format!("{} B", three_digits(value)),
+        Unit::Percent => format!("{} %", three_digits(value)),
     }
 }
 
 /// Formats a value with three significant digits.
-fn digits(value: f64) -> String {
+fn three_digits(value: f64) -> String {
     let after_point = match value {
         small if small < 9.995 => 2,
         middle if middle < 99.95 => 1,
@@ -171,10 +174,10 @@ fn digits(value: f64) -> String {
 }
 
 fn format_ratio(ratio: f64) -> String {
-    format!("{}x", digits(ratio))
+    format!("{}x", three_digits(ratio))
 }
 
-fn targets(row: &Measured) -> String {
+fn format_targets(row: &Measured) -> String {
     if row.targets.is_empty() {
         return "-".to_owned();
     }

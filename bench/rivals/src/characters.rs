@@ -1,7 +1,7 @@
-//! A specification of replicated text without the order of characters: the set of characters that it shows.
+//! The specification that the text types share: the set of characters in the text, regardless of their order.
 //!
-//! Each insertion has a character of its own, so a character identifies its insertion. The order of characters is
-//! covered by the laws: replicas with equal knowledge have equal texts.
+//! Each insertion inserts a unique character, which therefore identifies it. The order of characters is covered by the
+//! convergence law: replicas that have seen the same operations have equal texts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,11 +18,13 @@ pub(crate) enum Edit {
 
 use Edit::{Insert, Remove};
 
+/// Returns the edits of an exhaustive search.
 pub(crate) fn alphabet() -> Vec<Edit> {
     vec![Insert(0), Insert(1), Remove(0)]
 }
 
-pub(crate) fn further() -> Vec<Edit> {
+/// Returns the additional edits of random executions.
+pub(crate) fn extra_operations() -> Vec<Edit> {
     vec![
         Insert(2),
         Insert(3),
@@ -33,7 +35,10 @@ pub(crate) fn further() -> Vec<Edit> {
     ]
 }
 
-/// Returns the character of a replica's insertion `number`, counted from 0. The first ones are easy to tell apart.
+/// Returns the unique character of a replica's insertion `number`, counted from 0.
+///
+/// For readable reports, the first insertions of each node are lowercase, uppercase or Greek letters. Later ones come
+/// from the CJK block.
 pub(crate) fn character(replica: Replica, number: usize) -> char {
     let first = match replica.node {
         _ if number >= 25 || replica.incarnation > 1 => 0x4e00 + 128 * replica.number(),
@@ -48,8 +53,8 @@ pub(crate) fn character(replica: Replica, number: usize) -> char {
         .expect("far below the last character")
 }
 
-/// Returns the character that an edit removes from these.
-pub(crate) fn chosen(rank: usize, characters: &BTreeSet<char>) -> Option<char> {
+/// Returns the character that `Remove(rank)` removes from `characters`, or `None` if there are none.
+pub(crate) fn nth_character(rank: usize, characters: &BTreeSet<char>) -> Option<char> {
     characters
         .iter()
         .copied()
@@ -60,17 +65,17 @@ pub(crate) fn chosen(rank: usize, characters: &BTreeSet<char>) -> Option<char> {
 pub(crate) fn specification(past: Past<'_, Edit>) -> BTreeSet<char> {
     let mut inserted = BTreeMap::new();
     let mut removed = BTreeMap::new();
-    let known =
+    let visible_after =
         |operations: Operations, inserted: &BTreeMap<_, char>, removed: &BTreeMap<_, char>| {
-            let gone: BTreeSet<char> = operations
+            let deleted: BTreeSet<char> = operations
                 .iter()
                 .filter_map(|id| removed.get(&id).copied())
                 .collect();
-            let there = operations
+            let added = operations
                 .iter()
                 .filter_map(|id| inserted.get(&id).copied());
-            there
-                .filter(|character| !gone.contains(character))
+            added
+                .filter(|character| !deleted.contains(character))
                 .collect::<BTreeSet<char>>()
         };
 
@@ -78,23 +83,27 @@ pub(crate) fn specification(past: Past<'_, Edit>) -> BTreeSet<char> {
         let before = past.before(id);
         match record.operation {
             Insert(_) => {
-                let mine = |earlier: &Record<Edit>| {
+                let is_own_insertion = |earlier: &Record<Edit>| {
                     earlier.replica == record.replica && matches!(earlier.operation, Insert(_))
                 };
                 inserted.insert(
                     id,
-                    character(record.replica, before.filter(mine).iter().count()),
+                    character(
+                        record.replica,
+                        before.filter(is_own_insertion).iter().count(),
+                    ),
                 );
             }
             Remove(rank) => {
-                if let Some(character) =
-                    chosen(rank, &known(before.operations(), &inserted, &removed))
-                {
+                if let Some(character) = nth_character(
+                    rank,
+                    &visible_after(before.operations(), &inserted, &removed),
+                ) {
                     removed.insert(id, character);
                 }
             }
         }
     }
 
-    known(past.operations(), &inserted, &removed)
+    visible_after(past.operations(), &inserted, &removed)
 }

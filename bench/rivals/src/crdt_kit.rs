@@ -1,4 +1,5 @@
-//! The crate `crdt-kit`: a set, a register and a sequence, by merge and by the deltas between two states.
+//! Adapters for the crate `crdt-kit`: a set, a register and a sequence. They replicate by merging states, or by the
+//! delta between two states.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +40,7 @@ impl<const COMPACTS: bool> Subject for Set<COMPACTS> {
         alphabet
     }
 
-    fn further() -> Vec<SetEdit> {
+    fn extra_operations() -> Vec<SetEdit> {
         vec![SetEdit::Add(2), SetEdit::Remove(2)]
     }
 
@@ -67,13 +68,13 @@ impl<const COMPACTS: bool> Subject for Set<COMPACTS> {
     }
 
     fn specification(past: Past<'_, SetEdit>) -> BTreeSet<u8> {
-        let standing = past.iter().filter_map(|(id, record)| {
+        let surviving = past.iter().filter_map(|(id, record)| {
             let SetEdit::Add(element) = record.operation else {
                 return None;
             };
             (!past.seen_by(id, |later| *later == SetEdit::Remove(element))).then_some(element)
         });
-        standing.collect()
+        surviving.collect()
     }
 }
 
@@ -116,12 +117,12 @@ impl Subject for Register {
 
     /// Returns the values whose writes no later write had seen, without duplicates.
     fn specification(past: Past<'_, u8>) -> Vec<u8> {
-        let standing = past.iter().filter(|(id, _)| !past.seen_by(*id, |_| true));
-        let values: BTreeSet<u8> = standing.map(|(_, record)| record.operation).collect();
+        let surviving = past.iter().filter(|(id, _)| !past.seen_by(*id, |_| true));
+        let values: BTreeSet<u8> = surviving.map(|(_, record)| record.operation).collect();
         values.into_iter().collect()
     }
 
-    fn news_for(&self, other: &Self) -> Option<Self::Delta> {
+    fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
         Some(self.0.delta(&other.0))
     }
 }
@@ -130,6 +131,7 @@ impl Subject for Register {
 #[derive(Clone)]
 pub(crate) struct Sequence<const DELTAS: bool> {
     replica: Replica,
+    /// The number of insertions that this replica has made.
     inserted: usize,
     characters: Rga<char>,
 }
@@ -157,8 +159,8 @@ impl<const DELTAS: bool> Subject for Sequence<DELTAS> {
         characters::alphabet()
     }
 
-    fn further() -> Vec<Edit> {
-        characters::further()
+    fn extra_operations() -> Vec<Edit> {
+        characters::extra_operations()
     }
 
     fn edit(&mut self, edit: &Edit) -> Option<Self::Delta> {
@@ -179,7 +181,7 @@ impl<const DELTAS: bool> Subject for Sequence<DELTAS> {
                 );
             }
             Edit::Remove(rank) => {
-                let character = characters::chosen(*rank, &self.view())?;
+                let character = characters::nth_character(*rank, &self.view())?;
                 let position = self
                     .characters
                     .iter()
@@ -212,11 +214,11 @@ impl<const DELTAS: bool> Subject for Sequence<DELTAS> {
         self.characters.to_vec() == other.characters.to_vec()
     }
 
-    fn news_for(&self, other: &Self) -> Option<Self::Delta> {
+    fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
         DELTAS.then(|| self.characters.delta(&other.characters))
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?}", self.characters.iter().collect::<String>())
     }
 }

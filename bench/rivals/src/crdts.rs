@@ -1,4 +1,5 @@
-//! The crate `crdts`: a set, and a map of multi-value registers, by operations and by merge.
+//! Adapters for the crate `crdts`: a set, and a map of multi-value registers. They replicate by operations, or by
+//! merging states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,7 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
         vec![SetEdit::Add(1), SetEdit::Remove(1), SetEdit::Add(2)]
     }
 
-    fn further() -> Vec<SetEdit> {
+    fn extra_operations() -> Vec<SetEdit> {
         vec![SetEdit::Remove(2)]
     }
 
@@ -73,13 +74,13 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
     }
 
     fn specification(past: Past<'_, SetEdit>) -> BTreeSet<u8> {
-        let standing = past.iter().filter_map(|(id, record)| {
+        let surviving = past.iter().filter_map(|(id, record)| {
             let SetEdit::Add(member) = record.operation else {
                 return None;
             };
             (!past.seen_by(id, |later| *later == SetEdit::Remove(member))).then_some(member)
         });
-        standing.collect()
+        surviving.collect()
     }
 
     fn same(&self, other: &Self) -> bool {
@@ -104,7 +105,7 @@ impl MapEdit {
 
 /// The map of multi-value registers. With `MERGES`, replicas exchange whole states.
 ///
-/// States are equal if they show the same values, because the clocks inside differ long before a wrong value appears.
+/// Only visible values are compared. The internal clocks diverge long before a wrong value appears.
 #[derive(Clone)]
 pub(crate) struct Map<const MERGES: bool> {
     actor: u64,
@@ -131,7 +132,7 @@ impl<const MERGES: bool> Subject for Map<MERGES> {
         vec![MapEdit::Put(0, 1), MapEdit::Put(1, 2), MapEdit::Remove(1)]
     }
 
-    fn further() -> Vec<MapEdit> {
+    fn extra_operations() -> Vec<MapEdit> {
         vec![MapEdit::Put(1, 3), MapEdit::Remove(0)]
     }
 

@@ -39,56 +39,60 @@ fn main() -> ExitCode {
         print_case(case);
     }
 
-    let right = cases.iter().filter(|case| as_expected(case)).count();
-    println!("{right} of {} as expected", cases.len());
-    if right == cases.len() {
+    let passed = cases.iter().filter(|case| is_as_expected(case)).count();
+    println!("{passed} of {} as expected", cases.len());
+    if passed == cases.len() {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     }
 }
 
+/// Runs the checks for every type, and returns their results.
 fn cases() -> Vec<Case> {
     vec![
-        clean::<crdts::Orswot<false>>("crdts 7.3.2 Orswot, operations", deliveries()),
-        clean::<crdts::Orswot<true>>("crdts 7.3.2 Orswot, merge", pulls()),
-        bug::<crdts::Map<false>>(
+        check_correct::<crdts::Orswot<false>>("crdts 7.3.2 Orswot, operations", deliveries()),
+        check_correct::<crdts::Orswot<true>>("crdts 7.3.2 Orswot, merge", pulls()),
+        check_buggy::<crdts::Map<false>>(
             "crdts 7.3.2 Map<_, MVReg>, operations",
             "operations in causal order, and yet a removed value stays at some replicas",
             deliveries(),
         ),
-        bug::<crdts::Map<true>>(
+        check_buggy::<crdts::Map<true>>(
             "crdts 7.3.2 Map<_, MVReg>, merge",
             "merging the same state twice changes it",
             pulls(),
         ),
-        clean::<crdt_kit::Set<false>>("crdt-kit 0.5.1 ORSet, merge", pulls()),
-        bug::<crdt_kit::Set<true>>(
+        check_correct::<crdt_kit::Set<false>>("crdt-kit 0.5.1 ORSet, merge", pulls()),
+        check_buggy::<crdt_kit::Set<true>>(
             "crdt-kit 0.5.1 ORSet, merge and compact_tombstones",
             "an element comes back after its removal was compacted",
             pulls(),
         ),
-        bug::<crdt_kit::Register>(
+        check_buggy::<crdt_kit::Register>(
             "crdt-kit 0.5.1 MVRegister, delta",
             "a delta without news erases the value",
-            news(),
+            deltas(),
         ),
-        clean::<crdt_kit::Sequence<false>>("crdt-kit 0.5.1 Rga, merge", pulls()),
-        bug::<crdt_kit::Sequence<true>>(
+        check_correct::<crdt_kit::Sequence<false>>("crdt-kit 0.5.1 Rga, merge", pulls()),
+        check_buggy::<crdt_kit::Sequence<true>>(
             "crdt-kit 0.5.1 Rga, delta",
             "what arrives as a delta is in another order",
-            news(),
+            deltas(),
         ),
-        bug::<texts::YOcto>(
+        check_buggy::<texts::YOcto>(
             "y-octo 0.1.1 Text, updates",
             "replicas diverge, or panic",
             pulls(),
         ),
-        clean::<texts::Abyo>("abyo-crdt 0.4.0-alpha.1 Text, merge and operations", both()),
+        check_correct::<texts::Abyo>(
+            "abyo-crdt 0.4.0-alpha.1 Text, merge and operations",
+            pulls_and_deliveries(),
+        ),
     ]
 }
 
-/// Returns weights for edits alone. Each case adds the kind of exchange that is documented for its type.
+/// Returns weights for edits and partitions only. Each case adds the kind of exchange that its type documents.
 fn edits() -> Weights {
     Weights {
         edit: 8,
@@ -116,11 +120,11 @@ fn pulls() -> Weights {
     Weights { pull: 8, ..edits() }
 }
 
-fn news() -> Weights {
+fn deltas() -> Weights {
     Weights { news: 8, ..edits() }
 }
 
-fn both() -> Weights {
+fn pulls_and_deliveries() -> Weights {
     Weights {
         pull: 4,
         deliver: 8,
@@ -128,7 +132,8 @@ fn both() -> Weights {
     }
 }
 
-fn clean<S: Subject>(name: &'static str, weights: Weights) -> Case {
+/// Runs random executions of a type that is believed to be correct.
+fn check_correct<S: Subject>(name: &'static str, weights: Weights) -> Case {
     let outcome = check::<S>(&Settings {
         weights,
         ..Settings::default()
@@ -141,7 +146,8 @@ fn clean<S: Subject>(name: &'static str, weights: Weights) -> Case {
     }
 }
 
-fn bug<S: Subject>(name: &'static str, text: &'static str, weights: Weights) -> Case {
+/// Runs random executions and a small exhaustive search of a type with the known bug that `text` describes.
+fn check_buggy<S: Subject>(name: &'static str, text: &'static str, weights: Weights) -> Case {
     let outcome = check::<S>(&Settings {
         weights,
         ..Settings::default()
@@ -154,7 +160,7 @@ fn bug<S: Subject>(name: &'static str, text: &'static str, weights: Weights) -> 
     }
 }
 
-fn as_expected(case: &Case) -> bool {
+fn is_as_expected(case: &Case) -> bool {
     matches!(
         (&case.expected, &case.outcome),
         (Expected::Clean, Ok(_)) | (Expected::Bug(_), Err(_))
@@ -162,7 +168,7 @@ fn as_expected(case: &Case) -> bool {
 }
 
 fn print_case(case: &Case) {
-    let verdict = if as_expected(case) {
+    let verdict = if is_as_expected(case) {
         "as expected"
     } else {
         "NOT AS EXPECTED"

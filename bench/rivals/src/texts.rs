@@ -1,4 +1,4 @@
-//! Replicated texts: `y-octo` by its updates, `abyo-crdt` by merge and by operations.
+//! Adapters for two text types: `y-octo` replicates by updates, and `abyo-crdt` by operations or by merging states.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ impl YOcto {
         self.document.get_or_create_text("text").expect("a text")
     }
 
-    fn update(&mut self, update: &[u8]) {
+    fn apply_update(&mut self, update: &[u8]) {
         self.document
             .apply_update_from_binary_v1(update)
             .expect("an update that it wrote itself");
@@ -34,7 +34,7 @@ impl Clone for YOcto {
             inserted: self.inserted,
             ..Self::new(self.replica)
         };
-        copy.update(&self.document.encode_update_v1().expect("encodes"));
+        copy.apply_update(&self.document.encode_update_v1().expect("encodes"));
         copy
     }
 }
@@ -58,19 +58,19 @@ impl Subject for YOcto {
         characters::alphabet()
     }
 
-    fn further() -> Vec<Edit> {
-        characters::further()
+    fn extra_operations() -> Vec<Edit> {
+        characters::extra_operations()
     }
 
     fn edit(&mut self, edit: &Edit) -> Option<Vec<u8>> {
         let before = self.document.get_state_vector();
         let mut text = self.text();
-        let shown = text.to_string();
+        let content = text.to_string();
 
         match edit {
             Edit::Insert(position) => {
                 let character = characters::character(self.replica, self.inserted);
-                let position = position % (shown.chars().count() + 1);
+                let position = position % (content.chars().count() + 1);
                 text.insert(position as u64, character).expect("within");
                 self.inserted += 1;
                 assert_eq!(
@@ -80,8 +80,8 @@ impl Subject for YOcto {
                 );
             }
             Edit::Remove(rank) => {
-                let character = characters::chosen(*rank, &shown.chars().collect())?;
-                let position = shown
+                let character = characters::nth_character(*rank, &content.chars().collect())?;
+                let position = content
                     .chars()
                     .position(|other| other == character)
                     .expect("there");
@@ -97,16 +97,16 @@ impl Subject for YOcto {
     }
 
     fn receive(&mut self, delta: &Vec<u8>) {
-        self.update(delta);
+        self.apply_update(delta);
     }
 
     fn pull(&mut self, other: &Self) {
-        let known = self.document.get_state_vector();
+        let state_vector = self.document.get_state_vector();
         let update = other
             .document
-            .encode_state_as_update_v1(&known)
+            .encode_state_as_update_v1(&state_vector)
             .expect("encodes");
-        self.update(&update);
+        self.apply_update(&update);
     }
 
     fn view(&self) -> BTreeSet<char> {
@@ -121,7 +121,7 @@ impl Subject for YOcto {
         self.text().to_string() == other.text().to_string()
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?}", self.text().to_string())
     }
 }
@@ -153,17 +153,17 @@ impl Subject for Abyo {
         characters::alphabet()
     }
 
-    fn further() -> Vec<Edit> {
-        characters::further()
+    fn extra_operations() -> Vec<Edit> {
+        characters::extra_operations()
     }
 
     fn edit(&mut self, edit: &Edit) -> Option<TextOp> {
-        let shown = self.text.as_string();
+        let content = self.text.as_string();
 
         match edit {
             Edit::Insert(position) => {
                 let character = characters::character(self.replica, self.inserted);
-                let position = position % (shown.chars().count() + 1);
+                let position = position % (content.chars().count() + 1);
                 let operation = self.text.insert(position, character);
                 self.inserted += 1;
                 assert_eq!(
@@ -174,8 +174,8 @@ impl Subject for Abyo {
                 Some(operation)
             }
             Edit::Remove(rank) => {
-                let character = characters::chosen(*rank, &shown.chars().collect())?;
-                let position = shown
+                let character = characters::nth_character(*rank, &content.chars().collect())?;
+                let position = content
                     .chars()
                     .position(|other| other == character)
                     .expect("there");
@@ -204,7 +204,7 @@ impl Subject for Abyo {
         self.text.as_string() == other.text.as_string()
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?}", self.text.as_string())
     }
 }

@@ -1,4 +1,6 @@
-//! G-Counter and PN-Counter.
+//! The rows for the G-Counter and the PN-Counter.
+//!
+//! A join has two *sides*, 0 and 1. Both know the same replicas, and each has the higher count for half of them.
 
 use std::hint::black_box;
 
@@ -7,7 +9,7 @@ use crdts::{CmRDT, CvRDT};
 use quipu_crdt::{GCounter, Lattice, PnCounter};
 
 use super::floors;
-use super::ids::{numbers, replica};
+use super::ids::{actor_ids, replica};
 use crate::measure::Batch;
 use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 
@@ -26,22 +28,23 @@ pub(crate) const NOTES_PN: &str =
 
 /// Number of replicas of a large counter.
 const MANY: usize = 1_000;
+/// The number of increments in a batch.
 const CALLS: usize = 1_000;
 
 pub(crate) fn rows() -> Vec<Row> {
     vec![
         increment("increment, one replica", 1),
         increment("increment, one of 1,000 replicas", MANY),
-        increment_kept(),
+        increment_keeping_delta(),
         join()
             .target(Target::WithinFloor(2.0, FLOOR))
             .target(Target::Fastest),
-        join_of_strangers().target(Target::Fastest),
+        disjoint_join().target(Target::Fastest),
         read("value of 1 replica", 1),
         read("value of 1,000 replicas", MANY)
             .target(Target::AtMost(20.0))
             .target(Target::Fastest),
-        encoded(),
+        encoded_size(),
         pn_increment(),
         pn_join().target(Target::Fastest),
         pn_read()
@@ -50,6 +53,7 @@ pub(crate) fn rows() -> Vec<Row> {
     ]
 }
 
+/// The column titles of the floors.
 const FLOOR: &str = "sorted vectors";
 const FLOOR_SMALL: &str = "the same, 8-byte ids";
 
@@ -58,7 +62,7 @@ fn count(index: usize, side: usize) -> u64 {
     1_000 + index as u64 * 7 + u64::from(index % 2 == side) * 100
 }
 
-fn ours(replicas: usize, side: usize) -> Result<GCounter, String> {
+fn quipu_counter(replicas: usize, side: usize) -> Result<GCounter, String> {
     let mut counter = GCounter::default();
     for index in 0..replicas {
         counter
@@ -70,15 +74,15 @@ fn ours(replicas: usize, side: usize) -> Result<GCounter, String> {
 
 fn crdts_counter(replicas: usize, side: usize) -> crdts::GCounter<u64> {
     let mut counter = crdts::GCounter::new();
-    for (index, actor) in numbers(replicas).into_iter().enumerate() {
+    for (index, actor) in actor_ids(replicas).into_iter().enumerate() {
         counter.apply(counter.inc_many(actor, count(index, side)));
     }
     counter
 }
 
-/// Returns the counter of the actor in the middle.
+/// Returns a `crdt-kit` counter of `replicas` replicas, which the middle one owns.
 fn kit_counter(replicas: usize, side: usize) -> crdt_kit::GCounter {
-    let actors = numbers(replicas);
+    let actors = actor_ids(replicas);
     let mut counter = crdt_kit::GCounter::new(actors[replicas / 2]);
     for (index, actor) in actors.into_iter().enumerate() {
         let mut of_actor = crdt_kit::GCounter::new(actor);
@@ -88,7 +92,8 @@ fn kit_counter(replicas: usize, side: usize) -> crdt_kit::GCounter {
     counter
 }
 
-fn sum(sides: [usize; 2]) -> u64 {
+/// Returns the expected value after joining two counters of [`MANY`] replicas.
+fn joined_value(sides: [usize; 2]) -> u64 {
     (0..MANY)
         .map(|index| {
             sides
@@ -100,11 +105,12 @@ fn sum(sides: [usize; 2]) -> u64 {
         .sum()
 }
 
-fn increment(work: &str, among: usize) -> Row {
+/// Measures one replica's increments of a counter that has `replicas` replicas.
+fn increment(work: &str, replicas: usize) -> Row {
     Row::new(G_COUNTER, work, Unit::Time)
         .ours(move || {
-            let counter = ours(among, 0)?;
-            let me = replica(among / 2);
+            let counter = quipu_counter(replicas, 0)?;
+            let me = replica(replicas / 2);
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -116,8 +122,8 @@ fn increment(work: &str, among: usize) -> Row {
             })
         })
         .peer("crdts", move || {
-            let counter = crdts_counter(among, 0);
-            let me = numbers(among)[among / 2];
+            let counter = crdts_counter(replicas, 0);
+            let me = actor_ids(replicas)[replicas / 2];
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -132,7 +138,7 @@ fn increment(work: &str, among: usize) -> Row {
             })
         })
         .peer("crdt-kit", move || {
-            let counter = kit_counter(among, 0);
+            let counter = kit_counter(replicas, 0);
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -157,8 +163,8 @@ fn increment(work: &str, among: usize) -> Row {
         .target(Target::Fastest)
 }
 
-/// Like [`increment`], for libraries that return something. The returned value is kept.
-fn increment_kept() -> Row {
+/// Like [`increment`], but the returned delta or operation cannot be optimized away.
+fn increment_keeping_delta() -> Row {
     Row::new(G_COUNTER, "increment, one replica, delta kept", Unit::Time)
         .ours(|| {
             let me = replica(0);
@@ -173,7 +179,7 @@ fn increment_kept() -> Row {
             })
         })
         .peer("crdts", || {
-            let me = numbers(1)[0];
+            let me = actor_ids(1)[0];
             sampler(move |meter| {
                 Ok(
                     meter.time(Batch::of_calls(CALLS), crdts::GCounter::new, |counter| {
@@ -210,10 +216,10 @@ fn join() -> Row {
         Unit::Time,
     )
     .ours(move || {
-        let left = ours(MANY, 0)?;
-        let right = ours(MANY, 1)?;
+        let left = quipu_counter(MANY, 0)?;
+        let right = quipu_counter(MANY, 1)?;
         ensure(
-            left.clone().joined(&right).value() == u128::from(sum([0, 1])),
+            left.clone().joined(&right).value() == u128::from(joined_value([0, 1])),
             "value after the join",
         )?;
 
@@ -224,7 +230,10 @@ fn join() -> Row {
         let right = crdts_counter(MANY, 1);
         let mut both = left.clone();
         both.merge(right.clone());
-        ensure(both.read() == sum([0, 1]).into(), "value after the join")?;
+        ensure(
+            both.read() == joined_value([0, 1]).into(),
+            "value after the join",
+        )?;
 
         sampler(move |meter| {
             let make = || (left.clone(), Some(right.clone()));
@@ -238,7 +247,7 @@ fn join() -> Row {
         let right = kit_counter(MANY, 1);
         let mut both = left.clone();
         both.merge(&right);
-        ensure(both.value() == sum([0, 1]), "value after the join")?;
+        ensure(both.value() == joined_value([0, 1]), "value after the join")?;
 
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
     })
@@ -254,7 +263,7 @@ fn join() -> Row {
         })
     })
     .floor(FLOOR_SMALL, move || {
-        let ids = numbers(MANY);
+        let ids = actor_ids(MANY);
         let left = slots(MANY, |index| ids[index], 0);
         let right = slots(MANY, |index| ids[index], 1);
         sampler(move |meter| {
@@ -276,8 +285,8 @@ fn slots<K: Ord>(replicas: usize, id: impl Fn(usize) -> K, side: usize) -> Vec<(
     slots
 }
 
-/// Joins two counters, each with 1,000 replicas that the other does not know.
-fn join_of_strangers() -> Row {
+/// Measures the join of two counters, each with 1,000 replicas that the other does not know.
+fn disjoint_join() -> Row {
     let inputs = Batch::of_inputs(8);
     let half = |side: usize| (0..2 * MANY).filter(move |index| index % 2 == side);
     Row::new(
@@ -286,7 +295,7 @@ fn join_of_strangers() -> Row {
         Unit::Time,
     )
     .ours(move || {
-        let of = |side| -> Result<GCounter, String> {
+        let build = |side| -> Result<GCounter, String> {
             let mut counter = GCounter::default();
             for index in half(side) {
                 counter
@@ -296,8 +305,8 @@ fn join_of_strangers() -> Row {
             Ok(counter)
         };
 
-        let left = of(0)?;
-        let right = of(1)?;
+        let left = build(0)?;
+        let right = build(1)?;
         ensure(
             left.clone().joined(&right).value() == 10 * MANY as u128,
             "value after the join",
@@ -306,15 +315,15 @@ fn join_of_strangers() -> Row {
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
     })
     .peer("crdts", move || {
-        let ids = numbers(2 * MANY);
-        let of = |side| {
+        let ids = actor_ids(2 * MANY);
+        let build = |side| {
             let mut counter = crdts::GCounter::new();
             half(side).for_each(|index| counter.apply(counter.inc_many(ids[index], 5)));
             counter
         };
 
-        let left = of(0);
-        let right = of(1);
+        let left = build(0);
+        let right = build(1);
         sampler(move |meter| {
             let make = || (left.clone(), Some(right.clone()));
             Ok(meter.time(inputs, make, |(left, right)| {
@@ -323,8 +332,8 @@ fn join_of_strangers() -> Row {
         })
     })
     .peer("crdt-kit", move || {
-        let ids = numbers(2 * MANY);
-        let of = |side| {
+        let ids = actor_ids(2 * MANY);
+        let build = |side| {
             let mut counter = crdt_kit::GCounter::new(ids[side]);
             for index in half(side) {
                 let mut one = crdt_kit::GCounter::new(ids[index]);
@@ -334,19 +343,19 @@ fn join_of_strangers() -> Row {
             counter
         };
 
-        let left = of(0);
-        let right = of(1);
+        let left = build(0);
+        let right = build(1);
         sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
     })
     .floor(FLOOR, move || {
-        let of = |side: usize| {
+        let build = |side: usize| {
             let mut slots: Vec<_> = half(side).map(|index| (replica(index), 5_u64)).collect();
             slots.sort_unstable();
             slots
         };
 
-        let left = of(0);
-        let right = of(1);
+        let left = build(0);
+        let right = build(1);
         sampler(move |meter| {
             Ok(meter.time(
                 inputs,
@@ -357,25 +366,25 @@ fn join_of_strangers() -> Row {
     })
 }
 
-fn read(work: &str, among: usize) -> Row {
+fn read(work: &str, replicas: usize) -> Row {
     Row::new(G_COUNTER, work, Unit::Time)
         .ours(move || {
-            let counter = ours(among, 0)?;
+            let counter = quipu_counter(replicas, 0)?;
             sampler(move |meter| Ok(meter.time_of(100, || black_box(&counter).value())))
         })
         .peer("crdts", move || {
-            let counter = crdts_counter(among, 0);
+            let counter = crdts_counter(replicas, 0);
             sampler(move |meter| Ok(meter.time_of(100, || black_box(&counter).read())))
         })
         .peer("crdt-kit", move || {
-            let counter = kit_counter(among, 0);
+            let counter = kit_counter(replicas, 0);
             sampler(move |meter| Ok(meter.time_of(100, || black_box(&counter).value())))
         })
 }
 
-fn encoded() -> Row {
+fn encoded_size() -> Row {
     Row::new(G_COUNTER, "bytes, 1,000 replicas", Unit::Bytes)
-        .ours(|| constant(super::encode_ours(&ours(MANY, 0)?).len()))
+        .ours(|| constant(super::encode_ours(&quipu_counter(MANY, 0)?).len()))
         .peer("crdts", || {
             constant(super::encode(&crdts_counter(MANY, 0))?.len())
         })
@@ -384,7 +393,7 @@ fn encoded() -> Row {
         })
 }
 
-fn pn_ours(side: usize) -> Result<PnCounter, String> {
+fn pn_quipu(side: usize) -> Result<PnCounter, String> {
     let mut counter = PnCounter::default();
     for index in 0..MANY {
         counter
@@ -399,16 +408,16 @@ fn pn_ours(side: usize) -> Result<PnCounter, String> {
 
 fn pn_crdts(side: usize) -> crdts::PNCounter<u64> {
     let mut counter = crdts::PNCounter::new();
-    for (index, actor) in numbers(MANY).into_iter().enumerate() {
+    for (index, actor) in actor_ids(MANY).into_iter().enumerate() {
         counter.apply(counter.inc_many(actor, count(index, side)));
         counter.apply(counter.dec_many(actor, 3));
     }
     counter
 }
 
-/// `crdt-kit` counts only by one, so the counts are smaller.
+/// Returns a `crdt-kit` PN-Counter. It can only count in steps of one, so its counts are smaller than the others'.
 fn pn_kit(side: usize) -> crdt_kit::PNCounter {
-    let actors = numbers(MANY);
+    let actors = actor_ids(MANY);
     let mut counter = crdt_kit::PNCounter::new(actors[MANY / 2]);
     for (index, actor) in actors.into_iter().enumerate() {
         let mut of_actor = crdt_kit::PNCounter::new(actor);
@@ -479,9 +488,9 @@ fn pn_join() -> Row {
         Unit::Time,
     )
     .ours(move || {
-        let left = pn_ours(0)?;
-        let right = pn_ours(1)?;
-        let value = i128::from(sum([0, 1])) - 3 * MANY as i128;
+        let left = pn_quipu(0)?;
+        let right = pn_quipu(1)?;
+        let value = i128::from(joined_value([0, 1])) - 3 * MANY as i128;
         ensure(
             left.clone().joined(&right).value() == value,
             "value after the join",
@@ -509,7 +518,7 @@ fn pn_join() -> Row {
 fn pn_read() -> Row {
     Row::new(PN_COUNTER, "value of 1,000 replicas", Unit::Time)
         .ours(|| {
-            let counter = pn_ours(0)?;
+            let counter = pn_quipu(0)?;
             sampler(move |meter| Ok(meter.time_of(100, || black_box(&counter).value())))
         })
         .peer("crdts", || {

@@ -36,8 +36,8 @@ pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(
     all
 }
 
-/// Joins two causal sets, which is a floor for the cost of a full join. The result has the elements that both sets
-/// have, and those that one has and the other has not seen.
+/// Joins two observed-remove sets, as a floor for the cost of a full join. An element survives if both sets have it, or
+/// if one has it and the other has not seen its dot.
 pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
     let mut elements = Vec::with_capacity(ours.elements.len() + theirs.elements.len());
     let mut at_ours = 0;
@@ -92,9 +92,9 @@ pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
 /// A set as two vectors, which supports only joins. It is a floor, not a data type.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FlatSet {
-    /// Element, replica, and the number of the change that added the element, sorted.
+    /// The elements in ascending order, each with its dot: the index of a replica, and a counter.
     pub(crate) elements: Vec<(u64, u32, u32)>,
-    /// The number of the last change seen of each replica.
+    /// The version vector, by replica index.
     pub(crate) seen: Vec<u32>,
 }
 

@@ -2,7 +2,7 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-/// Returns our id number `index`: a short name and a random incarnation.
+/// Returns our replica id number `index`: a short name and a pseudo-random incarnation.
 pub(crate) fn replica(index: usize) -> ReplicaId {
     ReplicaId::new(
         NodeName::new(&format!("n{index}")),
@@ -10,18 +10,19 @@ pub(crate) fn replica(index: usize) -> ReplicaId {
     )
 }
 
-/// Returns the random part of an author's id in a text, with as many bits as the library chooses by default.
+/// Returns a pseudo-random id of `bits` bits for author number `index`. Callers pass their library's default width.
 pub(crate) fn author(index: usize, bits: u32) -> u64 {
     fastrand::Rng::with_seed(index as u64).u64(1..) >> (u64::BITS - bits)
 }
 
-/// Returns the first ids of the peers: random numbers of 64 bits.
-pub(crate) fn numbers(count: usize) -> Vec<u64> {
+/// Returns `count` pseudo-random replica ids of 64 bits for the peers. Every call returns a prefix of the same
+/// sequence.
+pub(crate) fn actor_ids(count: usize) -> Vec<u64> {
     let mut random = fastrand::Rng::with_seed(7);
     (0..count).map(|_| random.u64(1..)).collect()
 }
 
-/// Returns `count` different elements of 64 random bits, always the same.
+/// Returns `count` pseudo-random set elements of 64 bits. Every call returns a prefix of the same sequence.
 pub(crate) fn elements(count: usize) -> Vec<u64> {
     let mut random = fastrand::Rng::with_seed(42);
     (0..count).map(|_| random.u64(..)).collect()

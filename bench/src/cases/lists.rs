@@ -1,4 +1,4 @@
-//! Lists in documents that several people fill.
+//! The rows for a list in a document, into which several authors insert in turn.
 
 use quipu_crdt::{Causal, Document, Json, Lattice, ReplicaId, path, wire};
 use yrs::updates::decoder::Decode;
@@ -90,16 +90,16 @@ impl List for Yrs {
 pub(crate) fn rows() -> Vec<Row> {
     let work =
         |authors| format!("{ITEMS} items, inserted in the middle by {authors} people in turn");
-    let each = |authors| format!("bytes of a change, {}", work(authors));
+    let size_label = |authors| format!("bytes of a change, {}", work(authors));
     let time = |authors| {
         Row::new(LISTS, work(authors), Unit::Time)
-            .ours(move || filling::<Ours>(authors))
-            .peer("yrs", move || filling::<Yrs>(authors))
+            .ours(move || time_to_fill::<Ours>(authors))
+            .peer("yrs", move || time_to_fill::<Yrs>(authors))
     };
     let size = |authors| {
-        Row::new(LISTS, each(authors), Unit::BytesEach)
-            .ours(move || largest::<Ours>(authors))
-            .peer("yrs", move || largest::<Yrs>(authors))
+        Row::new(LISTS, size_label(authors), Unit::BytesEach)
+            .ours(move || largest_change::<Ours>(authors))
+            .peer("yrs", move || largest_change::<Yrs>(authors))
     };
 
     vec![
@@ -110,7 +110,7 @@ pub(crate) fn rows() -> Vec<Row> {
     ]
 }
 
-fn filling<L: List>(authors: usize) -> Result<Sampler, String> {
+fn time_to_fill<L: List>(authors: usize) -> Result<Sampler, String> {
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,
@@ -121,12 +121,13 @@ fn filling<L: List>(authors: usize) -> Result<Sampler, String> {
     })
 }
 
-fn largest<L: List>(authors: usize) -> Result<Sampler, String> {
+fn largest_change<L: List>(authors: usize) -> Result<Sampler, String> {
     let bytes = fill::<L>(authors)?;
     sampler(move |_| Ok(bytes as f64))
 }
 
-/// Fills the list and returns the size of the largest change.
+/// Inserts [`ITEMS`] items in the middle of the list, by each author in turn, and delivers every change to the others
+/// at once. Returns the size of the largest change, in bytes.
 fn fill<L: List>(authors: usize) -> Result<usize, String> {
     let mut replicas = (0..authors)
         .map(L::new)

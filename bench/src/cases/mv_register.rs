@@ -1,4 +1,4 @@
-//! The multi-value register.
+//! The rows for the multi-value register. Its *siblings* are the values of concurrent writes.
 
 use std::hint::black_box;
 
@@ -6,7 +6,7 @@ use crdt_kit::Crdt;
 use crdts::{CmRDT, CvRDT, MVReg};
 use quipu_crdt::{Causal, Lattice, MvRegister};
 
-use super::ids::{numbers, replica};
+use super::ids::{actor_ids, replica};
 use crate::measure::Batch;
 use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 
@@ -27,12 +27,12 @@ pub(crate) fn rows() -> Vec<Row> {
         join("join, 2 siblings a side", 2, 32),
         join("join, 16 siblings a side", 16, 16),
         join("join, 128 siblings a side", 128, 4),
-        bytes(),
+        encoded_size(),
     ]
 }
 
-/// Returns a register with one sibling of each of these replicas.
-fn ours(writers: std::ops::Range<usize>) -> Result<Ours, String> {
+/// Returns a register with one concurrent value from each of these replicas.
+fn quipu_register(writers: std::ops::Range<usize>) -> Result<Ours, String> {
     let mut register = Ours::default();
     for index in writers {
         let written = Ours::default()
@@ -44,7 +44,7 @@ fn ours(writers: std::ops::Range<usize>) -> Result<Ours, String> {
 }
 
 fn crdts_register(writers: std::ops::Range<usize>) -> MVReg<u64, u64> {
-    let actors = numbers(writers.end);
+    let actors = actor_ids(writers.end);
     let mut register = MVReg::new();
     for index in writers {
         let empty = MVReg::new();
@@ -54,7 +54,7 @@ fn crdts_register(writers: std::ops::Range<usize>) -> MVReg<u64, u64> {
 }
 
 fn kit_register(writers: std::ops::Range<usize>) -> Kit {
-    let actors = numbers(writers.end);
+    let actors = actor_ids(writers.end);
     let mut register = Kit::new(actors[writers.start]);
     for index in writers {
         let mut written = Kit::new(actors[index]);
@@ -67,7 +67,7 @@ fn kit_register(writers: std::ops::Range<usize>) -> Kit {
 fn write() -> Row {
     Row::new(MV_REGISTER, "write", Unit::Time)
         .ours(|| {
-            let start = ours(0..1)?;
+            let start = quipu_register(0..1)?;
             let me = replica(0);
             sampler(move |meter| {
                 Ok(meter.time(
@@ -81,7 +81,7 @@ fn write() -> Row {
         })
         .peer("crdts", || {
             let start = crdts_register(0..1);
-            let me = numbers(1)[0];
+            let me = actor_ids(1)[0];
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
@@ -112,12 +112,13 @@ fn write() -> Row {
         .target(Target::Fastest)
 }
 
+/// Measures the join of two registers with `siblings` values each. A batch has `inputs` joins.
 fn join(work: &str, siblings: usize, inputs: usize) -> Row {
     let batch = Batch::of_inputs(inputs);
     Row::new(MV_REGISTER, work, Unit::Time)
         .ours(move || {
-            let left = ours(0..siblings)?;
-            let right = ours(siblings..2 * siblings)?;
+            let left = quipu_register(0..siblings)?;
+            let right = quipu_register(siblings..2 * siblings)?;
             ensure(
                 left.clone().joined(&right).len() == 2 * siblings,
                 "the join",
@@ -151,9 +152,9 @@ fn join(work: &str, siblings: usize, inputs: usize) -> Row {
         .target(Target::Fastest)
 }
 
-fn bytes() -> Row {
+fn encoded_size() -> Row {
     Row::new(MV_REGISTER, "bytes, 16 siblings", Unit::Bytes)
-        .ours(|| constant(super::encode_ours(&ours(0..16)?).len()))
+        .ours(|| constant(super::encode_ours(&quipu_register(0..16)?).len()))
         .peer("crdts", || {
             constant(super::encode(&crdts_register(0..16))?.len())
         })

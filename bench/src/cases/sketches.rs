@@ -22,6 +22,7 @@ type with bias correction, \"pf\" the plain one, which has 32 bits of hash and n
 square over seeds 0 to 29: up to 1.4 standard errors is chance.";
 
 const PRECISION: u8 = 12;
+/// The target for the error, in percent. Up to 1.4 standard errors can occur by chance with 30 seeds.
 const MAX_ERROR: f64 = 1.4 * 100.0 * Ours::STANDARD_ERROR;
 
 /// A sketch of any of the libraries.
@@ -104,35 +105,35 @@ pub(crate) fn rows() -> Vec<Row> {
     let timed =
         |work: &str| Row::new(HYPER_LOG_LOG, work, Unit::Time).target(Target::WithinBest(1.5));
     let mut rows = vec![
-        all(
+        with_libraries(
             timed("add, the first 100"),
             add_first::<Ours>,
             add_first::<Estimator>,
             add_first::<Plus>,
             add_first::<Plain>,
         ),
-        all(
+        with_libraries(
             timed("add, after 100,000"),
             add_late::<Ours>,
             add_late::<Estimator>,
             add_late::<Plus>,
             add_late::<Plain>,
         ),
-        all(
+        with_libraries(
             timed("merge, 100,000 with 100,000"),
             merge_large::<Ours>,
             merge_large::<Estimator>,
             merge_large::<Plus>,
             merge_large::<Plain>,
         ),
-        all(
+        with_libraries(
             timed("merge, 100 with 100"),
             merge_small::<Ours>,
             merge_small::<Estimator>,
             merge_small::<Plus>,
             merge_small::<Plain>,
         ),
-        all(
+        with_libraries(
             timed("estimate of 100,000"),
             estimate::<Ours>,
             estimate::<Estimator>,
@@ -152,35 +153,41 @@ pub(crate) fn rows() -> Vec<Row> {
         let row = Row::new(HYPER_LOG_LOG, format!("error at {label}"), Unit::Percent)
             .target(Target::AtMost(MAX_ERROR));
         let row = row
-            .ours(move || error::<Ours>(size))
-            .peer("cardinality-estimator", move || error::<Estimator>(size))
-            .peer("hyperloglogplus plus", move || error::<Plus>(size))
-            .peer("hyperloglogplus pf", move || error::<Plain>(size));
+            .ours(move || rms_error::<Ours>(size))
+            .peer("cardinality-estimator", move || {
+                rms_error::<Estimator>(size)
+            })
+            .peer("hyperloglogplus plus", move || rms_error::<Plus>(size))
+            .peer("hyperloglogplus pf", move || rms_error::<Plain>(size));
         rows.push(if size > 100_000 { row.long() } else { row });
     }
     rows
 }
 
+/// Prepares the sampler of one library.
 type Make = fn() -> Result<Sampler, String>;
 
-fn all(row: Row, ours: Make, estimator: Make, plus: Make, plain: Make) -> Row {
+/// Adds the four sketch types to a row.
+fn with_libraries(row: Row, ours: Make, estimator: Make, plus: Make, plain: Make) -> Row {
     row.ours(ours)
         .peer("cardinality-estimator", estimator)
         .peer("hyperloglogplus plus", plus)
         .peer("hyperloglogplus pf", plain)
 }
 
-/// Returns element number `index` of a seed.
+/// Returns element number `index` of a seed. Different seeds have disjoint elements.
 fn element(seed: u64, index: u64) -> u64 {
     (seed << 40) + index
 }
 
+/// Returns a sketch of the first `size` elements of a seed.
 fn sketch<S: Sketch>(seed: u64, size: u64) -> S {
     let mut sketch = S::new();
     (0..size).for_each(|index| sketch.add(element(seed, index)));
     sketch
 }
 
+/// Measures the first 100 adds, including the creation of the sketch.
 fn add_first<S: Sketch>() -> Result<Sampler, String> {
     sampler(|meter| {
         let batch = Batch {
@@ -199,6 +206,7 @@ fn add_first<S: Sketch>() -> Result<Sampler, String> {
     })
 }
 
+/// Measures adds to a sketch of 100,000 elements.
 fn add_late<S: Sketch>() -> Result<Sampler, String> {
     let start: S = sketch(1, 100_000);
     sampler(move |meter| {
@@ -252,7 +260,8 @@ fn estimate<S: Sketch>() -> Result<Sampler, String> {
     })
 }
 
-fn error<S: Sketch>(size: u64) -> Result<Sampler, String> {
+/// Computes the root mean square of the relative error at `size` elements, in percent.
+fn rms_error<S: Sketch>(size: u64) -> Result<Sampler, String> {
     const SEEDS: u64 = 30;
     let squares: f64 = (0..SEEDS)
         .map(|seed| (sketch::<S>(seed, size).estimate() / size as f64 - 1.0).powi(2))

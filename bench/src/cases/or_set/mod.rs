@@ -1,11 +1,11 @@
-//! The add-wins set.
+//! The rows for the observed-remove (add-wins) set.
 
 use crdt_kit::{Crdt, DeltaCrdt};
 use crdts::{CmRDT, CvRDT, Orswot};
 use quipu_crdt::{Lattice, wire};
 
 use super::floors::joined;
-use super::ids::{elements, numbers, replica};
+use super::ids::{actor_ids, elements, replica};
 use crate::measure::Batch;
 use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 
@@ -23,55 +23,53 @@ of both whole states, for abyo-crdt the part of the log that is new. crdt-kit ke
 abyo-crdt all operations. Floor: two vectors sorted by element, merged by the same rule; it can be neither changed nor asked. \
 Sizes and times of encoding: postcard for all, with three bytes in front for quipu that say what it is; \"beside the payload\" is what is left of the bytes without the elements' own.";
 
-const TEN: usize = 10_000;
-const HUNDRED: usize = 100_000;
+/// The numbers of elements in the measured sets.
+const SMALL: usize = 10_000;
+const LARGE: usize = 100_000;
 const FLOOR: &str = "sorted vectors";
 
 pub(crate) fn rows() -> Vec<Row> {
     vec![
-        add("add, building 10,000, 3 replicas in the context", TEN, 3),
-        add(
-            "add, building 100,000, 3 replicas in the context",
-            HUNDRED,
-            3,
-        ),
+        add("add, building 10,000, 3 replicas in the context", SMALL, 3),
+        add("add, building 100,000, 3 replicas in the context", LARGE, 3),
         add(
             "add, building 10,000, 100 replicas in the context",
-            TEN,
+            SMALL,
             100,
         ),
         add(
             "add, building 100,000, 100 replicas in the context",
-            HUNDRED,
+            LARGE,
             100,
         ),
-        full_join("full join, 10,000 elements, 1 % new and 1 % removed", TEN),
+        full_join("full join, 10,000 elements, 1 % new and 1 % removed", SMALL),
         full_join(
             "full join, 100,000 elements, 1 % new and 1 % removed",
-            HUNDRED,
+            LARGE,
         )
         .target(Target::AtMost(1e6))
         .long(),
-        identical("full join of equal sets, 10,000 elements", TEN),
-        identical("full join of equal sets, 100,000 elements", HUNDRED)
+        equal_join("full join of equal sets, 10,000 elements", SMALL),
+        equal_join("full join of equal sets, 100,000 elements", LARGE)
             .target(Target::AtMost(1_000.0)),
-        delta_join("join of just that delta, 10,000 elements", TEN),
-        delta_join("join of just that delta, 100,000 elements", HUNDRED)
+        delta_join("join of just that delta, 10,000 elements", SMALL),
+        delta_join("join of just that delta, 100,000 elements", LARGE)
             .target(Target::AtMost(0.3e6))
             .long(),
         contains(),
-        bytes(),
+        encoded_size(),
         overhead(),
         encode(),
         decode(),
     ]
 }
 
-fn add(work: &str, count: usize, among: usize) -> Row {
+/// Measures `count` adds by one replica, to a set whose causal context has `replicas` replicas.
+fn add(work: &str, count: usize, replicas: usize) -> Row {
     let batch = Batch::of_calls(count);
     Row::new(OR_SET, work, Unit::Time)
         .ours(move || {
-            let start = states::started_ours(among)?;
+            let start = states::seeded_quipu(replicas)?;
             let new = elements(count);
             let me = replica(0);
             sampler(move |meter| {
@@ -85,9 +83,9 @@ fn add(work: &str, count: usize, among: usize) -> Row {
             })
         })
         .peer("crdts", move || {
-            let start = states::started_crdts(among);
+            let start = states::seeded_crdts(replicas);
             let new = elements(count);
-            let me = numbers(1)[0];
+            let me = actor_ids(1)[0];
             sampler(move |meter| {
                 Ok(meter.time(
                     batch,
@@ -101,7 +99,7 @@ fn add(work: &str, count: usize, among: usize) -> Row {
             })
         })
         .peer("crdt-kit", move || {
-            let start = states::started_kit(among);
+            let start = states::seeded_kit(replicas);
             let new = elements(count);
             sampler(move |meter| {
                 Ok(meter.time(
@@ -114,7 +112,7 @@ fn add(work: &str, count: usize, among: usize) -> Row {
             })
         })
         .peer("abyo-crdt", move || {
-            let start = states::started_abyo(among);
+            let start = states::seeded_abyo(replicas);
             let new = elements(count);
             sampler(move |meter| {
                 Ok(meter.time(
@@ -129,11 +127,12 @@ fn add(work: &str, count: usize, among: usize) -> Row {
         .target(Target::Fastest)
 }
 
+/// Measures the join of a set with a copy in which 1 % of the elements were added and 1 % removed.
 fn full_join(work: &str, count: usize) -> Row {
     Row::new(OR_SET, work, Unit::Time)
         .ours(move || {
-            let base = states::ours(count)?;
-            let (changed, delta) = states::changed_ours(&base)?;
+            let base = states::quipu_set(count)?;
+            let (changed, delta) = states::changed_quipu(&base)?;
             ensure(base.clone().joined(&changed) == changed, "the full join")?;
             ensure(
                 base.clone().joined(&delta) == changed,
@@ -199,11 +198,12 @@ fn full_join(work: &str, count: usize) -> Row {
         .target(Target::Fastest)
 }
 
-fn identical(work: &str, count: usize) -> Row {
+/// Measures the join of two equal sets.
+fn equal_join(work: &str, count: usize) -> Row {
     Row::new(OR_SET, work, Unit::Time)
         .ours(move || {
-            let base = states::ours(count)?;
-            let same = states::ours(count)?;
+            let base = states::quipu_set(count)?;
+            let same = states::quipu_set(count)?;
             sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&same))))
         })
         .peer("crdts", move || {
@@ -238,11 +238,12 @@ fn identical(work: &str, count: usize) -> Row {
         .target(Target::Fastest)
 }
 
+/// Like [`full_join`], but applies only the delta or the operations.
 fn delta_join(work: &str, count: usize) -> Row {
     Row::new(OR_SET, work, Unit::Time)
         .ours(move || {
-            let base = states::ours(count)?;
-            let (changed, delta) = states::changed_ours(&base)?;
+            let base = states::quipu_set(count)?;
+            let (changed, delta) = states::changed_quipu(&base)?;
             ensure(
                 base.clone().joined(&delta) == changed,
                 "the join of the delta",
@@ -304,7 +305,7 @@ fn lookups() -> Vec<u64> {
 }
 
 /// Prepares a sampler that looks up elements in a set. `$contains` is a closure from set and element to the answer.
-macro_rules! looking_up {
+macro_rules! lookup_sampler {
     ($make:expr, $contains:expr) => {
         || {
             let set = $make;
@@ -334,52 +335,53 @@ macro_rules! looking_up {
 
 fn contains() -> Row {
     Row::new(OR_SET, "contains, 100,000 elements", Unit::Time)
-        .ours(looking_up!(
-            states::ours(HUNDRED)?,
+        .ours(lookup_sampler!(
+            states::quipu_set(LARGE)?,
             |set: &Ours, element: u64| set.contains(&element)
         ))
         .peer(
             "crdts",
-            looking_up!(
-                states::crdts_set(HUNDRED),
+            lookup_sampler!(
+                states::crdts_set(LARGE),
                 |set: &Orswot<u64, u64>, element: u64| set.contains(&element).val
             ),
         )
         .peer(
             "crdt-kit",
-            looking_up!(states::kit_set(HUNDRED), |set: &Kit, element: u64| set
+            lookup_sampler!(states::kit_set(LARGE), |set: &Kit, element: u64| set
                 .contains(&element)),
         )
         .peer(
             "abyo-crdt",
-            looking_up!(states::abyo_set(HUNDRED), |set: &Abyo, element: u64| set
+            lookup_sampler!(states::abyo_set(LARGE), |set: &Abyo, element: u64| set
                 .contains(&element)),
         )
         .target(Target::Fastest)
 }
 
-fn bytes() -> Row {
+fn encoded_size() -> Row {
     Row::new(OR_SET, "bytes, 100,000 elements", Unit::Bytes)
-        .ours(|| constant(super::encode_ours(&states::ours(HUNDRED)?).len()))
+        .ours(|| constant(super::encode_ours(&states::quipu_set(LARGE)?).len()))
         .peer("crdts", || {
-            constant(super::encode(&states::crdts_set(HUNDRED))?.len())
+            constant(super::encode(&states::crdts_set(LARGE))?.len())
         })
         .peer("crdt-kit", || {
-            constant(super::encode(&states::kit_set(HUNDRED))?.len())
+            constant(super::encode(&states::kit_set(LARGE))?.len())
         })
         .peer("abyo-crdt", || {
-            constant(super::encode(&states::abyo_set(HUNDRED))?.len())
+            constant(super::encode(&states::abyo_set(LARGE))?.len())
         })
         .target(Target::Fastest)
 }
 
+/// Measures the encoded bytes per element, beyond those of the element itself.
 fn overhead() -> Row {
-    let each = |bytes: Vec<u8>| -> Result<_, String> {
-        let payload = elements(HUNDRED)
-            .iter()
-            .map(super::encode)
-            .sum_of_lengths()?;
-        let overhead = (bytes.len() as f64 - payload as f64) / HUNDRED as f64;
+    let per_element = |bytes: Vec<u8>| -> Result<_, String> {
+        let mut payload = 0_usize;
+        for element in elements(LARGE) {
+            payload += super::encode(&element)?.len();
+        }
+        let overhead = (bytes.len() as f64 - payload as f64) / LARGE as f64;
         sampler(move |_| Ok(overhead))
     };
 
@@ -388,50 +390,40 @@ fn overhead() -> Row {
         "bytes per element beside the payload, 100,000 elements",
         Unit::BytesEach,
     )
-    .ours(move || each(super::encode_ours(&states::ours(HUNDRED)?)))
+    .ours(move || per_element(super::encode_ours(&states::quipu_set(LARGE)?)))
     .peer("crdts", move || {
-        each(super::encode(&states::crdts_set(HUNDRED))?)
+        per_element(super::encode(&states::crdts_set(LARGE))?)
     })
     .peer("crdt-kit", move || {
-        each(super::encode(&states::kit_set(HUNDRED))?)
+        per_element(super::encode(&states::kit_set(LARGE))?)
     })
     .peer("abyo-crdt", move || {
-        each(super::encode(&states::abyo_set(HUNDRED))?)
+        per_element(super::encode(&states::abyo_set(LARGE))?)
     })
     .target(Target::Fastest)
     .target(Target::AtMost(4.0))
 }
 
-trait Lengths {
-    fn sum_of_lengths(self) -> Result<usize, String>;
-}
-
-impl<I: Iterator<Item = Result<Vec<u8>, String>>> Lengths for I {
-    fn sum_of_lengths(mut self) -> Result<usize, String> {
-        self.try_fold(0, |sum, bytes| Ok(sum + bytes?.len()))
-    }
-}
-
 fn encode() -> Row {
     Row::new(OR_SET, "encode, 100,000 elements", Unit::Time)
         .ours(|| {
-            let set = states::ours(HUNDRED)?;
+            let set = states::quipu_set(LARGE)?;
             sampler(move |meter| Ok(meter.time_of(1, || super::encode_ours(&set))))
         })
-        .peer("crdts", || encoding(states::crdts_set(HUNDRED)))
-        .peer("crdt-kit", || encoding(states::kit_set(HUNDRED)))
-        .peer("abyo-crdt", || encoding(states::abyo_set(HUNDRED)))
+        .peer("crdts", || encode_sampler(states::crdts_set(LARGE)))
+        .peer("crdt-kit", || encode_sampler(states::kit_set(LARGE)))
+        .peer("abyo-crdt", || encode_sampler(states::abyo_set(LARGE)))
         .target(Target::Fastest)
 }
 
-fn encoding(set: impl serde::Serialize + 'static) -> Result<crate::row::Sampler, String> {
+fn encode_sampler(set: impl serde::Serialize + 'static) -> Result<crate::row::Sampler, String> {
     sampler(move |meter| Ok(meter.time_of(1, || super::encode(&set))))
 }
 
 fn decode() -> Row {
     Row::new(OR_SET, "decode, 100,000 elements", Unit::Time)
         .ours(|| {
-            let set = states::ours(HUNDRED)?;
+            let set = states::quipu_set(LARGE)?;
             let bytes = super::encode_ours(&set);
             ensure(wire::decode(&bytes) == Ok(set), "decoded")?;
 
@@ -442,20 +434,24 @@ fn decode() -> Row {
             })
         })
         .peer("crdts", || {
-            decoding(&states::crdts_set(HUNDRED), |set, other| set == other)
+            decode_sampler(&states::crdts_set(LARGE), |set, other| set == other)
         })
         .peer("crdt-kit", || {
-            decoding(&states::kit_set(HUNDRED), |set, other| set == other)
+            decode_sampler(&states::kit_set(LARGE), |set, other| set == other)
         })
         .peer("abyo-crdt", || {
-            decoding(&states::abyo_set(HUNDRED), |set, other| {
+            decode_sampler(&states::abyo_set(LARGE), |set, other| {
                 set.len() == other.len()
             })
         })
         .target(Target::Fastest)
 }
 
-fn decoding<S>(set: &S, is_equal: impl Fn(&S, &S) -> bool) -> Result<crate::row::Sampler, String>
+/// Returns a sampler that decodes a peer's set. Fails unless the set survives the round trip.
+fn decode_sampler<S>(
+    set: &S,
+    is_equal: impl Fn(&S, &S) -> bool,
+) -> Result<crate::row::Sampler, String>
 where
     S: serde::Serialize + serde::de::DeserializeOwned,
 {

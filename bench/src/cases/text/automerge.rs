@@ -1,4 +1,4 @@
-//! `automerge`: operations in columns (RGA), a graph of changes named by hashes.
+//! The adapter for `automerge`, which stores RGA operations in columns, and changes in a hash graph.
 
 use automerge::transaction::Transactable;
 use automerge::{ActorId, AutoCommit, Change, ObjId, ObjType, ROOT, ReadDoc};
@@ -20,7 +20,8 @@ fn describe(error: impl std::fmt::Display) -> String {
 }
 
 impl Document {
-    fn of(mut doc: AutoCommit) -> Result<Self, String> {
+    /// Wraps a document, and creates its text unless it has one.
+    fn from_doc(mut doc: AutoCommit) -> Result<Self, String> {
         let text = match doc.get(ROOT, "text").map_err(describe)? {
             Some((_, text)) => text,
             None => doc
@@ -43,7 +44,8 @@ impl Library for Automerge {
 
     /// All documents begin with the same change, which creates the text.
     fn new(author: usize) -> Result<Document, String> {
-        let document = Document::of(AutoCommit::new().with_actor(ActorId::from([255; 4])))?;
+        let document = Document::from_doc(AutoCommit::new().with_actor(ActorId::from([255; 4])))?;
+        // An actor id has 128 bits.
         let actor = [author, author + 1000].map(|half| ids::author(half, 64).to_le_bytes());
         document
             .doc
@@ -63,7 +65,7 @@ impl Library for Automerge {
         Ok(())
     }
 
-    fn edit_for_others(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
         Self::edit(document, patches)?;
         let change = document.doc.get_mut().get_last_local_change();
         Ok(change.ok_or("no change was made")?.raw_bytes().to_vec())
@@ -98,6 +100,6 @@ impl Library for Automerge {
     }
 
     fn load(bytes: &[u8]) -> Result<Document, String> {
-        Document::of(AutoCommit::load(bytes).map_err(describe)?)
+        Document::from_doc(AutoCommit::load(bytes).map_err(describe)?)
     }
 }

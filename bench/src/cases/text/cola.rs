@@ -1,4 +1,4 @@
-//! `cola`: an index of the text's runs. It keeps no text, so it is combined with the rope `crop`.
+//! The adapter for `cola`, which tracks only the positions of runs of text. The text itself is kept in the rope `crop`.
 
 use cola::{Deletion, Insertion, Replica};
 use crop::Rope;
@@ -64,7 +64,7 @@ impl Library for Cola {
         Ok(())
     }
 
-    fn edit_for_others(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
         let mut messages = Vec::new();
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
@@ -127,7 +127,7 @@ impl Library for Cola {
         })
     }
 
-    fn compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
         Self::save(document)
     }
 }

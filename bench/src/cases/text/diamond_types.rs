@@ -1,4 +1,4 @@
-//! `diamond-types`: an event graph, replayed where changes are concurrent.
+//! The adapter for `diamond-types`, which stores an event graph and replays it where changes are concurrent.
 
 use diamond_types::AgentId;
 use diamond_types::list::ListCRDT;
@@ -38,7 +38,7 @@ impl Library for DiamondTypes {
         Ok(())
     }
 
-    fn edit_for_others(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
         let before = document.list.oplog.local_version();
         Self::edit(document, patches)?;
         Ok(document.list.oplog.encode_from(ENCODE_PATCH, &before))
@@ -67,7 +67,7 @@ impl Library for DiamondTypes {
     }
 
     /// Encodes the graph without inserted text, and the final text, compressed as the library compresses text.
-    fn compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
         let graph = EncodeOptions {
             store_inserted_content: false,
             ..ENCODE_FULL

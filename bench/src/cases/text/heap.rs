@@ -1,5 +1,7 @@
-//! Heap, counted by the allocator. A counting allocator slows everything down, so it is used in a separate program,
-//! which performs one session with one library and prints the result.
+//! Measures heap usage with a counting allocator.
+//!
+//! That allocator slows everything down, so it runs in the separate program `quipu-bench-heap`, which replays one
+//! session with one library and prints the result.
 
 use std::hint::black_box;
 use std::process::Command;
@@ -7,7 +9,7 @@ use std::process::Command;
 use super::automerge::Automerge;
 use super::cola::Cola;
 use super::diamond_types::DiamondTypes;
-use super::library::{Library, Recording, check};
+use super::library::{Library, Recording, check_final_text};
 use super::loro::Loro;
 use super::quipu::Quipu;
 use super::session::Session;
@@ -27,30 +29,30 @@ pub struct Counter {
 /// Heap of one library in one session, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted {
-    /// Heap of the document after the session.
+    /// Heap of the document after the session, or 0 if the session has several authors.
     pub live_after_edits: usize,
     /// Peak heap while the document is loaded from its stored encoding.
     pub peak_while_loading: usize,
 }
 
-/// Does the work of the counting program, and returns both numbers on one line.
+/// Measures a library by its name, for `quipu-bench-heap`. Returns the fields of [`Counted`], separated by a space.
 pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, String> {
     let Counted {
         live_after_edits,
         peak_while_loading,
     } = match library {
-        Quipu::NAME => counted::<Quipu>(session, counter),
-        DiamondTypes::NAME => counted::<DiamondTypes>(session, counter),
-        Cola::NAME => counted::<Cola>(session, counter),
-        Yrs::NAME => counted::<Yrs>(session, counter),
-        Loro::NAME => counted::<Loro>(session, counter),
-        Automerge::NAME => counted::<Automerge>(session, counter),
+        Quipu::NAME => measure::<Quipu>(session, counter),
+        DiamondTypes::NAME => measure::<DiamondTypes>(session, counter),
+        Cola::NAME => measure::<Cola>(session, counter),
+        Yrs::NAME => measure::<Yrs>(session, counter),
+        Loro::NAME => measure::<Loro>(session, counter),
+        Automerge::NAME => measure::<Automerge>(session, counter),
         unknown => Err(format!("unknown library `{unknown}`")),
     }?;
     Ok(format!("{live_after_edits} {peak_while_loading}"))
 }
 
-fn counted<L: Library>(session: &str, counter: Counter) -> Result<Counted, String> {
+fn measure<L: Library>(session: &str, counter: Counter) -> Result<Counted, String> {
     let session = Session::read(session)?;
     let (live_after_edits, stored) = if session.authors() == 1 {
         let before = (counter.now)();
@@ -59,10 +61,10 @@ fn counted<L: Library>(session: &str, counter: Counter) -> Result<Counted, Strin
             L::edit(&mut document, &transaction.patches)?;
         }
         let live = (counter.now)().saturating_sub(before);
-        check::<L>(&session, &document)?;
+        check_final_text::<L>(&session, &document)?;
         (live, L::save(&document)?)
     } else {
-        (0, L::save(&Recording::<L>::of(&session)?.document)?)
+        (0, L::save(&Recording::<L>::record(&session)?.document)?)
     };
 
     let before = (counter.now)();
@@ -76,8 +78,8 @@ fn counted<L: Library>(session: &str, counter: Counter) -> Result<Counted, Strin
     })
 }
 
-/// Runs the counting program, which is in the same directory as this one.
-pub(crate) fn of_process(library: &str, session: &str) -> Result<Counted, String> {
+/// Runs `quipu-bench-heap`, which must be in the same directory as this program, and parses its output.
+pub(crate) fn measure_in_child_process(library: &str, session: &str) -> Result<Counted, String> {
     let here = std::env::current_exe().map_err(|error| error.to_string())?;
     let program = here.with_file_name("quipu-bench-heap");
     let output = Command::new(&program).args([library, session]).output();

@@ -1,4 +1,4 @@
-//! The interface of text libraries for these tasks, and recordings of their changes.
+//! The interface that each text library's adapter implements, and the replay of an editing session through it.
 
 use super::session::{Patch, Session};
 
@@ -7,7 +7,8 @@ pub(crate) trait Library: 'static {
     /// The library's name, which is the title of its column.
     const NAME: &'static str;
 
-    /// Most remote changes that are received one by one. If there are more, the time is scaled up and is a lower bound.
+    /// The maximum number of remote changes to measure one by one. For a longer session, the time is extrapolated, and
+    /// is a lower bound.
     const MAX_REMOTE_CHANGES: usize = usize::MAX;
 
     /// True if the library keeps the whole history.
@@ -26,7 +27,7 @@ pub(crate) trait Library: 'static {
     fn edit(document: &mut Self::Document, patches: &[Patch]) -> Result<(), String>;
 
     /// Makes the changes of one transaction, and returns the message for other replicas.
-    fn edit_for_others(document: &mut Self::Document, patches: &[Patch])
+    fn edit_and_encode(document: &mut Self::Document, patches: &[Patch])
     -> Result<Vec<u8>, String>;
 
     /// Applies a message of another author.
@@ -49,22 +50,23 @@ pub(crate) trait Library: 'static {
     fn load(bytes: &[u8]) -> Result<Self::Document, String>;
 
     /// Encodes the whole history in the format in which replicas exchange it. By default, this is the stored format.
-    fn history(document: &Self::Document) -> Result<Vec<u8>, String> {
+    fn encode_history(document: &Self::Document) -> Result<Vec<u8>, String> {
         Self::save(document)
     }
 
-    /// Creates a live document from a history.
+    /// Creates a live document from the result of [`Self::encode_history`].
     fn replay(bytes: &[u8]) -> Result<Self::Document, String> {
         Self::load(bytes)
     }
 
-    /// Encodes every change and all text, including deleted text, in the smallest format.
-    fn full(document: &Self::Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    /// Encodes every change and all text, including deleted text, in the smallest format. `_changes` has the messages
+    /// of all transactions, for libraries whose documents drop deleted text.
+    fn encode_full(document: &Self::Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
         Self::save(document)
     }
 
     /// Encodes the document without deleted text, in the smallest format that can still be edited and joined.
-    fn compact(_document: &Self::Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(_document: &Self::Document) -> Result<Vec<u8>, String> {
         Err(format!("{} cannot drop deleted text", Self::NAME))
     }
 }
@@ -78,8 +80,10 @@ pub(crate) struct Recording<L: Library> {
 }
 
 impl<L: Library> Recording<L> {
-    /// Performs the recorded transactions of each author, on exactly those changes that the author had seen.
-    pub(crate) fn of(session: &Session) -> Result<Self, String> {
+    /// Replays a session with one replica for each author. Before each transaction, the replica receives exactly the
+    /// changes that its author had seen. Fails unless the final text is the recorded one.
+    pub(crate) fn record(session: &Session) -> Result<Self, String> {
+        // Each replica has a document, and a flag for each transaction that it has seen.
         let mut replicas = Vec::new();
         for author in 0..session.authors() {
             replicas.push((L::new(author)?, vec![false; session.transactions.len()]));
@@ -87,8 +91,8 @@ impl<L: Library> Recording<L> {
 
         let mut changes: Vec<Vec<u8>> = Vec::with_capacity(session.transactions.len());
         for (index, transaction) in session.transactions.iter().enumerate() {
-            let (document, known) = &mut replicas[transaction.agent];
-            let unseen = unseen(session, &transaction.parents, known);
+            let (document, is_seen) = &mut replicas[transaction.agent];
+            let unseen = take_unseen_ancestors(session, &transaction.parents, is_seen);
             let unseen: Vec<&[u8]> = unseen
                 .into_iter()
                 .map(|change| changes[change].as_slice())
@@ -97,33 +101,33 @@ impl<L: Library> Recording<L> {
                 L::receive_all(document, &unseen)?;
             }
 
-            changes.push(L::edit_for_others(document, &transaction.patches)?);
-            known[index] = true;
+            changes.push(L::edit_and_encode(document, &transaction.patches)?);
+            is_seen[index] = true;
         }
 
-        let (mut document, known) = replicas.swap_remove(0);
+        let (mut document, is_seen) = replicas.swap_remove(0);
         let rest: Vec<&[u8]> = (0..changes.len())
-            .filter(|change| !known[*change])
+            .filter(|change| !is_seen[*change])
             .map(|change| changes[change].as_slice())
             .collect();
         if !rest.is_empty() {
             L::receive_all(&mut document, &rest)?;
         }
 
-        check::<L>(session, &document)?;
+        check_final_text::<L>(session, &document)?;
         Ok(Self { changes, document })
     }
 }
 
-/// Returns the ancestors of a transaction that are not known yet, in the order of the session, and marks them as known.
-fn unseen(session: &Session, parents: &[usize], known: &mut [bool]) -> Vec<usize> {
+/// Returns those of `parents` and their ancestors that are not yet seen, in session order, and marks them as seen.
+fn take_unseen_ancestors(session: &Session, parents: &[usize], is_seen: &mut [bool]) -> Vec<usize> {
     let mut unseen = Vec::new();
-    let mut open = parents.to_vec();
-    while let Some(change) = open.pop() {
-        if !known[change] {
-            known[change] = true;
+    let mut pending = parents.to_vec();
+    while let Some(change) = pending.pop() {
+        if !is_seen[change] {
+            is_seen[change] = true;
             unseen.push(change);
-            open.extend(&session.transactions[change].parents);
+            pending.extend(&session.transactions[change].parents);
         }
     }
     unseen.sort_unstable();
@@ -131,7 +135,10 @@ fn unseen(session: &Session, parents: &[usize], known: &mut [bool]) -> Vec<usize
 }
 
 /// Returns an error unless the document has the text with which the session ended.
-pub(crate) fn check<L: Library>(session: &Session, document: &L::Document) -> Result<(), String> {
+pub(crate) fn check_final_text<L: Library>(
+    session: &Session,
+    document: &L::Document,
+) -> Result<(), String> {
     let text = L::text(document);
     let same = text == session.end;
     if same {
@@ -168,8 +175,8 @@ mod tests {
             end: String::new(),
         };
 
-        let mut known = vec![true, true, false, false];
-        assert_eq!(unseen(&session, &[1, 2], &mut known), [2]);
-        assert!(unseen(&session, &[1, 2], &mut known).is_empty());
+        let mut is_seen = vec![true, true, false, false];
+        assert_eq!(take_unseen_ancestors(&session, &[1, 2], &mut is_seen), [2]);
+        assert!(take_unseen_ancestors(&session, &[1, 2], &mut is_seen).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! `loro`: keeps both the history and the current state (Fugue, replayed).
+//! The adapter for `loro`, which keeps both the history and the current state, and orders insertions by Fugue.
 
 use loro::{ExportMode, LoroDoc};
 
@@ -36,7 +36,7 @@ impl Library for Loro {
         Ok(())
     }
 
-    fn edit_for_others(doc: &mut LoroDoc, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(doc: &mut LoroDoc, patches: &[Patch]) -> Result<Vec<u8>, String> {
         let before = doc.oplog_vv();
         Self::edit(doc, patches)?;
         doc.export(ExportMode::updates(&before)).map_err(describe)
@@ -58,7 +58,7 @@ impl Library for Loro {
         LoroDoc::from_snapshot(bytes).map_err(describe)
     }
 
-    fn history(doc: &LoroDoc) -> Result<Vec<u8>, String> {
+    fn encode_history(doc: &LoroDoc) -> Result<Vec<u8>, String> {
         doc.export(ExportMode::all_updates()).map_err(describe)
     }
 
@@ -68,9 +68,9 @@ impl Library for Loro {
         Ok(doc)
     }
 
-    fn full(doc: &LoroDoc, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    fn encode_full(doc: &LoroDoc, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
         let saved = Self::save(doc)?;
-        let history = Self::history(doc)?;
+        let history = Self::encode_history(doc)?;
         Ok(if saved.len() < history.len() {
             saved
         } else {
@@ -78,7 +78,7 @@ impl Library for Loro {
         })
     }
 
-    fn compact(doc: &LoroDoc) -> Result<Vec<u8>, String> {
+    fn encode_compact(doc: &LoroDoc) -> Result<Vec<u8>, String> {
         doc.export(ExportMode::state_only(None)).map_err(describe)
     }
 }

@@ -1,4 +1,4 @@
-//! Text, measured on recorded editing sessions.
+//! The rows for text, measured on recorded editing sessions.
 
 mod automerge;
 mod cola;
@@ -78,7 +78,7 @@ struct Contestant {
 }
 
 fn contestant<L: Library>(session: &SharedSession) -> Contestant {
-    let recording = works::recording::<L>(session);
+    let recording = works::lazy_recording::<L>(session);
     let session = session.clone();
     let prepare = move |work| works::prepare(work, &session, &recording);
     Contestant {
@@ -87,6 +87,7 @@ fn contestant<L: Library>(session: &SharedSession) -> Contestant {
     }
 }
 
+/// Returns the rows of one session. `is_sequential` is false if its authors edit concurrently.
 fn rows_of(name: &'static str, is_sequential: bool) -> Vec<Row> {
     let session = SharedSession::new(name);
     let contestants = [
@@ -103,12 +104,12 @@ fn rows_of(name: &'static str, is_sequential: bool) -> Vec<Row> {
         .into_iter()
         .filter(|work| is_sequential || work.is_for_concurrent_sessions())
     {
-        let described = if is_sequential {
+        let label = if is_sequential {
             name.to_owned()
         } else {
             format!("{name} (concurrent)")
         };
-        let mut row = Row::new(work.group(), described, work.unit());
+        let mut row = Row::new(work.group(), label, work.unit());
 
         for contestant in &contestants {
             if let Some((role, prepare)) = (contestant.prepare)(work) {

@@ -1,4 +1,5 @@
-//! Our library: runs in a tree (`FugueMax`). A state and its deltas have one type.
+//! The adapter for our library, which stores runs of text in a tree (`FugueMax`). A state and its deltas have the same
+//! type.
 
 use quipu_crdt::text::{Offset, Text};
 use quipu_crdt::{Lattice, ReplicaId, wire};
@@ -20,20 +21,20 @@ fn replica(index: usize) -> ReplicaId {
 }
 
 impl Document {
-    /// Makes the changes, and passes each delta to `delta`.
-    fn edit(&mut self, patches: &[Patch], mut delta: impl FnMut(Text)) -> Result<(), String> {
+    /// Makes the changes, and passes each delta to `on_delta`.
+    fn edit(&mut self, patches: &[Patch], mut on_delta: impl FnMut(Text)) -> Result<(), String> {
         for Patch(position, deleted, inserted) in patches {
             let at = Offset::Chars(*position);
             if *deleted > 0 {
                 let end = Offset::Chars(position + deleted);
-                delta(
+                on_delta(
                     self.text
                         .delete(self.me, at..end)
                         .map_err(|error| error.to_string())?,
                 );
             }
             if !inserted.is_empty() {
-                delta(
+                on_delta(
                     self.text
                         .insert(self.me, at, inserted)
                         .map_err(|error| error.to_string())?,
@@ -59,7 +60,7 @@ impl Library for Quipu {
         document.edit(patches, drop)
     }
 
-    fn edit_for_others(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
         let mut all = Text::default();
         document.edit(patches, |delta| all.join(&delta))?;
         Ok(all.encode_short())
@@ -88,7 +89,7 @@ impl Library for Quipu {
         })
     }
 
-    fn history(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_history(document: &Document) -> Result<Vec<u8>, String> {
         encode(&document.text)
     }
 
@@ -99,11 +100,11 @@ impl Library for Quipu {
         })
     }
 
-    fn full(document: &Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    fn encode_full(document: &Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
         encode(&document.text)
     }
 
-    fn compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
         encode(&document.text.without_deleted_text())
     }
 }

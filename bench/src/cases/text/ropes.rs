@@ -8,7 +8,7 @@ use crate::row::{Sampler, ensure, sampler};
 
 /// Measures `jumprope`, with its buffer of the last edits.
 pub(crate) fn jumprope(session: &Rc<Session>) -> Result<Sampler, String> {
-    editing(
+    edit_sampler(
         session,
         jumprope::JumpRopeBuf::new,
         |rope, Patch(position, deleted, inserted)| {
@@ -25,7 +25,7 @@ pub(crate) fn jumprope(session: &Rc<Session>) -> Result<Sampler, String> {
 
 /// Measures `crop`.
 pub(crate) fn crop(session: &Rc<Session>) -> Result<Sampler, String> {
-    editing(
+    edit_sampler(
         session,
         crop::Rope::new,
         |rope, Patch(position, deleted, inserted)| {
@@ -35,7 +35,8 @@ pub(crate) fn crop(session: &Rc<Session>) -> Result<Sampler, String> {
     )
 }
 
-fn editing<R: 'static>(
+/// Returns a sampler that applies all edits of a session to a new rope, and checks the final text.
+fn edit_sampler<R: 'static>(
     session: &Rc<Session>,
     new: fn() -> R,
     edit: fn(&mut R, &Patch),
@@ -50,7 +51,7 @@ fn editing<R: 'static>(
                 session
                     .transactions
                     .iter()
-                    .flat_map(|all| &all.patches)
+                    .flat_map(|transaction| &transaction.patches)
                     .for_each(|patch| edit(rope, patch));
             },
             |rope| ensure(text(rope) == session.end, "the text"),

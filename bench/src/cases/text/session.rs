@@ -38,6 +38,7 @@ pub(crate) struct Transaction {
 #[derive(Deserialize)]
 pub(crate) struct Patch(pub(crate) usize, pub(crate) usize, pub(crate) String);
 
+/// The JSON format of a session's file.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Recorded {
@@ -46,8 +47,8 @@ struct Recorded {
 }
 
 impl Session {
-    /// Reads the session of this name. Every character that is not ASCII becomes `_`, so that characters, bytes and UTF-16
-    /// units have the same positions and each library can use its own.
+    /// Reads the session of this name. Every non-ASCII character becomes `_`, so that positions are the same in
+    /// characters, bytes and UTF-16 units, and each library can use its own unit.
     pub(crate) fn read(name: &str) -> Result<Self, String> {
         let file = find(name)?;
         let cannot =
@@ -86,14 +87,15 @@ fn ascii(text: &str) -> String {
         .collect()
 }
 
+/// Returns the path of a session's file, in the directory that `QUIPU_TRACES` names or in the tests of `quipu-crdt`.
 fn find(name: &str) -> Result<PathBuf, String> {
     let dir = std::env::var_os("QUIPU_TRACES").map_or_else(
         || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../crates/quipu-crdt/tests/traces"),
         PathBuf::from,
     );
-    let inside =
+    let candidates =
         ["", "sequential", "concurrent"].map(|part| dir.join(part).join(format!("{name}.json.gz")));
-    inside
+    candidates
         .into_iter()
         .find(|path| path.exists())
         .ok_or_else(|| {

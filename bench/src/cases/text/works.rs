@@ -1,10 +1,10 @@
-//! The tasks, for any library.
+//! The measured tasks on a text, generic over the library. Each function returns the sampler of one task.
 
 use std::cell::LazyCell;
 use std::rc::Rc;
 
 use super::heap;
-use super::library::{Library, Recording, check};
+use super::library::{Library, Recording, check_final_text};
 use super::session::{Patch, Session};
 use crate::measure::Batch;
 use crate::row::{Role, Sampler, constant, ensure, sampler};
@@ -12,16 +12,27 @@ use crate::row::{Role, Sampler, constant, ensure, sampler};
 /// A task to perform with a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
+    /// The time to make all edits in one replica.
     Local,
+    /// The time to receive all changes, one at a time.
     Remote,
+    /// The mean size of a change.
     Wire,
+    /// The time to decode the whole history and read the text.
     History,
+    /// The time to save the document.
     Save,
+    /// The time to load a saved document and read the text.
     Load,
+    /// The time to load a saved document, make one edit, and read the text.
     Resume,
+    /// The encoded size with all changes and all deleted text.
     Full,
+    /// The encoded size without deleted text.
     Compact,
+    /// The heap of a document after all edits.
     HeapLive,
+    /// The peak heap while a saved document is loaded.
     HeapPeak,
 }
 
@@ -41,8 +52,10 @@ impl Work {
     ];
 }
 
+/// Creates a sampler, when its row is about to be measured.
 pub(crate) type Prepare = Box<dyn FnOnce() -> Result<Sampler, String>>;
 
+/// A shared value, or its error, that is computed on first use.
 type Lazy<T> = Rc<LazyCell<Result<T, String>, Box<dyn FnOnce() -> Result<T, String>>>>;
 
 /// A session that is read when it is first needed.
@@ -82,14 +95,15 @@ impl<L: Library> SharedRecording<L> {
     }
 }
 
-pub(crate) fn recording<L: Library>(session: &SharedSession) -> SharedRecording<L> {
+pub(crate) fn lazy_recording<L: Library>(session: &SharedSession) -> SharedRecording<L> {
     let session = session.clone();
     SharedRecording(Rc::new(LazyCell::new(Box::new(move || {
-        Recording::of(&*session.get()?)
+        Recording::record(&*session.get()?)
     }))))
 }
 
-/// Prepares a library for a task. Returns `None` if the library does not support it.
+/// Returns the role of a library's result for a task, and a closure that creates its sampler. Returns `None` if the
+/// library does not support the task.
 pub(crate) fn prepare<L: Library>(
     work: Work,
     session: &SharedSession,
@@ -104,42 +118,40 @@ pub(crate) fn prepare<L: Library>(
         Work::Remote => Box::new(move || remote(session.get()?, recording)),
         Work::Wire => Box::new(move || wire(recording.get()?)),
         Work::History if L::HAS_HISTORY => Box::new(move || {
-            let bytes = L::history(&recording.get()?.document)?;
-            reading::<L>(session.get()?, bytes, L::replay)
+            let bytes = L::encode_history(&recording.get()?.document)?;
+            decode_and_read::<L>(session.get()?, bytes, L::replay)
         }),
         Work::Save => Box::new(move || save(&recording)),
         Work::Load => Box::new(move || {
             let bytes = L::save(&recording.get()?.document)?;
-            reading::<L>(session.get()?, bytes, L::load)
+            decode_and_read::<L>(session.get()?, bytes, L::load)
         }),
         Work::Resume => {
             Box::new(move || resume::<L>(session.get()?, L::save(&recording.get()?.document)?))
         }
         Work::Full if L::HAS_HISTORY => Box::new(move || {
             let recording = recording.get()?;
-            constant(L::full(&recording.document, &recording.changes)?.len())
+            constant(L::encode_full(&recording.document, &recording.changes)?.len())
         }),
         Work::Compact if L::DROPS_DELETED => {
-            Box::new(move || constant(L::compact(&recording.get()?.document)?.len()))
+            Box::new(move || constant(L::encode_compact(&recording.get()?.document)?.len()))
         }
-        Work::HeapLive => {
-            Box::new(move || constant(heap::of_process(L::NAME, name)?.live_after_edits))
-        }
-        Work::HeapPeak => {
-            Box::new(move || constant(heap::of_process(L::NAME, name)?.peak_while_loading))
-        }
+        Work::HeapLive => Box::new(move || {
+            constant(heap::measure_in_child_process(L::NAME, name)?.live_after_edits)
+        }),
+        Work::HeapPeak => Box::new(move || {
+            constant(heap::measure_in_child_process(L::NAME, name)?.peak_while_loading)
+        }),
         Work::History | Work::Full | Work::Compact => return None,
     };
 
-    let is_part = work == Work::Remote && L::MAX_REMOTE_CHANGES < usize::MAX;
-    Some((
-        if is_part {
-            Role::AtLeast
-        } else {
-            Role::Library
-        },
-        prepare,
-    ))
+    let is_extrapolated = work == Work::Remote && L::MAX_REMOTE_CHANGES < usize::MAX;
+    let role = if is_extrapolated {
+        Role::AtLeast
+    } else {
+        Role::Library
+    };
+    Some((role, prepare))
 }
 
 fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, String> {
@@ -155,11 +167,12 @@ fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, String> {
                     }
                 }
             },
-            |document| check::<L>(&session, document.as_ref().map_err(Clone::clone)?),
+            |document| check_final_text::<L>(&session, document.as_ref().map_err(Clone::clone)?),
         )
     })
 }
 
+/// Receives the changes one at a time. Beyond [`Library::MAX_REMOTE_CHANGES`], the time is extrapolated.
 fn remote<L: Library>(
     session: Rc<Session>,
     recording: SharedRecording<L>,
@@ -181,7 +194,7 @@ fn remote<L: Library>(
             |document| {
                 let document = document.as_ref().map_err(Clone::clone)?;
                 if received == count {
-                    check::<L>(&session, document)
+                    check_final_text::<L>(&session, document)
                 } else {
                     Ok(())
                 }
@@ -193,15 +206,15 @@ fn remote<L: Library>(
 
 fn wire<L: Library>(recording: &Recording<L>) -> Result<Sampler, String> {
     let bytes: usize = recording.changes.iter().map(Vec::len).sum();
-    let each = bytes as f64 / recording.changes.len() as f64;
-    sampler(move |_| Ok(each))
+    let mean = bytes as f64 / recording.changes.len() as f64;
+    sampler(move |_| Ok(mean))
 }
 
-/// Encodes a document that has not been encoded before.
+/// Saves a freshly decoded document, because a library may cache what it has encoded before.
 fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, String> {
     let document = &recording.get()?.document;
     let (bytes, read): (_, fn(&[u8]) -> _) = if L::HAS_HISTORY {
-        (L::history(document)?, L::replay)
+        (L::encode_history(document)?, L::replay)
     } else {
         (L::save(document)?, L::load)
     };
@@ -224,7 +237,7 @@ fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, String> {
 
 /// Loads a document, makes one edit, and reads the text.
 fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, String> {
-    let edited = move || {
+    let load_and_edit = move || {
         let mut document = L::load(&bytes)?;
         L::edit(&mut document, &[Patch(0, 0, "x".to_owned())])?;
         Ok((L::text(&document), document))
@@ -234,7 +247,7 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, S
         meter.time_checked(
             Batch::ONE,
             || Err(String::new()),
-            |result: &mut Result<_, String>| *result = edited(),
+            |result: &mut Result<_, String>| *result = load_and_edit(),
             |result| {
                 let (text, _) = result.as_ref().map_err(Clone::clone)?;
                 ensure(
@@ -247,12 +260,12 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, S
 }
 
 /// Decodes bytes into a live document, and reads its text.
-fn reading<L: Library>(
+fn decode_and_read<L: Library>(
     session: Rc<Session>,
     bytes: Vec<u8>,
     read: fn(&[u8]) -> Result<L::Document, String>,
 ) -> Result<Sampler, String> {
-    check::<L>(&session, &read(&bytes)?)?;
+    check_final_text::<L>(&session, &read(&bytes)?)?;
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,

@@ -1,4 +1,5 @@
-//! `yrs`: a linked list of runs (YATA). Deleted text is dropped at once, but its position is kept.
+//! The adapter for `yrs`, which stores a linked list of runs (YATA). Deleted text is dropped at once, but its position
+//! is kept.
 
 use yrs::updates::decoder::Decode;
 use yrs::{
@@ -25,14 +26,14 @@ impl Document {
     }
 
     fn edit(&self, transaction: &mut TransactionMut, patches: &[Patch]) -> Result<(), String> {
-        let number = |size: usize| u32::try_from(size).map_err(|error| error.to_string());
+        let to_u32 = |size: usize| u32::try_from(size).map_err(|error| error.to_string());
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
                 self.text
-                    .remove_range(transaction, number(*position)?, number(*deleted)?);
+                    .remove_range(transaction, to_u32(*position)?, to_u32(*deleted)?);
             }
             if !inserted.is_empty() {
-                self.text.insert(transaction, number(*position)?, inserted);
+                self.text.insert(transaction, to_u32(*position)?, inserted);
             }
         }
         Ok(())
@@ -53,7 +54,7 @@ impl Library for Yrs {
         document.edit(&mut document.doc.transact_mut(), patches)
     }
 
-    fn edit_for_others(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
         let mut transaction = document.doc.transact_mut();
         document.edit(&mut transaction, patches)?;
         Ok(transaction.encode_update_v1())
@@ -86,8 +87,8 @@ impl Library for Yrs {
         Ok(document)
     }
 
-    /// Encodes a document that was configured to keep deleted text.
-    fn full(_document: &Document, changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    /// Applies all changes to a new document that keeps deleted text, and encodes that document.
+    fn encode_full(_document: &Document, changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
         let options = Options {
             skip_gc: true,
             ..Options::with_client_id(ClientID::new(99))
@@ -96,10 +97,10 @@ impl Library for Yrs {
         changes
             .iter()
             .try_for_each(|change| Self::receive(&mut document, change))?;
-        Self::compact(&document)
+        Self::encode_compact(&document)
     }
 
-    fn compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
         Ok(document
             .doc
             .transact()
