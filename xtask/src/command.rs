@@ -10,7 +10,7 @@ use std::thread;
 use anyhow::{Context, Result, anyhow, bail};
 use cargo_metadata::Message;
 
-/// The cargo that runs this task, so that the toolchain stays the same.
+/// Returns a cargo command that runs in `root`. It uses the cargo that started this task, so the toolchain is the same.
 pub(crate) fn cargo(root: &Path) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(root);
@@ -18,8 +18,8 @@ pub(crate) fn cargo(root: &Path) -> Command {
     cargo
 }
 
-/// Removes the variables that describe xtask's own package. The build script of `ring` watches them, so every crate
-/// that depends on it would be compiled again.
+/// Removes the environment variables that describe xtask's own package. The build script of `ring` watches them, so
+/// they would cause a rebuild of every crate that depends on it.
 pub(crate) fn remove_package_env(command: &mut Command) {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for name in names {
@@ -29,7 +29,7 @@ pub(crate) fn remove_package_env(command: &mut Command) {
     }
 }
 
-/// Runs a build of cargo, and returns the files of all its crates, in the order in which they were finished.
+/// Runs a cargo build, and returns the artifacts of all its crates, in the order in which they were finished.
 pub(crate) fn compiled_files(build: &mut Command) -> Result<Vec<PathBuf>> {
     build
         .arg("--message-format=json-render-diagnostics")
@@ -91,9 +91,10 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
     }
 }
 
-/// The exit code of a program, and its output on both streams.
+/// The exit code and the captured output of a program.
 pub(crate) struct Finished {
     pub(crate) code: i32,
+    /// All of stdout, followed by all of stderr.
     pub(crate) printed: String,
 }
 
@@ -138,6 +139,7 @@ pub(crate) fn command_line(command: &Command) -> String {
     parts.join(" ")
 }
 
+/// Runs a command without stdin, and waits until it exits.
 fn status(command: &mut Command) -> Result<ExitStatus> {
     command.stdin(Stdio::null());
     command.status().with_context(|| cannot_run(command))

@@ -18,7 +18,8 @@ pub(crate) fn remove(directory: &Path) -> Result<()> {
     fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))
 }
 
-/// Removes `target/xtask/NAME`, which may have the files of a previous run, and returns its path.
+/// Removes `target/xtask/NAME` with the files of any previous run, and returns its path. It does not create the
+/// directory.
 pub(crate) fn scratch(root: &Path, name: &str) -> Result<PathBuf> {
     let directory = root.join("target/xtask").join(name);
     remove(&directory)?;

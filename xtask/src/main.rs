@@ -6,8 +6,8 @@
 //! cargo xtask test npm course      # only these steps
 //! ```
 //!
-//! Both commands print each step before it starts, and the time that it took. They start no further step after a failure,
-//! which the last line and the exit code report.
+//! Both commands print the name of each step when it starts, and its duration when it ends. After a failure, they start
+//! no further step and exit with code 1.
 //!
 //! # Code map
 //!
@@ -186,13 +186,13 @@ fn main() -> ExitCode {
         ["engines", "--report"] => exit_code(
             engines::report(&root()).map(|()| "docs/compare/engines.md was updated".to_owned()),
         ),
-        ["clients", names @ ..] => exit_code(clients::table(&root(), names)),
-        ["jobs", names @ ..] => exit_code(jobs::table(&root(), names)),
-        ["sentinel", names @ ..] => exit_code(sentinel::table(&root(), names)),
+        ["clients", names @ ..] => exit_code(clients::run(&root(), names)),
+        ["jobs", names @ ..] => exit_code(jobs::run(&root(), names)),
+        ["sentinel", names @ ..] => exit_code(sentinel::run(&root(), names)),
         ["dist"] => exit_code(dist::make(&root())),
         ["dist", "--try"] => exit_code(dist::make_and_try(&root())),
         ["record"] => exit_code(record::release(&root())),
-        ["npm"] => exit_code(npm::tarball(&root())),
+        ["npm"] => exit_code(npm::build_tarball(&root())),
         ["npm", "--bundlers"] => run_steps(Suite::Test, &["npm", "bundlers"]),
         ["example", name @ ("shop" | "notes")] => exit_code(example::start(&root(), name)),
         ["example", ..] => usage_error("the examples are `shop` and `notes`"),
@@ -209,6 +209,8 @@ fn has_help_flag(args: &[&str]) -> bool {
     args.iter().any(|arg| matches!(*arg, "-h" | "--help"))
 }
 
+/// Runs the named steps, or all steps of `default` if there are no names. In CI and with `--all`, a missing tool is a
+/// failure.
 fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
     let is_ci =
         std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
@@ -220,6 +222,7 @@ fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
     }
 }
 
+/// Installs the tools that `cargo xtask test` needs.
 fn setup(root: &Path) -> Result<String> {
     tools::ensure(root, &ci::test_tools(root)?)?;
     Ok("all tools of `cargo xtask test` are present".to_owned())
@@ -258,7 +261,7 @@ fn failover(args: &[&str]) -> ExitCode {
     }
 
     match failover::Options::parse(&root(), args) {
-        Ok(options) => exit_code(failover::table(options)),
+        Ok(options) => exit_code(failover::run(options)),
         Err(error) => {
             eprintln!(
                 "error: {error:#}; `cargo xtask failover --help` lists the systems, faults and options"

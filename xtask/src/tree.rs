@@ -19,7 +19,7 @@ pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
         for path in entries(&directory)? {
             if !path.is_dir() {
                 files.push(path);
-            } else if has_sources(root, &path) {
+            } else if is_source_directory(root, &path) {
                 directories.push(path);
             }
         }
@@ -29,7 +29,7 @@ pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Returns the paths in one directory.
+/// Returns the paths of the files and subdirectories in one directory, in no particular order.
 pub(crate) fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
     let list = || -> std::io::Result<Vec<PathBuf>> {
         fs::read_dir(directory)?
@@ -39,7 +39,8 @@ pub(crate) fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
     list().with_context(|| format!("cannot list {}", directory.display()))
 }
 
-fn has_sources(root: &Path, directory: &Path) -> bool {
+/// Returns false for directories of build output, test results and installed packages.
+fn is_source_directory(root: &Path, directory: &Path) -> bool {
     // Cargo marks its target directories, wherever they are.
     let is_marked = directory.join("CACHEDIR.TAG").exists();
     let is_generated = GENERATED_DIRS.iter().any(|name| directory.ends_with(name));

@@ -1,5 +1,5 @@
-//! Checks the dependencies between the crates against the arrows of ARCHITECTURE.md, and the imports inside a crate
-//! against the table in `layers/layers.txt`.
+//! Checks the dependencies between the crates against the diagram in ARCHITECTURE.md, whose arrows are listed in
+//! [`ARROWS`]. Also checks the imports inside each crate against the table in `layers/layers.txt`.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -158,20 +158,19 @@ const TEST_ONLY: [&str; 1] = ["quipu-laws"];
 /// Async runtimes. The harness uses threads and channels instead.
 const RUNTIMES: [&str; 4] = ["tokio", "async-std", "smol", "futures-executor"];
 
-/// The crates that use one: the clients of the engines need it, a server has thousands of connections, and axum serves the page of
-/// `quipu demo --sites`.
+/// The crates that may use an async runtime, each with that runtime. The engines' clients need one, a server has
+/// thousands of connections, and axum serves the page of `quipu demo --sites`.
 const ASYNC_CRATES: [(&str, &str); 3] = [
     ("quipu-engines", "tokio"),
     ("quipu-server", "tokio"),
     ("quipu", "tokio"),
 ];
 
-/// One line of a manifest.
+/// A dependency in a manifest.
 struct Dependency {
     /// The package's own name, also where the manifest renames it.
     name: String,
-    /// True for a dev-dependency.
-    for_tests: bool,
+    is_dev: bool,
 }
 
 /// Returns the root of the workspace. Cargo runs a test in the directory of its package.
@@ -219,7 +218,7 @@ fn dependencies(package: &Package) -> Vec<Dependency> {
     listed
         .map(|entry| Dependency {
             name: entry.name.clone(),
-            for_tests: entry.kind == DependencyKind::Development,
+            is_dev: entry.kind == DependencyKind::Development,
         })
         .collect()
 }
@@ -250,12 +249,12 @@ fn every_crate_depends_only_on_what_the_arrows_allow() {
 #[test]
 fn test_only_crates_are_only_dev_dependencies() {
     for (package, dependencies) in manifests() {
-        for Dependency { name, for_tests } in dependencies {
+        for Dependency { name, is_dev } in dependencies {
             if (package.as_str(), name.as_str()) == ("quipu-lessons", "quipu-laws") {
                 continue;
             }
             assert!(
-                for_tests || !TEST_ONLY.contains(&name.as_str()),
+                is_dev || !TEST_ONLY.contains(&name.as_str()),
                 "only the tests of {package} may depend on {name}"
             );
         }
@@ -288,9 +287,9 @@ fn the_arrows_form_no_cycle() {
 fn no_crate_uses_a_forbidden_dependency() {
     let manifests = manifests();
     for (package, forbidden) in FORBIDDEN {
-        for Dependency { name, for_tests } in &manifests[package] {
+        for Dependency { name, is_dev } in &manifests[package] {
             assert!(
-                *for_tests || !forbidden.contains(&name.as_str()),
+                *is_dev || !forbidden.contains(&name.as_str()),
                 "{package} must not use {name}"
             );
         }

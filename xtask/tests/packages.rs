@@ -1,4 +1,4 @@
-//! Every published package is complete: its manifest, its README and its licences.
+//! Checks that every published package is complete: its manifest, its README and its licences.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -12,7 +12,7 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 const INTERNAL: &str = "internal part of [`quipu`](https://docs.rs/crate/quipu)";
 
 /// The members of the workspace as cargo reads them, without those that have `publish = false`.
-fn published() -> Vec<Package> {
+fn published_packages() -> Vec<Package> {
     let metadata = MetadataCommand::new()
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .no_deps()
@@ -25,8 +25,8 @@ fn published() -> Vec<Package> {
         .collect()
 }
 
-/// The first example of a crate's front page, as readers see it: without the lines that rustdoc hides.
-fn example(library: &str) -> String {
+/// Returns the first example in the text of a `lib.rs`, without the lines that rustdoc hides.
+fn first_example(library: &str) -> String {
     let page = library.lines().filter_map(|line| line.strip_prefix("//!"));
     let page = page.map(|line| line.strip_prefix(' ').unwrap_or(line));
     let code = page
@@ -38,8 +38,8 @@ fn example(library: &str) -> String {
         .collect()
 }
 
-/// Reports what the manifest of a package lacks.
-fn manifest(package: &Package, text: &str) -> Vec<String> {
+/// Reports what the manifest of a package lacks. `text` is the content of its `Cargo.toml`.
+fn manifest_violations(package: &Package, text: &str) -> Vec<String> {
     let documentation = format!("https://docs.rs/{}", package.name);
     let rules = [
         (package.description.is_some(), "description = \"...\""),
@@ -66,14 +66,14 @@ fn manifest(package: &Package, text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Reports what the README of a package lacks.
-fn readme(name: &str, readme: &str, library: &str) -> Vec<String> {
+/// Reports a wrong title, a missing example, and relative links in a README. `library` is the text of `src/lib.rs`.
+fn readme_violations(name: &str, readme: &str, library: &str) -> Vec<String> {
     let mut violations = Vec::new();
     if !readme.starts_with(&format!("# {name}\n")) {
         violations.push(format!("README.md needs the title `# {name}`"));
     }
 
-    let shows_example = readme.contains(&format!("```rust\n{}```\n", example(library)));
+    let shows_example = readme.contains(&format!("```rust\n{}```\n", first_example(library)));
     if name != "quipu" && !shows_example && !readme.contains(INTERNAL) {
         violations.push(format!(
             "README.md needs the first example of src/lib.rs, or the words `{INTERNAL}`"
@@ -98,7 +98,7 @@ fn readme(name: &str, readme: &str, library: &str) -> Vec<String> {
 fn every_published_package_is_complete() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let read = |path: &Path| fs::read_to_string(path).unwrap_or_default();
-    let packages = published();
+    let packages = published_packages();
     let is_published = |name: &str| packages.iter().any(|package| package.name.as_str() == name);
 
     let mut violations = Vec::new();
@@ -106,8 +106,8 @@ fn every_published_package_is_complete() {
         let name = package.name.as_str();
         let path = package.manifest_path.as_std_path();
         let directory = path.parent().unwrap();
-        let mut found = manifest(package, &read(path));
-        found.extend(readme(
+        let mut found = manifest_violations(package, &read(path));
+        found.extend(readme_violations(
             name,
             &read(&directory.join("README.md")),
             &read(&directory.join("src/lib.rs")),
@@ -128,9 +128,8 @@ fn every_published_package_is_complete() {
         {
             let other = &dependency.name;
             let has_version = !dependency.req.comparators.is_empty();
-            if !is_published(other)
-                || !has_version && dependency.kind != DependencyKind::Development
-            {
+            let needs_version = dependency.kind != DependencyKind::Development;
+            if !is_published(other) || (needs_version && !has_version) {
                 found.push(format!(
                     "Cargo.toml: {other} is not published, or has no version"
                 ));
@@ -177,19 +176,19 @@ fn the_library_is_packaged_without_the_other_crates() {
 
 #[test]
 fn a_package_without_metadata_is_reported() {
-    let mut empty = published().remove(0);
+    let mut empty = published_packages().remove(0);
     empty.description = None;
     empty.documentation = None;
     empty.license = None;
     empty.keywords.clear();
     empty.categories.clear();
-    assert_eq!(manifest(&empty, "").len(), 6);
+    assert_eq!(manifest_violations(&empty, "").len(), 6);
 
     let library = "//! Adds.\n//!\n//! ```\n//! # use new::add;\n//! add(1);\n//! ```\n";
-    assert_eq!(readme("new", "", library).len(), 2);
-    assert!(readme("new", "# new\n```rust\nadd(1);\n```\n", library).is_empty());
+    assert_eq!(readme_violations("new", "", library).len(), 2);
+    assert!(readme_violations("new", "# new\n```rust\nadd(1);\n```\n", library).is_empty());
     assert_eq!(
-        readme(
+        readme_violations(
             "new",
             "# new\n```rust\nadd(1);\n```\n[docs](../docs)",
             library

@@ -10,7 +10,7 @@ use crate::command::{cargo, run};
 /// The program's own `--help` text. It is included here, so that showing it compiles nothing.
 pub(crate) const HELP: &str = include_str!("../../../bench/help.txt");
 
-/// Runs the program with these arguments and returns its exit code.
+/// Builds the benchmark program, runs it with these arguments, and returns its exit code.
 pub(crate) fn measure(root: &Path, args: &[&str]) -> Result<ExitCode> {
     let directory = root.join("bench");
     eprintln!("building the benchmark and the peers; the first time takes some minutes");

@@ -18,7 +18,7 @@ use super::{Row, Target, cpu_times, machine, table};
 use crate::command::{cargo, run};
 use crate::dirs;
 
-/// Runs every benchmark and prints the table.
+/// Runs every benchmark and prints the table. Fails if a target is missed.
 pub(crate) fn measure(root: &Path) -> Result<String> {
     let quipu = root.join("target/release/quipu");
     let counter = root.join("target/release/maelstrom-counter");
@@ -51,7 +51,7 @@ pub(crate) fn measure(root: &Path) -> Result<String> {
     }
 }
 
-/// Milliseconds per seed of the challenge's test with partitions, in virtual time, on one core.
+/// Measures the milliseconds per seed of the g-counter test with partitions, in virtual time, on one core.
 fn per_seed(quipu: &Path, node: &str) -> Result<Row> {
     const SEEDS: u32 = 200;
     let samples = repeated(5, || {
@@ -77,7 +77,7 @@ fn workloads(quipu: &Path) -> Result<Vec<String>> {
         .collect())
 }
 
-/// Milliseconds of the same test for a workload with its built-in node.
+/// Like [`per_seed`], for any workload with its default built-in node.
 fn per_workload(quipu: &Path, workload: &str) -> Result<Row> {
     const SEEDS: u32 = 20;
     let samples = repeated(5, || {
@@ -107,7 +107,7 @@ fn per_workload(quipu: &Path, workload: &str) -> Result<Row> {
     ))
 }
 
-/// Seconds that the checkers of histories take.
+/// Builds the example `speed` of `quipu-histories`, and measures the seconds that each history checker takes.
 fn checkers(root: &Path) -> Result<Vec<Row>> {
     run(cargo(root).args([
         "build",
@@ -142,7 +142,7 @@ fn checkers(root: &Path) -> Result<Vec<Row>> {
         .collect())
 }
 
-/// The speedup of two threads over one.
+/// Measures the speedup of `quipu explore` on two threads over one.
 fn scaling(quipu: &Path) -> Result<Row> {
     let samples = repeated(7, || {
         Ok(explore(quipu, "chain", 400, 1)? / explore(quipu, "chain", 400, 2)?)
@@ -155,7 +155,7 @@ fn scaling(quipu: &Path) -> Result<Row> {
     ))
 }
 
-/// The wall time of an exploration, in seconds.
+/// Runs `quipu explore` on the g-counter workload, and returns its wall time in seconds.
 fn explore(quipu: &Path, node: &str, seeds: u32, jobs: u32) -> Result<f64> {
     let mut command = Command::new(quipu);
     command.args([
@@ -177,13 +177,13 @@ fn explore(quipu: &Path, node: &str, seeds: u32, jobs: u32) -> Result<f64> {
     Ok(started.elapsed().as_secs_f64())
 }
 
-/// The 20 s test of child processes at rate 100: the wall time beyond load and quiet time, and the CPU time of
-/// the harness.
+/// Runs a real-time test of child processes. Returns two rows: the wall time beyond the test's nominal duration, and
+/// the CPU time of the harness.
 fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2]> {
     let mut overheads = Vec::new();
     let mut cpu_samples = Vec::new();
     for _ in 0..3 {
-        let mut command = program_test(root, quipu, counter, "chain")?;
+        let mut command = test_command(root, quipu, counter, "chain")?;
         command.args([
             "--node-count",
             "3",
@@ -200,6 +200,7 @@ fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2]
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()?;
+        // `/proc` has the CPU time only until the child is reaped, so the last reading counts.
         let mut used = 0.0;
         while child.try_wait()?.is_none() {
             if let Some([user, system]) = cpu_times(child.id()) {
@@ -225,10 +226,10 @@ fn child_processes(root: &Path, quipu: &Path, counter: &Path) -> Result<[Row; 2]
     ])
 }
 
-/// Operations per second reached with `--rate 5000` and 5 nodes.
+/// Measures the operations per second that the harness reaches with `--rate 5000` and 5 nodes.
 fn high_rate(root: &Path, quipu: &Path, counter: &Path) -> Result<Row> {
     let samples = repeated(3, || {
-        let mut command = program_test(root, quipu, counter, "gossip")?;
+        let mut command = test_command(root, quipu, counter, "gossip")?;
         command.args(["--node-count", "5", "--rate", "5000"]);
         command.args(["--time-limit", "5", "--quiet-time", "1", "--json"]);
         output_of(&mut command)?;
@@ -249,17 +250,22 @@ fn high_rate(root: &Path, quipu: &Path, counter: &Path) -> Result<Row> {
     ))
 }
 
-fn program_test(root: &Path, quipu: &Path, counter: &Path, node: &str) -> Result<Command> {
+/// Returns a `quipu test` command that runs `maelstrom-counter NODE` as child processes.
+fn test_command(root: &Path, quipu: &Path, counter: &Path, node: &str) -> Result<Command> {
     let mut command = Command::new(quipu);
     command.args(["test", "-w", "g-counter", "--seed", "1"]);
     command.arg("--out").arg(root.join("target/xtask/bench"));
-    command.arg("--bin").arg(counter_for(root, counter, node)?);
+    command
+        .arg("--bin")
+        .arg(write_wrapper_script(root, counter, node)?);
     Ok(command)
 }
 
-/// Writes a script that starts the counter as `node`. It has no arguments, so callers can add flags: a program's own
-/// arguments must come last.
-fn counter_for(root: &Path, counter: &Path, node: &str) -> Result<PathBuf> {
+/// Writes a script that runs `maelstrom-counter NODE`, and returns its path.
+///
+/// A program's own arguments must come last on the command line of `quipu test`. The script needs none, so callers can
+/// append flags.
+fn write_wrapper_script(root: &Path, counter: &Path, node: &str) -> Result<PathBuf> {
     let path = root.join(format!("target/xtask/counter-{node}.sh"));
     let script = format!("#!/bin/sh\nexec '{}' {node}\n", counter.display());
 
@@ -322,6 +328,7 @@ fn throughput(counter: &Path) -> Result<Row> {
             if output.read_until(b'\n', &mut line)? == 0 {
                 bail!("the node ended early");
             }
+            // The node also gossips to its peers, so only replies to the client count.
             answered += usize::from(
                 line.windows(11).any(|part| part == b"in_reply_to")
                     && line.windows(4).any(|part| part == b"\"c9\""),
@@ -345,6 +352,7 @@ fn throughput(counter: &Path) -> Result<Row> {
     ))
 }
 
+/// Returns `count` requests of the client `c9`, one on each line: alternately an add and a read.
 fn requests(count: usize) -> String {
     let mut all = String::with_capacity(count * 80);
     for id in 1..=count {
@@ -387,7 +395,7 @@ fn stop_node(mut child: Child) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command and returns its output. Exit codes 0, 1 and 2 are verdicts; any other is a failure.
+/// Runs a command and returns its stdout. The exit codes 0, 1 and 2 are verdicts of a test; any other is an error.
 fn output_of(command: &mut Command) -> Result<String> {
     let output = command
         .output()
@@ -401,6 +409,7 @@ fn output_of(command: &mut Command) -> Result<String> {
     }
 }
 
+/// Calls `measure` several times, and returns the samples.
 fn repeated(times: usize, mut measure: impl FnMut() -> Result<f64>) -> Result<Vec<f64>> {
     (0..times).map(|_| measure()).collect()
 }

@@ -32,6 +32,7 @@ pub(crate) enum Target {
 }
 
 impl Row {
+    /// Summarizes `samples`, which must not be empty.
     pub(crate) fn new(name: String, samples: &[f64], unit: &'static str, target: Target) -> Self {
         let mut sorted = samples.to_vec();
         sorted.sort_unstable_by(f64::total_cmp);
@@ -45,6 +46,7 @@ impl Row {
         }
     }
 
+    /// Returns true if the median meets the target, or if there is no target.
     pub(crate) fn is_met(&self) -> bool {
         match self.target {
             Target::None => true,
@@ -103,13 +105,16 @@ pub(crate) fn cpu_times(id: u32) -> Option<[f64; 2]> {
     stat_seconds(id, 11)
 }
 
-/// Returns the CPU time of all child processes of this one that have ended, in seconds.
+/// Returns the total CPU time of all children that this process has waited for, in seconds.
 pub(crate) fn children_cpu_seconds() -> Result<f64> {
     let [user, system] = stat_seconds(std::process::id(), 13).context("/proc cannot be read")?;
     Ok(user + system)
 }
 
-/// Returns two consecutive times in the status of a process, in seconds.
+/// Reads two consecutive CPU times from `/proc/ID/stat`, and converts them from clock ticks (100 per second) to
+/// seconds.
+///
+/// `first` counts from the field after the command's name: 11 is `utime`, and 13 is `cutime`.
 fn stat_seconds(id: u32, first: usize) -> Option<[f64; 2]> {
     let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
     // The command's name may contain any character, so fields are counted from its closing bracket.

@@ -1,8 +1,7 @@
-//! `cargo xtask bench pauses`: measures how long one client waits while a server does something long for another, beside
-//! Redis in the same run.
+//! `cargo xtask bench pauses`: measures how long a slow operation of the server blocks other clients, in Quipu and in
+//! Redis.
 //!
-//! The server runs on the first core. A probe client on the second one increments a key in a loop, and records its
-//! maximum latency.
+//! The server is pinned to the first core. A probe client increments a key in a loop, and records its maximum latency.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use crate::bench::{Row, Target, machine, table};
 use crate::dirs;
 use crate::tools::ensure_programs;
 
-/// Rounds, each with both servers.
+/// The number of rounds. Each round measures both servers.
 const ROUNDS: usize = 3;
 
 /// Number of keys, or of members of one key.
@@ -26,7 +25,7 @@ const SIZE: usize = 1_000_000;
 /// The time for which the probe continues after the reply to the long command, because servers free memory later.
 const COOLDOWN: Duration = Duration::from_secs(2);
 
-/// The time after which the keys expire. Filling takes less.
+/// The time from the first write until the keys expire. It must suffice to write all keys.
 const TIME_TO_EXPIRY: Duration = Duration::from_secs(20);
 
 /// The long command or event.
@@ -72,14 +71,16 @@ const OPERATIONS: [(&str, Operation); 9] = [
     ),
 ];
 
-/// Measures everything and prints the table. `only` selects rows by a part of their name.
+/// Measures each operation and prints the table. `only` selects the operations whose name contains it.
+///
+/// Fails if a client waits longer with Quipu than with Redis.
 pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
     ensure_programs(&[("redis-server", "redis-server"), ("taskset", "util-linux")])?;
     println!("{}\n", machine());
 
     let program = root.join("target/release/quipu");
     let mut rows = Vec::new();
-    for (name, work) in OPERATIONS
+    for (name, operation) in OPERATIONS
         .into_iter()
         .filter(|(name, _)| only.is_none_or(|part| name.contains(part)))
     {
@@ -94,10 +95,12 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
             sleep(COOLDOWN);
             let idle = idle.stop()?;
 
-            let redis = longest_wait(work, &redis, || start_redis(&directory, "replica", "no"))?;
+            let redis = longest_wait(operation, &redis, || {
+                start_redis(&directory, "replica", "no")
+            })?;
             let quipu = start_quipu(&program, &directory, "one", "0", &[])?;
             let peer = format!("127.0.0.1:{}", quipu.port);
-            let quipu = longest_wait(work, &quipu, || {
+            let quipu = longest_wait(operation, &quipu, || {
                 start_quipu(&program, &directory, "other", "1", &["--peer", &peer])
             })?;
 
@@ -146,32 +149,32 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
     }
 }
 
-/// Fills a server, and returns the longest wait of another client during the work, in milliseconds. `join` starts a second
-/// server.
+/// Fills a server, runs the operation, and returns the probe's maximum latency in milliseconds.
+///
+/// `start_replica` starts the second server of [`Operation::Join`].
 fn longest_wait(
-    work: Operation,
+    operation: Operation,
     server: &Server,
-    join: impl FnOnce() -> Result<Server>,
+    start_replica: impl FnOnce() -> Result<Server>,
 ) -> Result<f64> {
     let mut client = Client::new(server.port)?;
-    let number = |number: usize| format!("number:{number}");
+    let name = |index: usize| format!("number:{index}");
     let value = "v".repeat(100);
 
-    match work {
+    match operation {
         Operation::Command(args) => {
             match args.get(1) {
                 Some(&"set") => {
-                    client.send((0..SIZE).map(|at| vec!["SADD".into(), "set".into(), number(at)]))
+                    client.send((0..SIZE).map(|at| vec!["SADD".into(), "set".into(), name(at)]))
                 }
-                Some(&"counters") => {
-                    client.send((0..SIZE).map(|at| {
-                        vec!["HINCRBY".into(), "counters".into(), number(at), "1".into()]
-                    }))
-                }
-                Some(_) => client.send(
-                    (0..SIZE).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()]),
+                Some(&"counters") => client.send(
+                    (0..SIZE)
+                        .map(|at| vec!["HINCRBY".into(), "counters".into(), name(at), "1".into()]),
                 ),
-                None => client.send((0..SIZE).map(|at| vec!["SET".into(), number(at), "v".into()])),
+                Some(_) => client.send(
+                    (0..SIZE).map(|at| vec!["HSET".into(), "hash".into(), name(at), "v".into()]),
+                ),
+                None => client.send((0..SIZE).map(|at| vec!["SET".into(), name(at), "v".into()])),
             }?;
 
             let probe = Probe::start(server.port)?;
@@ -185,44 +188,44 @@ fn longest_wait(
                 .duration_since(UNIX_EPOCH)
                 .context("the clock is wrong")?
                 .as_millis();
-            let at = |key: usize| (millis + (key % 1000) as u128).to_string();
+            let expiry = |key: usize| (millis + (key % 1000) as u128).to_string();
             client.send((0..SIZE).map(|key| {
                 vec![
                     "SET".into(),
-                    number(key),
+                    name(key),
                     "v".into(),
                     "PXAT".into(),
-                    at(key),
+                    expiry(key),
                 ]
             }))?;
 
-            let left = due
+            let until_expiry = due
                 .duration_since(SystemTime::now())
                 .context("filling took too long")?;
-            sleep(left);
+            sleep(until_expiry);
             let probe = Probe::start(server.port)?;
             sleep(3 * COOLDOWN);
             probe.stop()
         }
         Operation::Save => {
             let half = |first: usize| {
-                (first..first + SIZE / 2).map(|at| vec!["SET".into(), number(at), value.clone()])
+                (first..first + SIZE / 2).map(|at| vec!["SET".into(), name(at), value.clone()])
             };
             client.send(half(0))?;
 
             let probe = Probe::start(server.port)?;
-            // `quipu serve` does this by itself, because its log has grown.
+            // `quipu serve` also writes its own snapshot meanwhile, because its log has grown.
             server.query(&["BGSAVE"])?;
             client.send(half(SIZE / 2))?;
             sleep(COOLDOWN);
             probe.stop()
         }
         Operation::Join => {
-            client.send((0..SIZE).map(|at| vec!["SET".into(), number(at), value.clone()]))?;
+            client.send((0..SIZE).map(|at| vec!["SET".into(), name(at), value.clone()]))?;
             sleep(COOLDOWN);
 
             let probe = Probe::start(server.port)?;
-            let other = join()?;
+            let other = start_replica()?;
             other.query(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
             other.wait_until("receives the content", || {
                 Ok(other

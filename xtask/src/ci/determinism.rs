@@ -12,7 +12,8 @@ use crate::ci::{QUIPU, build_release};
 use crate::command::run_quietly;
 use crate::dirs;
 
-/// Options of `quipu test` in virtual time. They include wrong nodes, whose failures must repeat as well.
+/// The options of `quipu test` for each case, in virtual time. Some nodes are deliberately incorrect, because failures
+/// must be reproducible too.
 const CASES: [&str; 12] = [
     "-w g-counter --node chain --node-count 3 --nemesis partition",
     "-w g-counter --node slots --node-count 3 --nemesis partition,kill",
@@ -28,6 +29,7 @@ const CASES: [&str; 12] = [
     "-w or-set --without context --node-count 3 --nemesis partition",
 ];
 
+/// A small seed, and one that needs all 64 bits.
 const SEEDS: [u64; 2] = [1, 18_446_744_073_709_551_557];
 
 /// The files that must not differ between two runs of one seed.
@@ -44,6 +46,7 @@ pub(crate) fn check_release(root: &Path) -> Result<()> {
     compare_runs(root, ["target/release/quipu", QUIPU])
 }
 
+/// Runs each case and seed with both `programs`, and fails if the exit codes or the [`FILES`] differ.
 fn compare_runs(root: &Path, programs: [&str; 2]) -> Result<()> {
     let directory = root.join("target/xtask/determinism");
     let [one, other] = programs.map(|program| root.join(program));

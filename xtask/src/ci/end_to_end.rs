@@ -29,7 +29,7 @@ const COUNTER: &str =
     "-w g-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 6 --nemesis partition";
 const PN_COUNTER: &str =
     "-w pn-counter --node-count 3 --rate 100 --time-limit 5 --quiet-time 6 --nemesis partition";
-/// The store returns a stale value whenever this is allowed, so that the verdict does not depend on chance.
+/// `seq-kv` returns a stale value whenever it may, so that the verdict does not depend on chance.
 const STALE_READS: &str =
     "-w g-counter --node-count 3 --rate 50 --time-limit 3 --quiet-time 1 --seq-kv adversary";
 const SET: &str =
@@ -149,7 +149,7 @@ const CASES: [Case; 15] = [
     },
 ];
 
-/// The path of the compiled wrong node in C.
+/// The executable of `examples/nodes/lonely_counter.c`, a deliberately incorrect node. Its argument selects a mistake.
 const LONELY_COUNTER: &str = "target/xtask/lonely_counter";
 
 /// Number of parallel runs. Most of a run is waiting, but too many would compete for the CPU.
@@ -157,7 +157,7 @@ const MAX_PARALLEL: usize = 3;
 
 /// Compiles the node in C, and runs every case.
 pub(crate) fn check(root: &Path) -> Result<()> {
-    compile(root)?;
+    compile_lonely_counter(root)?;
 
     let numbered: Vec<(usize, &Case)> = (1..).zip(&CASES).collect();
     for group in numbered.chunks(MAX_PARALLEL) {
@@ -184,7 +184,7 @@ fn join(running: std::thread::ScopedJoinHandle<'_, Result<String>>) -> Result<St
 }
 
 impl Case {
-    /// Runs the case. Returns a description if the result is as expected.
+    /// Runs the case, and returns a line for the report. Fails unless the exit code and the output are as expected.
     fn check(&self, root: &Path, number: usize) -> Result<String> {
         let directory = root.join(format!("target/xtask/end-to-end/{number}"));
         let finished = run_quietly(&mut self.command(root, &directory), &[self.expected_code])?;
@@ -220,7 +220,7 @@ impl Case {
     }
 }
 
-fn compile(root: &Path) -> Result<()> {
+fn compile_lonely_counter(root: &Path) -> Result<()> {
     let output = root.join(LONELY_COUNTER);
     dirs::create(&root.join("target/xtask"))?;
 

@@ -1,6 +1,6 @@
-//! Runs every lesson and checks its text against its own numbers. Then checks the generated pages.
+//! Step `lessons`: runs every lesson of `quipu learn`, and checks its text and the generated pages.
 //!
-//! Confidence intervals are computed again here, independently, from the counts in the text.
+//! Each confidence interval in the text is recomputed here from its counts, by an independent implementation.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,27 +13,32 @@ use crate::ci::QUIPU;
 use crate::command::run_quietly;
 use crate::{dirs, tree};
 
-/// The minimum numbers of lessons, rates and pictures.
+/// The minimum numbers of lessons, failure rates and pictures, so that missing output cannot pass.
 const MIN_LESSONS: usize = 26;
 const MIN_RATES: usize = 100;
 const MIN_PICTURES: usize = 40;
 
-/// Runs the lessons once, as text and as pages.
+/// Runs all lessons once, and checks both their text and their HTML pages.
 pub(crate) fn check(root: &Path) -> Result<()> {
     let site = dirs::scratch(root, "lessons")?.join("site");
-    let text = run_quietly(quipu(root).args(["--all", "--pages"]).arg(&site), &[0])?.printed;
+    let text = run_quietly(
+        learn_command(root).args(["--all", "--pages"]).arg(&site),
+        &[0],
+    )?
+    .printed;
 
     check_text(&text)?;
     check_links(&site)
 }
 
-fn quipu(root: &Path) -> Command {
+fn learn_command(root: &Path) -> Command {
     let mut command = Command::new(root.join(QUIPU));
     command.args(["learn", "--no-progress"]);
     command
 }
 
-/// Checks that every lesson has all parts, that every claim is shown, and that every rate matches its counts.
+/// Checks that every lesson has all its sections, every claim is confirmed, every answer has a number, and every rate
+/// matches its counts.
 fn check_text(text: &str) -> Result<()> {
     for part in [
         "The failure",
@@ -97,6 +102,7 @@ fn check_rate(line: &str) -> Result<()> {
     };
 
     let (wilson_low, wilson_high) = wilson(hits, trials);
+    // Percentages are printed with two decimals.
     let near = |printed: f64, computed: f64| (printed - 100.0 * computed).abs() < 0.006;
     if near(confidence, 0.95)
         && near(share, hits / trials)
@@ -113,7 +119,7 @@ fn check_rate(line: &str) -> Result<()> {
     }
 }
 
-/// Wilson's interval, as the two roots of (p - share)² = z² p (1 - p) / n.
+/// Returns the 95 % Wilson score interval, as the two roots of (p - share)² = z² p (1 - p) / n.
 fn wilson(hits: f64, trials: f64) -> (f64, f64) {
     let z2 = 1.959_964_f64.powi(2);
     let a = trials + z2;
@@ -170,6 +176,7 @@ fn check_links(site: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Returns the files in `directory`, without those in its subdirectories.
 fn files(directory: &Path) -> Result<Vec<PathBuf>> {
     let mut paths = tree::entries(directory)?;
     paths.retain(|path| path.is_file());

@@ -32,7 +32,7 @@ use crate::tools::{
 use crate::verify::{fuzz, museum, proofs};
 pub(crate) use run::{run as run_steps, test_tools};
 
-/// The program that the step `build` makes.
+/// The debug build of `quipu`, which the step `build` compiles.
 pub(crate) const QUIPU: &str = "target/debug/quipu";
 
 /// A named check, with the tools that it needs.
@@ -122,7 +122,7 @@ const TEST: &[Step] = &[
     step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check),
 ];
 
-/// The longest steps come first, so that the last ones end together.
+/// Steps run in parallel. The longest ones come early, so that all threads finish at about the same time.
 #[rustfmt::skip]
 const CHECK: &[Step] = &[
     step("format", "rustfmt, and gofmt on the course", &[GO], format::check),
@@ -169,11 +169,11 @@ const LONG: &[Step] = &[
     step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
     step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git),
     step("clients", "Race popular Redis packages at two sites, and at three with an elected home",
-        &[], |root| with_both_homes(root, clients::table)),
-    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::table)),
-    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::table(root, &[]))),
+        &[], |root| with_both_homes(root, clients::run)),
+    step("jobs", "Run their job queues while sites are killed", &[], |root| with_both_homes(root, jobs::run)),
+    step("sentinel", "Kill the home under their Sentinel clients", &[], |root| print(sentinel::run(root, &[]))),
     step("failover", "Run `quipu test` against an elected home under faults",
-        &[], |root| print(failover::table(failover::Options::parse(root, &[])?))),
+        &[], |root| print(failover::run(failover::Options::parse(root, &[])?))),
     step("pairs", "Run every pair of the server's features through each operation",
         &[NATS, Tool::Debian("openssl", "openssl")], pairs),
     step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time", &[], soak::check),
@@ -273,6 +273,7 @@ fn deny(root: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Step `promises`: compares the current API with that of each release.
 fn compatibility(root: &Path) -> Result<()> {
     run(rust_tests::cargo_test(root).args([
         "--quiet",
@@ -311,10 +312,12 @@ fn laws(root: &Path) -> Result<()> {
         .env("QUIPU_LAWS_EXECUTIONS", "1000"))
 }
 
+/// Step `projects`: grades the starter and the solution of each exercise of the course.
 fn projects(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::exercises::"))
 }
 
+/// Step `pairs`: tests the server's features in pairwise combinations.
 fn pairs(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "serve")?.arg("pairwise::"))
 }
@@ -333,8 +336,8 @@ fn seeds(root: &Path) -> Result<()> {
     nodes.args(["--", "exploring::", "searching::"]);
     run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
 
-    let mut store = cargo(root);
-    store.args([
+    let mut sites = cargo(root);
+    sites.args([
         "test",
         "--release",
         "--package",
@@ -342,7 +345,7 @@ fn seeds(root: &Path) -> Result<()> {
         "--test",
         "faults",
     ]);
-    run(store.env("QUIPU_SEEDS", "1000"))
+    run(sites.env("QUIPU_SEEDS", "1000"))
 }
 
 /// Measures the failure rates. The seeds are fixed, so the check fails only after a change, not by chance.
@@ -358,11 +361,12 @@ fn with_both_homes(root: &Path, task: fn(&Path, &[&str]) -> Result<String>) -> R
     print(task(root, &["--program", &program, "--failover"]))
 }
 
+/// Prints a task's final message, or returns its error.
 fn print(outcome: Result<String>) -> Result<()> {
     outcome.map(|text| println!("{text}"))
 }
 
-/// Builds the program that the tests start, from the same compiled crates.
+/// Builds [`QUIPU`]. It goes through `cargo test`, so that it shares its compiled crates with the step `build`.
 pub(crate) fn build_quipu(root: &Path) -> Result<()> {
     run(rust_tests::cargo_test(root).args(["--no-run", "--test", "cli"]))
 }

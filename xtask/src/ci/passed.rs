@@ -1,6 +1,7 @@
 //! Remembers that a check has passed, so that it can be skipped while its inputs are unchanged.
 //!
-//! The record is an empty file in the user's cache, named after a hash of the inputs. A commit cannot create one.
+//! The record is an empty file in the user's cache, named after a hash of the inputs. It is outside the repository, so
+//! a commit cannot mark its own check as passed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,11 +11,11 @@ use sha2::{Digest, Sha256};
 
 use crate::{tools, tree};
 
-/// The record of one check with one state of its inputs.
+/// The path of the file which records that a check has passed with certain inputs.
 pub(crate) struct PassRecord(PathBuf);
 
 impl PassRecord {
-    /// The inputs are all files in `directories`, the code of the checks, and the `versions` of the programs used.
+    /// Hashes the inputs: all files in `directories` and in `xtask/src`, and the `versions` of the programs used.
     pub(crate) fn new(root: &Path, directories: &[&str], versions: &str) -> Result<Self> {
         let mut hash = Sha256::new();
         hash.update(Sha256::digest(versions));

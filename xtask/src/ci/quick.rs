@@ -1,6 +1,6 @@
-//! `cargo xtask test quick`: checks format, lints and tests of the changed packages.
+//! `cargo xtask test quick`: checks the formatting of the workspace, and the lints and tests of the changed packages.
 //!
-//! These are the packages that changed since the last commit according to Git or, in a clean tree, in the last commit.
+//! A package counts as changed if it has uncommitted changes. If none has, the packages of the last commit are checked.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -61,7 +61,7 @@ fn git(root: &Path, args: &[&str]) -> Result<String> {
         .map(|finished| finished.printed)
 }
 
-/// The packages of the workspace with changed files. Each line ends in a path.
+/// Returns the workspace packages that own the files in Git's output. Each line has a status and a path.
 fn packages(lines: &str) -> BTreeSet<&str> {
     fn package(line: &str) -> Option<&str> {
         let (_, path) = line.trim_start().split_once(char::is_whitespace)?;

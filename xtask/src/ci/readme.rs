@@ -1,4 +1,5 @@
-//! Steps `readme` and `first-run`: run the first command of the README and the Rust programs of the documentation, and check their output.
+//! Steps `readme` and `first-run`: run the README's first command and the Rust programs of the documentation, and check
+//! their output.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,7 @@ use crate::ci::QUIPU;
 use crate::ci::rust_tests;
 use crate::command::{cargo, run, run_quietly};
 
-/// The beginning of each program.
+/// The text that marks a program on a page.
 const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
 
 /// The pages with a program, and a text that its output must contain.
@@ -32,7 +33,7 @@ quipu-crdt = { path = \"../../crates/quipu-crdt\", features = [\"wire\"] }
 [workspace]
 ";
 
-/// Runs the first command, and the programs with the library that the step `build` has compiled.
+/// Step `readme`: runs the Rust programs and the README's first command, using the output of the step `build`.
 pub(crate) fn check(root: &Path) -> Result<()> {
     let library = rust_tests::library(root, "quipu_crdt")?;
     check_programs(root, |directory| {
@@ -51,7 +52,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         Ok(Command::new(directory.join("shop")))
     })?;
 
-    check_first_test(root, &root.join(QUIPU), &root.join("target/readme"))
+    check_first_command(root, &root.join(QUIPU), &root.join("target/readme"))
 }
 
 /// Runs the programs in a fresh crate, as a new user would.
@@ -103,15 +104,16 @@ pub(crate) fn check_first_run(root: &Path) -> Result<()> {
 }
 
 /// Runs the README's first command in `directory`, with the program `quipu` in place of the alias.
-pub(crate) fn check_first_test(root: &Path, quipu: &Path, directory: &Path) -> Result<()> {
+pub(crate) fn check_first_command(root: &Path, quipu: &Path, directory: &Path) -> Result<()> {
     check_output(root, Command::new(quipu).current_dir(directory))
 }
 
-/// Runs `quipu` with the arguments of the README's first command, and looks for each line of the output that it shows.
+/// Runs `quipu` with the arguments of the README's first command. Fails unless it prints every line that the README
+/// shows.
 fn check_output(root: &Path, quipu: &mut Command) -> Result<()> {
     let readme = read(root, "README.md")?;
     let (arguments, expected) =
-        first_test(&readme).context("README.md shows no `cargo quipu` with its output")?;
+        first_command(&readme).context("README.md shows no `cargo quipu` with its output")?;
 
     let printed = run_quietly(quipu.args(arguments.split(' ')), &[0])?.printed;
     match expected.lines().find(|line| !printed.contains(line)) {
@@ -124,6 +126,7 @@ fn read(root: &Path, page: &str) -> Result<String> {
     fs::read_to_string(root.join(page)).with_context(|| format!("cannot read {page}"))
 }
 
+/// Returns the first code block that begins with [`PROGRAM_START`], without its fences.
 fn program_in(page: &str) -> Option<&str> {
     let from = page.find(PROGRAM_START)? + "```rust\n".len();
     let length = page[from..].find("```")?;
@@ -131,7 +134,7 @@ fn program_in(page: &str) -> Option<&str> {
 }
 
 /// The arguments of the README's first command, and the output that follows.
-fn first_test(readme: &str) -> Option<(&str, &str)> {
+fn first_command(readme: &str) -> Option<(&str, &str)> {
     let (_, rest) = readme.split_once("\ncargo quipu ")?;
     let (command, rest) = rest.split_once('\n')?;
     let (_, output) = rest.split_once("```text\n")?;
@@ -153,9 +156,9 @@ mod tests {
     }
 
     #[test]
-    fn the_first_test_is_a_command_with_its_output() {
+    fn the_first_command_is_found_with_its_output() {
         let readme = "```sh\ncargo quipu test -w x\n```\n\n```text\nfine\nagain\n```\nmore";
-        assert_eq!(first_test(readme), Some(("test -w x", "fine\nagain\n")));
-        assert_eq!(first_test("quipu serve"), None);
+        assert_eq!(first_command(readme), Some(("test -w x", "fine\nagain\n")));
+        assert_eq!(first_command("quipu serve"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Runs steps, and reports their times and what could not run.
+//! Runs the selected steps, and reports their durations and everything that was skipped for lack of a tool.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -16,10 +16,10 @@ use crate::tools::{self, NEXTEST, Tool};
 /// The missing tools by name, each with the tests and steps that cannot run without it.
 type Omissions = BTreeMap<String, Vec<String>>;
 
-/// Runs the steps, and starts no further one after a failure. Returns the last text to print.
+/// Runs the steps, and returns the summary to print. After a failure, no further step is started.
 ///
-/// Steps of the [test suite](Suite::Test) install nothing, and are left out if they lack a tool. With `is_strict`,
-/// that is a failure. The tools of all other steps are installed first.
+/// Steps of the [test suite](Suite::Test) install nothing, and are skipped if a tool is missing. With `is_strict`, a
+/// missing tool is a failure. The tools of all other steps are installed first.
 #[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
 pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Result<String> {
     let started = Instant::now();
@@ -32,7 +32,7 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
     if is_strict && !omissions.is_empty() {
         bail!(
             "{}FAILED: in CI, nothing may be left out",
-            report(&omissions)
+            format_omissions(&omissions)
         );
     }
     steps.retain(|step| step.tools.iter().all(|tool| tool.is_present(root)));
@@ -51,7 +51,7 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
         run_step(root, step, &failed)
     }));
 
-    let summary = report(&omissions) + &lines.concat();
+    let summary = format_omissions(&omissions) + &lines.concat();
     if failed.into_inner() {
         bail!(summary);
     }
@@ -68,7 +68,7 @@ pub(crate) fn run(root: &Path, steps: &[(Suite, Step)], is_strict: bool) -> Resu
     ))
 }
 
-/// Runs a step, unless one has failed. Returns its lines of the summary.
+/// Runs a step unless `failed` is set, and sets `failed` if the step fails. Returns the step's lines of the summary.
 #[expect(clippy::disallowed_methods, reason = "the summary reports wall time")]
 fn run_step(root: &Path, step: &Step, failed: &AtomicBool) -> String {
     if failed.load(Ordering::Relaxed) {
@@ -95,37 +95,38 @@ fn run_step(root: &Path, step: &Step, failed: &AtomicBool) -> String {
 
 /// Returns the tools of the test suite, which `cargo xtask setup` installs.
 pub(crate) fn test_tools(root: &Path) -> Result<Vec<Tool>> {
-    Ok(needs(root, Suite::Test.steps())?
+    Ok(required_tools(root, Suite::Test.steps())?
         .into_iter()
         .map(|(tool, _)| tool)
         .collect())
 }
 
 /// Pairs each tool of the steps with the name of the step or test that needs it.
-fn needs(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>> {
-    let mut needs = Vec::new();
+fn required_tools(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>> {
+    let mut required = Vec::new();
     for step in steps {
-        needs.extend(
+        required.extend(
             step.tools
                 .iter()
                 .map(|tool| (*tool, format!("the step `{}`", step.name))),
         );
         if step.name == TESTS.name {
-            needs.push((
+            required.push((
                 NEXTEST,
                 "the timeout that kills and names a hung test".to_owned(),
             ));
             for test in ignored::scan(root)? {
-                needs.extend(test.tools.iter().map(|tool| (*tool, test.name.clone())));
+                required.extend(test.tools.iter().map(|tool| (*tool, test.name.clone())));
             }
         }
     }
-    Ok(needs)
+    Ok(required)
 }
 
+/// Returns the missing tools of these steps, each with the steps and tests that need it.
 fn omissions(root: &Path, steps: &[Step]) -> Result<Omissions> {
     let mut omissions = Omissions::new();
-    for (tool, user) in needs(root, steps)? {
+    for (tool, user) in required_tools(root, steps)? {
         if !tool.is_present(root) {
             omissions.entry(tool.name()).or_default().push(user);
         }
@@ -134,7 +135,7 @@ fn omissions(root: &Path, steps: &[Step]) -> Result<Omissions> {
 }
 
 /// Formats the list of skipped tests and steps.
-fn report(omissions: &Omissions) -> String {
+fn format_omissions(omissions: &Omissions) -> String {
     let mut text = String::new();
     for (tool, users) in omissions {
         let _ = writeln!(

@@ -1,5 +1,6 @@
-//! Step `runtimes`: tests the hosts of virtual time that need a compiler, which are those for Go and Rust.
-//! It also takes one task of the course in each language; the step `projects` takes all.
+//! Step `runtimes`: tests that Go and Rust programs run in virtual time. These languages need a compiler.
+//!
+//! It also grades one task of the course in each language; the step `projects` grades all tasks.
 
 use std::fs;
 use std::path::Path;
@@ -11,6 +12,7 @@ use crate::ci::rust_tests;
 use crate::command::{cargo, run, run_quietly};
 use crate::tools;
 
+/// A test program that logs the clock and random numbers, and then exits with status 3.
 const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
 const OUTPUT: &str = "target/xtask/runtimes";
 
@@ -33,10 +35,11 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     run(tests.arg("projects::exercises::"))
 }
 
+/// Checks that a Go program's log depends only on the seed, and that each of the [`ESCAPES`] is reported.
 fn check_go(root: &Path) -> Result<()> {
     let options = format!("-w echo --node-count 1 --bin {GO_PROGRAM}");
     let log_of = |seed: u64| {
-        test(
+        run_virtual_test(
             root,
             &format!("--seed {seed} {options}"),
             255,
@@ -60,7 +63,7 @@ fn check_go(root: &Path) -> Result<()> {
     }
 
     for (escape, cause) in ESCAPES {
-        test(root, &format!("{options} -- {escape}"), 255, cause)?;
+        run_virtual_test(root, &format!("{options} -- {escape}"), 255, cause)?;
     }
     Ok(())
 }
@@ -76,8 +79,8 @@ fn check_rust(root: &Path) -> Result<()> {
 
     let options = "-w g-counter --node-count 3 --rate 20 --time-limit 20 --nemesis kill --seed 1 \
                    --bin examples/rust-node/target/debug/rust-node";
-    test(root, options, 0, "Everything looks good")?;
-    test(
+    run_virtual_test(root, options, 0, "Everything looks good")?;
+    run_virtual_test(
         root,
         &format!("{options} -- --volatile"),
         1,
@@ -86,7 +89,7 @@ fn check_rust(root: &Path) -> Result<()> {
 }
 
 /// Runs `quipu test --virtual`, and checks its exit code and its output.
-fn test(root: &Path, options: &str, code: i32, expected: &str) -> Result<()> {
+fn run_virtual_test(root: &Path, options: &str, code: i32, expected: &str) -> Result<()> {
     let mut command = tools::command(root, root.join(QUIPU))?;
     command
         .args(["test", "--virtual", "--out", OUTPUT])

@@ -1,6 +1,7 @@
-//! The step `soak`: `BullMQ` and rate limiters run at a constant rate on two sites, whose memory, disk and CPU time must stay flat.
+//! Step `soak`: runs `BullMQ` and rate limiters at a constant rate on two sites, and checks that memory, disk usage and
+//! CPU time stay flat.
 //!
-//! It takes ten minutes. `QUIPU_SOAK_SECONDS` sets another time.
+//! It takes ten minutes. `QUIPU_SOAK_SECONDS` sets another duration.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -35,7 +36,8 @@ struct Sample {
     cpu_seconds: f64,
 }
 
-/// The resources of a site in one phase. Buffers fill and logs are compacted in cycles, so extremes are compared.
+/// The resource usage of a site in one phase. Buffers and logs grow and shrink in cycles, so a phase records the
+/// minimum of memory and the maximum of disk usage.
 #[derive(Clone, Copy, Debug)]
 struct Phase {
     min_memory: f64,
@@ -135,6 +137,7 @@ fn sample(port: u16, directory: &Path) -> Option<Sample> {
     })
 }
 
+/// Splits the samples into [`PHASES`] equal parts, and summarizes each.
 fn phases(samples: &[Sample]) -> Vec<Phase> {
     let phase = |samples: &[Sample]| Phase {
         min_memory: samples
@@ -151,7 +154,7 @@ fn phases(samples: &[Sample]) -> Vec<Phase> {
         .collect()
 }
 
-/// Fails if the last phase uses more resources than the first one after the warm-up.
+/// Fails if the last phase exceeds the first one after the warm-up by more than the tolerated growth.
 fn check_growth(phases: &[Phase]) -> Result<()> {
     let [_, early, _, late] = phases else {
         bail!("the run is too short");

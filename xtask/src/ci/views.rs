@@ -1,4 +1,5 @@
-//! Runs `examples/views`: views from a real log are counted exactly once, although the programs that count are killed.
+//! Step `views`: runs `examples/views`, which must count each view in a log exactly once although its consumers are
+//! killed.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +10,8 @@ use crate::ci::QUIPU;
 use crate::command::run_quietly;
 use crate::tools::{path_with_tools, python_program};
 
-/// The runs with their expected exit codes, and a text that they must print. The careless consumer shows that wrong counts are found.
+/// The options of each run, its expected exit code, and a text that it must print. The run with `--careless` shows that
+/// wrong counts are detected.
 const RUNS: [(&str, i32, &str); 2] = [
     (
         "--events 12000 --kills 6 --sites 2 --cuts 2",

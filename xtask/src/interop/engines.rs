@@ -1,4 +1,4 @@
-//! Checks and measures real engines, as packaged by Debian.
+//! `cargo xtask engines`: tests and measures `quipu-engines` on real PostgreSQL, Redis, etcd and NATS servers.
 
 use std::path::Path;
 
@@ -18,10 +18,10 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     run(cargo(root).arg("run").args(example))
 }
 
-/// Step `engines`: the tests that need the clients of the engines, and then the real engines.
+/// Step `engines`: runs the tests that need the engines' client libraries, and then [`check`].
 pub(crate) fn check_all(root: &Path) -> Result<()> {
     run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
-    // The program with this feature must not replace the one that other steps run.
+    // A separate target directory keeps this build of `quipu` from replacing the one that other steps run.
     let command_line = [
         "--package=quipu",
         "--features=engines",

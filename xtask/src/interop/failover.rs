@@ -1,7 +1,7 @@
 //! `cargo xtask failover`: runs `quipu test` against Quipu and against Valkey with Sentinel, under the same faults.
 //!
-//! Each system has three servers, and a third of the clients at each. All faults hit n0, which begins as the home or the
-//! master. A run keeps its history, logs and report in `target/xtask/failover`.
+//! Each system has three servers, and a third of the clients at each. All faults hit n0, which begins as the home or
+//! the master. A run keeps its history, logs and report in `target/xtask/failover`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use crate::bench::server::valkey_program;
+use crate::bench::server::ensure_valkey;
 use crate::ci::build_release;
 use crate::command::{cores, in_parallel, run_quietly};
 use crate::dirs;
@@ -54,6 +54,7 @@ const LOAD: &str = "--node-count 3 --concurrency 12 --rate 200 --time-limit 12";
 /// The longest outage that an elected home may have, in milliseconds.
 const MAX_OUTAGE_MS: u64 = 3000;
 
+/// A system under test. [`HELP`] describes each.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum System {
     Fixed,
@@ -87,7 +88,7 @@ const FAULTS: [(&str, &str, &str); 5] = [
     ("pause", "pause of 4 s", "3:pause:n0,7:resume:n0"),
 ];
 
-/// Each test of a row with its name and its options for `quipu test`.
+/// The tests that each row runs: a name, and the options for `quipu test`.
 const WORKLOADS: [(&str, &str); 3] = [
     ("queue", "-w queue"),
     ("pops", "-w queue --delivery at-most-once"),
@@ -108,18 +109,19 @@ pub(crate) struct Options {
     parallel: usize,
 }
 
-/// One row of the table.
+/// One system under one fault, which is one row of the table.
 struct Case {
     system: System,
-    /// The name of its directory.
+    /// The prefix of its tests' directories: `SYSTEM-FAULT`.
     name: String,
     /// The first two cells.
     heading: String,
+    /// The value of `quipu test --faults`.
     script: &'static str,
 }
 
 impl Case {
-    fn kills(&self) -> bool {
+    fn has_kill(&self) -> bool {
         self.script.contains("kill")
     }
 }
@@ -190,7 +192,7 @@ impl Options {
 }
 
 /// Runs the tests and returns their table. Fails if an elected home violates a guarantee.
-pub(crate) fn table(mut options: Options) -> Result<String> {
+pub(crate) fn run(mut options: Options) -> Result<String> {
     if options.program.is_none() {
         build_release(&options.root)?;
     }
@@ -199,7 +201,7 @@ pub(crate) fn table(mut options: Options) -> Result<String> {
         .iter()
         .any(|case| case.system == System::Sentinel)
     {
-        options.valkey = Some(valkey_program(&options.root, options.valkey.take())?);
+        options.valkey = Some(ensure_valkey(&options.root, options.valkey.take())?);
     }
 
     let directory = dirs::scratch(&options.root, "failover")?;
@@ -212,7 +214,7 @@ pub(crate) fn table(mut options: Options) -> Result<String> {
 
     let results = in_parallel(&tests, options.parallel, |(case, workload, round)| {
         let out = directory.join(format!("{}-{}-{round}", case.name, workload.0));
-        test(&options, case, *workload, &out)
+        run_test(&options, case, *workload, &out)
     });
     let results = results.into_iter().collect::<Result<Vec<_>>>()?;
 
@@ -247,8 +249,8 @@ pub(crate) fn table(mut options: Options) -> Result<String> {
     }
 }
 
-/// Runs `quipu test` once.
-fn test(
+/// Runs `quipu test` once, with its files in `out`. A failed verdict is not an error here.
+fn run_test(
     options: &Options,
     case: &Case,
     (workload, flags): (&'static str, &str),
@@ -261,7 +263,7 @@ fn test(
         System::Sentinel => "exec examples/servers/sentinel.sh \"$VALKEY\"",
     };
     // Sentinels need about ten seconds to demote a master that has returned.
-    let has_two_masters = case.system == System::Sentinel && !case.kills();
+    let has_two_masters = case.system == System::Sentinel && !case.has_kill();
     let quiet_time = if has_two_masters { "12" } else { "2" };
 
     let program = options
@@ -301,7 +303,7 @@ fn cells(results: &[Results]) -> Result<Vec<String>> {
         of_workload
             .map(read)
             .collect::<Result<Vec<_>>>()
-            .map(|values| range(&values))
+            .map(|values| format_range(&values))
     };
     let count = |workload, key| cell(workload, &|result| result.count(key));
 
@@ -318,7 +320,7 @@ fn cells(results: &[Results]) -> Result<Vec<String>> {
 }
 
 /// Formats the lowest and the highest value, such as `1.2 to 1.5 s`.
-fn range(values: &[Measured]) -> String {
+fn format_range(values: &[Measured]) -> String {
     match values.iter().min().zip(values.iter().max()) {
         Some(((_, lowest), (_, highest))) if lowest == highest => lowest.clone(),
         Some(((_, lowest), (_, highest))) => {
@@ -343,7 +345,7 @@ struct Results {
 }
 
 impl Results {
-    /// Describes the first guarantee of an elected home that this test shows violated.
+    /// Describes the first guarantee of an elected home that this test has violated. Other systems are not checked.
     fn violation(&self, case: &Case) -> Result<Option<&'static str>> {
         if !matches!(case.system, System::Elected | System::Strong) {
             return Ok(None);
@@ -351,7 +353,8 @@ impl Results {
 
         // In the default mode, a push and an acknowledgement are plain writes, which a killed site can lose.
         // The test `pops` still shows that no job is handed out twice.
-        let may_lose = case.system == System::Elected && self.workload == "queue" && case.kills();
+        let may_lose =
+            case.system == System::Elected && self.workload == "queue" && case.has_kill();
         Ok(if self.outage()?.0 > MAX_OUTAGE_MS {
             Some("the outage was longer than 3 s")
         } else if self.count("error-count")?.0 > 0 {
@@ -363,6 +366,7 @@ impl Results {
         })
     }
 
+    /// Returns the longest outage. If the system never recovered, the value sorts after all others.
     fn outage(&self) -> Result<Measured> {
         let (milliseconds, _) = self.count("longest-ms")?;
         Ok(match self.value("recovered?")? {
@@ -384,6 +388,7 @@ impl Results {
         Ok((count, text))
     }
 
+    /// Returns the whole number with this key.
     fn count(&self, key: &str) -> Result<Measured> {
         let value = self.value(key)?;
         let count = value
@@ -392,7 +397,9 @@ impl Results {
         Ok((count, value.to_owned()))
     }
 
-    /// Returns the number or Boolean after the last occurrence of a key. The entry `workload` comes last.
+    /// Returns the text of the number or Boolean after the last occurrence of `key`.
+    ///
+    /// If several sections have the key, this is the value in the section `workload`, which comes last.
     fn value(&self, key: &str) -> Result<&str> {
         let rest = self
             .json
@@ -431,7 +438,8 @@ mod tests {
 
     #[test]
     fn a_range_names_its_unit_once() {
-        let text = |texts: [&str; 2]| range(&[(0, texts[0].to_owned()), (1, texts[1].to_owned())]);
+        let text =
+            |texts: [&str; 2]| format_range(&[(0, texts[0].to_owned()), (1, texts[1].to_owned())]);
         assert_eq!(text(["77 stuck", "80 stuck"]), "77 to 80 stuck");
         assert_eq!(text(["1.2 s", "no failover"]), "1.2 s to no failover");
     }

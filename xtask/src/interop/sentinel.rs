@@ -1,7 +1,9 @@
-//! `cargo xtask sentinel`: checks that the Sentinel clients of popular packages switch to another site when the home is killed.
+//! `cargo xtask sentinel`: checks that the Sentinel clients of popular packages switch to another site when the home is
+//! killed.
 //!
-//! Each package has a script `sentinel_NAME` in `crates/quipu/tests/packages`. `sentinel_NAME add PORT...` keeps adding
-//! jobs, and `sentinel_NAME work PORT...` runs them. Both write a line into their file `DONE` for each job.
+//! Each package has a script `sentinel_NAME` in `crates/quipu/tests/packages`. With the arguments `add PORT...`, it
+//! keeps adding jobs; with `work PORT...`, it runs them. Both write a line for each job into the file that the variable
+//! `DONE` names.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -20,13 +22,13 @@ use crate::interop::clients::sites::Site;
 /// The timeout of each step, in seconds. The first run of a Python script also installs its packages.
 const TIMEOUT: u32 = 120;
 
-/// The time after a kill in which a script can still finish a job that it had before.
-const SETTLE: Duration = Duration::from_secs(1);
+/// The wait after a kill, so that a job which was already in flight does not count as recovery.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Runs the selected scripts, and returns a table.
-pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+/// Runs the selected scripts, and returns a table. Fails, with the table, if a client does not recover.
+pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
     let options = Options::parse(root, args)?;
-    let scripts = options.select(scripts::with_prefix(root, "sentinel")?)?;
+    let scripts = options.select(scripts::for_task(root, "sentinel")?)?;
     options.prepare(root, &scripts)?;
     let results = options.run_each(&scripts, |script| trial(root, &options, script));
 
@@ -35,7 +37,9 @@ pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
             .to_owned();
     for (Script { package, .. }, result) in scripts.iter().zip(&results) {
         let _ = match result {
-            Ok([adds, runs]) => writeln!(table, "| {package} | {adds:.1?} | {runs:.1?} |"),
+            Ok([until_added, until_run]) => {
+                writeln!(table, "| {package} | {until_added:.1?} | {until_run:.1?} |")
+            }
             Err(error) => writeln!(table, "| {package} | {error:#} | |"),
         };
     }
@@ -44,7 +48,9 @@ pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
     Ok(table)
 }
 
-/// Kills the home of three sites, and later moves it. Returns the times until jobs are added and run again.
+/// Kills the home of three sites, and later moves the home with `--force`.
+///
+/// Returns the time from the kill until a job is added, and the time from the move until a job is run.
 fn trial(root: &Path, options: &Options, script: &Script) -> Result<[Duration; 2]> {
     let data = script.new_directory(root, "sites")?;
     let mut paris = Site::start(&options.program, &data, "paris", &options.first_site_args())?;
@@ -60,19 +66,19 @@ fn trial(root: &Path, options: &Options, script: &Script) -> Result<[Duration; 2
     let worker = Role::start(root, script, "work", ports)?;
     worker.wait_for_job()?;
 
-    let killed = Instant::now();
+    let killed_at = Instant::now();
     paris.kill();
-    thread::sleep(SETTLE);
+    thread::sleep(GRACE_PERIOD);
     producer.wait_for_job()?;
-    let adds = killed.elapsed();
+    let until_added = killed_at.elapsed();
 
     // Most clients are at tokyo by now, because it is next on their list.
-    oslo.configure(&["oslo", "--force"])?;
-    let moved = Instant::now();
+    oslo.run_home_command(&["oslo", "--force"])?;
+    let moved_at = Instant::now();
     worker.wait_for_job()?;
-    let runs = moved.elapsed();
+    let until_run = moved_at.elapsed();
     producer.wait_for_job()?;
-    Ok([adds, runs])
+    Ok([until_added, until_run])
 }
 
 /// A running producer or worker.
@@ -97,11 +103,12 @@ impl Role {
 
     /// Waits until the script has added or run one more job.
     fn wait_for_job(&self) -> Result<()> {
-        let done = || fs::metadata(self.log.with_file_name("done")).map_or(0, |file| file.len());
-        let before = done();
+        let done_bytes =
+            || fs::metadata(self.log.with_file_name("done")).map_or(0, |file| file.len());
+        let before = done_bytes();
         let started = Instant::now();
 
-        while done() == before {
+        while done_bytes() == before {
             if started.elapsed().as_secs() >= TIMEOUT.into() {
                 bail!("no job for {TIMEOUT} s; see {}", self.log.display());
             }

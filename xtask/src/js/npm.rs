@@ -12,7 +12,8 @@ use crate::command::{run, run_quietly};
 use crate::tools::toolchain::WASM;
 use crate::tools::{self, NODE, NPM, Tool};
 
-/// The families of classes. Each gets a module of its own, so that a page loads only those that it uses.
+/// The families of classes. Each is a cargo feature and gets its own WebAssembly module, so that a page loads only the
+/// families that it uses.
 const FAMILIES: [&str; 7] = [
     "cart",
     "counters",
@@ -24,7 +25,7 @@ const FAMILIES: [&str; 7] = [
 ];
 
 /// `cargo xtask npm`: builds the tarball. It compiles no server and runs no test.
-pub(crate) fn tarball(root: &Path) -> Result<String> {
+pub(crate) fn build_tarball(root: &Path) -> Result<String> {
     build(root)?;
     let tarball = pack(root, &root.join("npm/dist"))?;
     Ok(format!(
@@ -40,7 +41,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     run_script(root, "npm", "test")
 }
 
-/// Step `bundlers`.
+/// Step `bundlers`: installs the package in a fresh project of each bundler.
 pub(crate) fn check_bundlers(root: &Path) -> Result<()> {
     build(root)?;
     run_script(root, "npm", "test:bundlers")
@@ -88,7 +89,7 @@ pub(crate) fn pack(root: &Path, destination: &Path) -> Result<PathBuf> {
     tarball.with_context(|| format!("{printed}npm/pack.js named no tarball"))
 }
 
-/// Runs a script of the npm project in the directory `project`. Its tests start the program of the step `build`.
+/// Runs `npm run SCRIPT` in the directory `project`. The variable `QUIPU` tells its tests where the server is.
 pub(crate) fn run_script(root: &Path, project: &str, script: &str) -> Result<()> {
     let mut npm = tools::command(root, "npm")?;
     run(npm

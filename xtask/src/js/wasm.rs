@@ -7,11 +7,12 @@ use anyhow::{Context, Result};
 use crate::command::{cargo, compiled_files, run};
 use crate::tools::toolchain::{self, WASM};
 
-/// Builds the crate in `directory` with the release profile, and writes the module `NAME_bg.wasm`, its glue
-/// `NAME.js` and its types `NAME.d.ts` into `out`. The crate depends on `wasm-bindgen` in the version of
-/// `web/bindgen`. `features` are options of cargo.
+/// Builds the crate in `directory` with the release profile. Writes the module `NAME_bg.wasm`, its glue `NAME.js` and
+/// its types `NAME.d.ts` into `out`.
+///
+/// The crate must use the same version of `wasm-bindgen` as `web/bindgen`. `features` are arguments for cargo.
 pub(crate) fn build(root: &Path, directory: &Path, features: &[&str], out: &Path) -> Result<()> {
-    let module = module(root, directory, features)?;
+    let module = compile(root, directory, features)?;
 
     let mut bindgen = cargo(&root.join("web/bindgen"));
     bindgen
@@ -21,12 +22,12 @@ pub(crate) fn build(root: &Path, directory: &Path, features: &[&str], out: &Path
 }
 
 /// Compiles the crate and returns the path of its module.
-fn module(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf> {
+fn compile(root: &Path, directory: &Path, features: &[&str]) -> Result<PathBuf> {
     let mut build = cargo(directory);
     build
         .args(["build", "--release", "--lib", "--locked", "--target", WASM])
         .args(features);
-    // Two compilers that share a directory would rebuild everything at each change.
+    // The compiler may differ from the workspace's. In a shared directory, each would invalidate the other's build.
     build
         .arg("--target-dir")
         .arg(root.join("target/wasm"))

@@ -1,8 +1,8 @@
-//! Builds and tests the course in the browser, which `quipu learn --open` shows.
+//! Builds and tests the browser version of the course, which `quipu learn --open` shows.
 //!
-//! The course is one compressed page in the crate of the command line, so that users need neither Node nor a compiler
-//! for WebAssembly. Only `cargo xtask web` rewrites that page. The steps test a fresh build, and compare the committed
-//! page with its sources.
+//! The course is one compressed page that is committed in the crate `quipu`, so that users need neither Node nor a
+//! WebAssembly compiler. Only `cargo xtask web` rewrites that page. The steps test a fresh build, and compare the
+//! committed page with its sources.
 
 use std::path::Path;
 use std::process::Command;
@@ -31,20 +31,20 @@ pub(crate) fn build(root: &Path) -> Result<String> {
     ))
 }
 
-/// Step `course`.
+/// Step `course`: builds the simulator, and runs the course's linters and tests.
 pub(crate) fn check(root: &Path) -> Result<()> {
     build_simulator(root)?;
     run_script(root, "web", "lint")?;
     run_script(root, "web", "test")
 }
 
-/// Step `full-course`.
+/// Step `full-course`: builds the simulator, and runs all tests of the course, including the slow ones.
 pub(crate) fn check_all(root: &Path) -> Result<()> {
     build_simulator(root)?;
     run_script(root, "web", "test:all")
 }
 
-/// Step `page`.
+/// Step `page`: checks that the committed page is up to date.
 pub(crate) fn check_committed(root: &Path) -> Result<()> {
     run(Command::new("node")
         .arg(root.join("web/tests/committed.mjs"))

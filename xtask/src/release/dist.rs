@@ -38,7 +38,7 @@ const DOCS: [&str; 11] = [
     "proofs/README.md",
 ];
 
-/// The settings of the service. Only root can read them.
+/// The content of `/etc/quipu.env`, the settings of the service. Only root can read that file.
 const SETTINGS: &str = "\
 # Settings of the service quipu, one in each line. `quipu serve --help` names them all. Then: systemctl restart quipu
 #QUIPU_PORT=6379
@@ -101,10 +101,10 @@ pub(crate) fn make(root: &Path) -> Result<String> {
     let directory = &release.directory;
     let _ = fs::remove_dir_all(directory);
     let files = [
-        release.archive()?,
-        release.package()?,
+        release.build_archive()?,
+        release.build_debian_package()?,
         npm::pack(root, directory)?,
-        release.image()?,
+        release.build_image_directory()?,
     ];
 
     let mut printed = String::new();
@@ -127,7 +127,7 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String> {
     let release = Release::new(root)?;
     let debian = release.directory.join("debian");
 
-    // The mirror and the release of this machine.
+    // Use the same mirror and Debian release as this machine.
     let list = [
         "indextargets",
         "--format",
@@ -135,7 +135,7 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String> {
         "Created-By: Packages",
     ];
     let sources = run_quietly(Command::new("apt-get").args(list), &[0])?.printed;
-    // `bookworm-updates` and `bookworm-security` are not complete.
+    // Skip suites such as `bookworm-updates` and `bookworm-security`, which have only some packages.
     let mut sources = sources.lines().filter_map(|line| line.split_once(' '));
     let (mirror, codename) = sources
         .find(|(_, codename)| !codename.contains('-'))
@@ -149,7 +149,7 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String> {
         .arg(mirror);
     run_quietly(&mut bootstrap, &[0])?;
 
-    let result = fs::copy(release.package_file(), debian.join("tmp/quipu.deb"))
+    let result = fs::copy(release.debian_package_path(), debian.join("tmp/quipu.deb"))
         .context("cannot copy the package")
         .and_then(|_| {
             run(Command::new("chroot")
@@ -196,7 +196,7 @@ impl<'a> Release<'a> {
             .try_for_each(|path| copy(&self.root.join(path), &directory.join(path)))
     }
 
-    fn archive(&self) -> Result<PathBuf> {
+    fn build_archive(&self) -> Result<PathBuf> {
         let name = format!("quipu-{}-{}-linux", self.version, self.architecture);
         let content = self.directory.join(&name);
         self.copy_program(&content)?;
@@ -212,12 +212,12 @@ impl<'a> Release<'a> {
         Ok(file)
     }
 
-    fn package_file(&self) -> PathBuf {
+    fn debian_package_path(&self) -> PathBuf {
         self.directory
             .join(format!("quipu_{}_{}.deb", self.version, self.architecture))
     }
 
-    fn package(&self) -> Result<PathBuf> {
+    fn build_debian_package(&self) -> Result<PathBuf> {
         let content = self.directory.join("package");
         self.copy_program(&content.join("usr/bin"))?;
         self.copy_docs(&content.join("usr/share/doc/quipu"))?;
@@ -243,11 +243,11 @@ impl<'a> Release<'a> {
         write(&content.join("DEBIAN/postrm"), POSTRM, 0o755)?;
         write(
             &content.join("DEBIAN/control"),
-            &self.control(&content)?,
+            &self.control_file(&content)?,
             0o644,
         )?;
 
-        let file = self.package_file();
+        let file = self.debian_package_path();
         let mut pack = Command::new("dpkg-deb");
         run_quietly(
             pack.args(["--build", "--root-owner-group"])
@@ -260,8 +260,8 @@ impl<'a> Release<'a> {
         Ok(file)
     }
 
-    /// The description of the Debian package.
-    fn control(&self, content: &Path) -> Result<String> {
+    /// Returns the text of `DEBIAN/control` for a package with the files in `content`.
+    fn control_file(&self, content: &Path) -> Result<String> {
         let size = run_quietly(
             Command::new("du")
                 .args(["--summarize", "--block-size=1K"])
@@ -316,13 +316,14 @@ impl<'a> Release<'a> {
         Ok(format!("{major}.{minor}"))
     }
 
-    fn image(&self) -> Result<PathBuf> {
+    /// Writes the program and a `Dockerfile` that only copies it into `image/`, and returns that directory.
+    fn build_image_directory(&self) -> Result<PathBuf> {
         let directory = self.directory.join("image");
         self.copy_program(&directory)?;
 
         let file = fs::read_to_string(self.root.join("deploy/Dockerfile"))
             .context("cannot read deploy/Dockerfile")?;
-        // The first stage compiles the program.
+        // Keep only the last stage. The first one compiles the program.
         let last = file
             .rsplit_once("\nFROM ")
             .context("deploy/Dockerfile has one stage")?
@@ -353,6 +354,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Writes a file with these Unix permissions, and creates its directory.
 fn write(file: &Path, text: &str, mode: u32) -> Result<()> {
     dirs::create(file.parent().unwrap_or(file))?;
     fs::write(file, text)

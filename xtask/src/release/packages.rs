@@ -1,7 +1,7 @@
 //! Steps `packages` and `install`: install `quipu` as its users do, and try what the README shows.
 //!
-//! Both install outside the checkout. A file that is missing from a package, or that a crate reads from a directory beside
-//! it, is found there.
+//! Both install outside the checkout. This reveals files that are missing from a package, such as those that a crate
+//! reads from a neighbouring directory.
 
 use std::collections::hash_map::DefaultHasher;
 use std::fmt::Write as _;
@@ -50,7 +50,8 @@ impl Drop for ScratchDir {
     }
 }
 
-/// Installs `quipu` from its packages, unoptimized. The dependencies that the tests have compiled are used again.
+/// Step `packages`: runs the documentation's Rust programs with cargo, then installs `quipu` from its `.crate` files
+/// and tries it. The build is unoptimized, and reuses the dependencies that the tests have compiled.
 pub(crate) fn check(root: &Path) -> Result<()> {
     readme::check_with_cargo(root)?;
 
@@ -75,7 +76,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     smoke_test(root, directory)
 }
 
-/// Installs `quipu` from a git repository, optimized.
+/// Step `install`: installs an optimized `quipu` from a clone of the last commit, and tries it.
 pub(crate) fn check_git(root: &Path) -> Result<()> {
     let temporary = ScratchDir::new(root, "install")?;
     let directory = temporary.0.as_path();
@@ -101,6 +102,7 @@ pub(crate) fn check_git(root: &Path) -> Result<()> {
     smoke_test(root, directory)
 }
 
+/// Writes the `.crate` file of each published member into `directory/made/package`.
 fn make_packages(root: &Path, directory: &Path) -> Result<()> {
     let mut package = cargo(root);
     package.args([
@@ -113,6 +115,7 @@ fn make_packages(root: &Path, directory: &Path) -> Result<()> {
     ]);
 
     let metadata = MetadataCommand::new().current_dir(root).no_deps().exec()?;
+    // `publish` is `Some` for a member with `publish = false`.
     for member in metadata
         .packages
         .iter()
@@ -156,7 +159,7 @@ fn unpack(directory: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// A workspace of the unpacked packages, in which they find each other instead of published ones.
+/// Returns a workspace manifest in which the unpacked packages depend on each other, not on published versions.
 fn manifest(names: &[String]) -> String {
     let mut text =
         "[workspace]\nresolver = \"3\"\nmembers = [\"quipu*\"]\n\n[patch.crates-io]\n".to_owned();
@@ -182,9 +185,9 @@ fn install(root: &Path, directory: &Path, source: &[&str]) -> Result<()> {
     run_quietly(&mut install, &[0]).map(drop)
 }
 
-/// Runs the README's first commands with the installed program.
+/// Runs the README's first command, a lesson, the export of the course, and a server with the installed program.
 fn smoke_test(root: &Path, directory: &Path) -> Result<()> {
-    readme::check_first_test(root, &directory.join("bin/quipu"), directory)?;
+    readme::check_first_command(root, &directory.join("bin/quipu"), directory)?;
 
     let quipu = || {
         let mut quipu = Command::new(directory.join("bin/quipu"));
@@ -196,11 +199,11 @@ fn smoke_test(root: &Path, directory: &Path) -> Result<()> {
         &[0],
     )?;
     run_quietly(quipu().args(["learn", "--html", "course"]), &[0])?;
-    ping(quipu().arg("serve"))
+    serve_and_ping(quipu().arg("serve"))
 }
 
-/// Starts a server, and sends `PING` to the port that it names.
-fn ping(serve: &mut Command) -> Result<()> {
+/// Starts a server, sends `PING` to the port in its log, and kills it. Fails unless the reply is `PONG`.
+fn serve_and_ping(serve: &mut Command) -> Result<()> {
     let started = serve.stdin(Stdio::null()).stderr(Stdio::piped()).spawn();
     let mut server = started.context("cannot start `quipu serve`")?;
 

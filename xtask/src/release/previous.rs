@@ -26,7 +26,7 @@ pub(crate) const TOOLS: &[Tool] = &[
     Tool::Release(PREVIOUS[1]),
 ];
 
-/// Step `upgrade`.
+/// Step `upgrade`: runs the upgrade tests from each of the [`PREVIOUS`] releases.
 pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
     for commit in PREVIOUS {
         run(rust_tests::runner(root)?
@@ -42,7 +42,7 @@ pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
 }
 
 /// The path of a release's program in the cache.
-pub(crate) fn cached(root: &Path, commit: &str) -> PathBuf {
+pub(crate) fn cache_path(root: &Path, commit: &str) -> PathBuf {
     tools::cache(root).join(format!(
         "releases/quipu-{commit}-{}",
         std::env::consts::ARCH
@@ -51,13 +51,14 @@ pub(crate) fn cached(root: &Path, commit: &str) -> PathBuf {
 
 /// Copies the program of a release into the tools directory. Builds it first unless it is cached.
 pub(crate) fn install(root: &Path, commit: &str) -> Result<()> {
-    let cached = cached(root, commit);
+    let cached = cache_path(root, commit);
     if !cached.exists() {
         build(root, commit, &cached)?;
     }
     copy(&cached, &program(root, commit))
 }
 
+/// Builds an unoptimized `quipu` from `commit`, and copies it to `program`.
 fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     let sources = root.join("target").join(commit);
     dirs::create(&sources)?;
@@ -89,7 +90,7 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
         "--target-dir",
         "built",
     ]);
-    // The tests only need the server, so nothing is optimized. Cargo only warns about a package that a release lacks.
+    // The tests only need the server, so no crate is optimized. If a release lacks one of these, cargo only warns.
     for package in [
         "crdt", "harness", "lua", "node", "sim", "site", "store", "study",
     ] {

@@ -12,7 +12,7 @@ use crate::command::{run, run_quietly};
 use crate::js::npm;
 use crate::tools::{self, CHROMIUM, NATS};
 
-/// The tests that record, each with the arguments of `cargo test`.
+/// The arguments of `cargo test` for each test that writes a recording when `QUIPU_RECORD` or `QUIPU_RELEASE` is set.
 const TESTS: [&[&str]; 4] = [
     &["--test", "laws", "every_released_state"],
     &["--test", "cli", "--", "--include-ignored", "saved_runs"],
@@ -20,7 +20,7 @@ const TESTS: [&[&str]; 4] = [
     &["--test", "compatibility", "--", "--ignored"],
 ];
 
-/// Records the last commit. Returns the last message.
+/// Records the working tree under the hash of the last commit. Returns the last line to print.
 pub(crate) fn release(root: &Path) -> Result<String> {
     let mut git = Command::new("git");
     let commit = run_quietly(

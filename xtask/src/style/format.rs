@@ -1,4 +1,4 @@
-//! Checks the formatting of all Rust code, and of the course's Go code.
+//! Step `format`: checks the formatting of the [`WORKSPACES`], and of the course's Rust and Go programs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow};
 use crate::command::{cargo, run, run_quietly};
 use crate::{tools, tree};
 
-/// The manifests of the workspace, and of the others in this repository.
+/// The manifests of the main workspace, and of the separate ones whose formatting is checked.
 const WORKSPACES: [&str; 5] = [
     "Cargo.toml",
     "bench/Cargo.toml",

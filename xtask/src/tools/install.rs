@@ -95,14 +95,14 @@ fn describe(root: &Path, tool: Tool) -> String {
         Tool::Release(commit) => {
             format!(
                 "built once from the Git history, and kept as {}",
-                previous::cached(root, commit).display()
+                previous::cache_path(root, commit).display()
             )
         }
     };
     format!("{}: {method}", tool.name())
 }
 
-/// Prints the lines, and reads the user's answer from `terminal` if there is one.
+/// Prints the list of installations. With a `terminal`, also asks for confirmation, and fails unless the answer is yes.
 fn confirm(lines: &[String], terminal: Option<impl BufRead>, out: &mut impl Write) -> Result<()> {
     if lines.is_empty() {
         return Ok(());
@@ -131,6 +131,7 @@ fn confirm(lines: &[String], terminal: Option<impl BufRead>, out: &mut impl Writ
     }
 }
 
+/// Installs the Debian packages among `tools` with one call of apt-get.
 fn install_debian_packages(tools: &[Tool]) -> Result<()> {
     let mut packages = Vec::new();
     for tool in tools {
@@ -157,6 +158,7 @@ fn install_debian_packages(tools: &[Tool]) -> Result<()> {
         })
 }
 
+/// Installs one tool, and writes its stamp file if it has one. Debian packages must be installed already.
 fn install(root: &Path, tool: Tool) -> Result<()> {
     let tools = root.join(TOOLS);
     dirs::create(&tools.join("bin"))?;
@@ -208,8 +210,7 @@ fn install(root: &Path, tool: Tool) -> Result<()> {
     fs::write(&path, versions).with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Installs a package into a prefix of its own, unless it is cached, and links its program into the tools
-/// under a name.
+/// Installs `package` into its own prefix unless it is cached, and links its `program` as `target/tools/bin/NAME`.
 fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> Result<()> {
     let prefix = cache(root).join("conda").join(name);
     let installed = prefix.join("bin").join(program);
@@ -277,7 +278,7 @@ mod tests {
     const ABSENT: Tool = Tool::Debian("no-such-program", "one two");
 
     /// Returns whether the installation may begin, and what was printed.
-    fn asked(tools: &[Tool], answer: Option<&str>) -> (bool, String) {
+    fn ask(tools: &[Tool], answer: Option<&str>) -> (bool, String) {
         let root = crate::root();
         let lines: Vec<String> = missing(&root, tools)
             .iter()
@@ -290,7 +291,7 @@ mod tests {
 
     #[test]
     fn a_missing_tool_is_listed_once_with_the_command_that_installs_it() {
-        let (agreed, printed) = asked(&[ABSENT, Tool::Debian("sh", "dash"), ABSENT], None);
+        let (agreed, printed) = ask(&[ABSENT, Tool::Debian("sh", "dash"), ABSENT], None);
         let expected =
             "installed:\n  no-such-program: system-wide, with `sudo apt-get install one two`\n";
         assert!(agreed && printed.ends_with(expected), "{printed}");
@@ -305,7 +306,7 @@ mod tests {
             ("no\n", false),
             ("", false),
         ] {
-            let (agreed, printed) = asked(&[ABSENT], Some(answer));
+            let (agreed, printed) = ask(&[ABSENT], Some(answer));
             assert!(
                 agreed == expected && printed.ends_with("Continue? [y/N] "),
                 "{answer:?}: {printed}"
@@ -315,6 +316,6 @@ mod tests {
 
     #[test]
     fn nobody_is_asked_if_nothing_is_missing() {
-        assert_eq!(asked(&[], Some("no\n")), (true, String::new()));
+        assert_eq!(ask(&[], Some("no\n")), (true, String::new()));
     }
 }

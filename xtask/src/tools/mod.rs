@@ -1,7 +1,7 @@
 //! The programs and libraries that the checks need, and where they are.
 //!
-//! Existing tools are left alone. [`ensure`] installs the missing ones, after it has listed them and asked. Whatever can
-//! work without a system-wide installation goes into `target/tools` or `~/.cache/quipu`.
+//! Existing tools are left alone. [`ensure`] lists the missing ones, asks for confirmation, and installs them. Tools
+//! that need no system-wide installation go into `target/tools` or `~/.cache/quipu`.
 
 mod install;
 pub(crate) mod toolchain;
@@ -24,7 +24,7 @@ pub(crate) const TOOLS: &str = "target/tools";
 /// installation is repeated.
 const STAMP: &str = ".installed";
 
-/// A tool, by the way in which it is installed.
+/// A tool. The variant determines how it is installed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Tool {
     /// A program, and the Debian packages that provide it.
@@ -129,13 +129,14 @@ impl Tool {
         Some((directory.join(STAMP), versions))
     }
 
+    /// Returns true if the tool's [`STAMP`] file lists the versions that are pinned now.
     fn is_stamped(self, root: &Path) -> bool {
         self.stamp(root)
             .is_some_and(|(path, versions)| fs::read(path).is_ok_and(|found| found == versions))
     }
 }
 
-/// Installs those of the programs that are missing. Each has the Debian packages that provide it.
+/// Installs the missing ones of these programs. Each is given as its name and the Debian packages that provide it.
 pub(crate) fn ensure_programs(programs: &[(&'static str, &'static str)]) -> Result<()> {
     let tools: Vec<Tool> = programs
         .iter()
@@ -175,6 +176,7 @@ fn requirements(environment: &str) -> String {
     format!("xtask/requirements/{environment}.txt")
 }
 
+/// Returns the directories of the installed tools, followed by those of the `PATH`.
 fn search_path(root: &Path) -> Vec<PathBuf> {
     let installed =
         ["bin", "usr/bin", "usr/sbin"].map(|directory| root.join(TOOLS).join(directory));

@@ -63,6 +63,7 @@ fn missing_target(target: &str) -> String {
     format!("the compiler lacks the target {target}; add it with: rustup target add {target}")
 }
 
+/// Returns the conda prefix of the second compiler.
 fn prefix(root: &Path) -> PathBuf {
     let named = std::env::var_os("QUIPU_WASM_RUSTC").map(PathBuf::from);
     named
@@ -70,6 +71,7 @@ fn prefix(root: &Path) -> PathBuf {
         .join("conda")
 }
 
+/// Returns true if `compiler` runs and has the standard library of `target`.
 fn has_target(compiler: &Path, target: &str) -> bool {
     let mut print = Command::new(compiler);
     print.args(["--print", "target-libdir", "--target", target]);

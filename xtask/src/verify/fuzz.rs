@@ -18,7 +18,8 @@ const COVERAGE: [&str; 4] = [
     "-Cllvm-args=-sanitizer-coverage-pc-table",
 ];
 
-/// The edges that a corpus must reach beyond an empty input. A target that checks nothing would pass otherwise.
+/// The number of edges that a corpus must cover beyond those of an empty input. Without it, a target that ignores its
+/// input would pass.
 const MIN_NEW_EDGES: u64 = 1000;
 
 /// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.
@@ -27,7 +28,7 @@ pub(crate) fn search(root: &Path, seconds: &str) -> Result<String> {
         .parse()
         .map_err(|_| anyhow!("`{seconds}` is not a number of seconds"))?;
 
-    install(root)?;
+    ensure_cargo_fuzz(root)?;
     unpack(root)?;
 
     for target in TARGETS {
@@ -48,7 +49,8 @@ pub(crate) fn search(root: &Path, seconds: &str) -> Result<String> {
     ))
 }
 
-/// Step `fuzz`: builds the targets without cargo-fuzz, and runs each on its corpus.
+/// Step `fuzz`: builds the targets without cargo-fuzz, and runs each on its corpus. Fails if a corpus covers too little
+/// code.
 pub(crate) fn replay(root: &Path) -> Result<()> {
     // With an explicit target, build scripts are compiled without the instrumentation.
     let host = run_quietly(Command::new("rustc").args(["--print", "host-tuple"]), &[0])?.printed;
@@ -90,29 +92,29 @@ fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64> {
     edges.with_context(|| format!("{printed}{} reports no coverage", program.display()))
 }
 
-/// Extracts the archive of each target into a directory.
+/// Extracts the corpus archive of each target into its directory in `fuzz/corpus`.
 pub(crate) fn unpack(root: &Path) -> Result<String> {
-    run(archives(root).arg("unpack").args(TARGETS))?;
+    run(archiver(root).arg("unpack").args(TARGETS))?;
     Ok(
         "fuzz/corpus has a directory for each target; `cargo xtask fuzz --pack` packs them again"
             .to_owned(),
     )
 }
 
-/// Adds the directory of each target to its archive, reduced to inputs that add coverage.
+/// Merges each target's corpus directory with its archive, minimizes the result, and rewrites the archive.
 pub(crate) fn pack(root: &Path) -> Result<String> {
-    install(root)?;
-    // A directory may have only what `cargo fuzz` has just found.
+    ensure_cargo_fuzz(root)?;
+    // Unpack first, because a directory may hold only the inputs that `cargo fuzz` has just found.
     unpack(root)?;
     for target in TARGETS {
         // Compare only which edges were taken, not how often. This leaves a tenth of the files.
         run(cargo_fuzz(root, "cmin", target).args(["--", "-use_counters=0"]))?;
     }
-    run(archives(root).arg("pack").args(TARGETS))?;
+    run(archiver(root).arg("pack").args(TARGETS))?;
     Ok("fuzz/corpus has a new archive for each target".to_owned())
 }
 
-fn install(root: &Path) -> Result<()> {
+fn ensure_cargo_fuzz(root: &Path) -> Result<()> {
     if is_installed(cargo(root).get_program(), &["fuzz"]) {
         return Ok(());
     }
@@ -120,7 +122,8 @@ fn install(root: &Path) -> Result<()> {
     run(cargo(root).args(["install", "cargo-fuzz"]))
 }
 
-/// Runs cargo-fuzz without a sanitizer. There is no `unsafe` code to check, and stable Rust supports only this.
+/// Returns a cargo-fuzz command without a sanitizer. There is no `unsafe` code to check, and sanitizers need nightly
+/// Rust.
 fn cargo_fuzz(root: &Path, subcommand: &str, target: &str) -> Command {
     let mut command = cargo(root);
     command
@@ -129,8 +132,8 @@ fn cargo_fuzz(root: &Path, subcommand: &str, target: &str) -> Command {
     command
 }
 
-/// The program that packs and unpacks. It is not part of this crate, which must compile quickly.
-fn archives(root: &Path) -> Command {
+/// Returns a command that runs `fuzz/pack`. That program is not part of this crate, which must compile quickly.
+fn archiver(root: &Path) -> Command {
     let mut command = cargo(root);
     command.args([
         "run",

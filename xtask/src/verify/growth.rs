@@ -1,4 +1,5 @@
-//! `cargo xtask growth`: the table of `crates/quipu-crdt/tests/growth`.
+//! `cargo xtask growth`: runs the tests in `crates/quipu-crdt/tests/growth`, and prints how each cost grows with the
+//! input.
 
 use std::path::Path;
 use std::process::Stdio;

@@ -14,24 +14,28 @@ pub(crate) fn normalize(line: &str, more: &BTreeSet<String>) -> String {
     }
 }
 
-/// Splits the line of an item into the item and its bounds.
+/// Splits an item's line into the item without bounds, and the bounds from its generics and its `where` clause.
 pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
     let (mut rest, clause) = line.split_once(" where ").unwrap_or((line, ""));
-    let mut bounds: BTreeSet<String> = parts(clause, ',').flat_map(of_parameter).collect();
+    let mut bounds: BTreeSet<String> = split_outside_brackets(clause, ',')
+        .flat_map(parameter_bounds)
+        .collect();
 
     let mut item = String::new();
     while let Some(open) = rest.find('<') {
         let (before, inside) = rest.split_at(open + 1);
-        let length = parts(inside, '>').next().map_or(inside.len(), str::len);
-        let parameters = parts(&inside[..length], ',').map(|parameter| {
-            // `?Sized` stays in place: removing it makes an item stricter, unlike any other bound.
+        let length = split_outside_brackets(inside, '>')
+            .next()
+            .map_or(inside.len(), str::len);
+        let parameters = split_outside_brackets(&inside[..length], ',').map(|parameter| {
+            // `?Sized` stays in the item. Removing any other bound relaxes an item, but removing this one restricts it.
             let is_bounded = parameter.contains(": ")
                 && !parameter.contains('?')
                 && !parameter.starts_with("const ");
             if !is_bounded {
                 return parameter;
             }
-            bounds.extend(of_parameter(parameter));
+            bounds.extend(parameter_bounds(parameter));
             parameter.split(": ").next().unwrap_or(parameter)
         });
 
@@ -42,18 +46,18 @@ pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
     (item + rest, bounds)
 }
 
-/// The bounds in `S: Eq + Ord`, one by one.
-fn of_parameter(parameter: &str) -> Vec<String> {
+/// Splits `S: Eq + Ord` into `S: Eq` and `S: Ord`.
+fn parameter_bounds(parameter: &str) -> Vec<String> {
     let Some((name, bounds)) = parameter.split_once(": ") else {
         return Vec::new();
     };
-    parts(bounds, '+')
+    split_outside_brackets(bounds, '+')
         .map(|bound| format!("{name}: {bound}"))
         .collect()
 }
 
-/// The parts of a text between separators that are outside of all brackets.
-fn parts(text: &str, separator: char) -> impl Iterator<Item = &str> {
+/// Splits a text at each `separator` that is outside all brackets, and returns the trimmed, non-empty parts.
+fn split_outside_brackets(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut depth = 0_i32;
     let mut last = ' ';
     let split = text.split(move |ch| {

@@ -1,8 +1,8 @@
 //! Compares the API of a release with the current one.
 //!
-//! An API is a set of lines. A released line must stay as it is, and others may be added. A line that begins with `must`
-//! is a requirement on callers, such as `must match quipu_crdt::Json: Bool Null`. The names after its colon may be
-//! removed, but none may be added.
+//! An API is a set of lines. A released line must stay as it is, and others may be added. A line that begins with
+//! `must` is a requirement on callers, such as `must match quipu_crdt::Json: Bool Null`. The names after its colon may
+//! be removed, but none may be added.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,6 +17,7 @@ pub(crate) type Api = BTreeSet<String>;
 /// A difference that can break a program.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct BreakingChange {
+    /// The released line.
     pub(crate) old: String,
     /// The current line of the same item, unless the item was removed.
     pub(crate) new: Option<String>,
@@ -40,7 +41,7 @@ pub(crate) fn breaking_changes(released: &Api, current: &Api) -> Vec<BreakingCha
     for old in released.difference(current) {
         let new = added
             .iter()
-            .find(|new| name(new) == name(old))
+            .find(|new| item_name(new) == item_name(old))
             .map(|new| (*new).clone());
         let is_compatible = if old.starts_with("must ") {
             new.as_ref()
@@ -84,7 +85,7 @@ fn is_relaxed(old: &str, new: &str) -> bool {
 }
 
 /// Returns the part of a line that identifies its item, without signature, type or value.
-fn name(line: &str) -> String {
+fn item_name(line: &str) -> String {
     let line = without_generics(line);
     let end = ["(", ": ", " = ", " where "]
         .iter()
@@ -117,7 +118,7 @@ fn without_generics(line: &str) -> String {
     rest
 }
 
-/// Formats the line of a requirement.
+/// Formats a requirement on callers: `must WHAT: NAMES`.
 pub(crate) fn requirement(what: &str, names: &[&str]) -> String {
     if names.is_empty() {
         format!("must {what}: {NOTHING}")
@@ -132,6 +133,7 @@ fn required_names(line: &str) -> BTreeSet<&str> {
     names.split(' ').filter(|name| *name != NOTHING).collect()
 }
 
+/// The placeholder in a requirement without names.
 const NOTHING: &str = "nothing";
 
 /// Parses `accepted.txt`: differences that break no program. Each group of them has its reason above it.
@@ -171,7 +173,7 @@ mod tests {
     }
 
     /// The differences between two lines, as they are printed.
-    fn between(old: &str, new: &str) -> String {
+    fn diff(old: &str, new: &str) -> String {
         let changes = breaking_changes(&api(&[old]), &api(&[new]));
         changes
             .iter()
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn additions_pass_and_what_is_gone_is_named() {
+    fn additions_pass_and_removals_are_reported() {
         let one = api(&["quipu test"]);
         let both = api(&["quipu learn", "quipu test"]);
         assert_eq!(breaking_changes(&one, &both), []);
@@ -210,14 +212,14 @@ mod tests {
                 "default of quipu test --rate: 6",
             ),
         ] {
-            assert_eq!(between(old, new), format!("- {old}\n+ {new}"));
+            assert_eq!(diff(old, new), format!("- {old}\n+ {new}"));
         }
         assert_eq!(
-            between("pub fn a::T::f(&self)", "pub fn a::T::g(&self)"),
+            diff("pub fn a::T::f(&self)", "pub fn a::T::g(&self)"),
             "- pub fn a::T::f(&self)"
         );
         assert_eq!(
-            between("impl Eq for a::T", "impl Copy for a::T"),
+            diff("impl Eq for a::T", "impl Copy for a::T"),
             "- impl Eq for a::T"
         );
     }
@@ -226,23 +228,23 @@ mod tests {
     fn bounds_may_be_removed() {
         let old = "pub struct a::T<S> where S: Eq, S: Ord";
         let new = "pub struct a::T<S> where S: Ord";
-        assert_eq!(between(old, new), "");
-        assert_eq!(between(new, old), format!("- {new}\n+ {old}"));
+        assert_eq!(diff(old, new), "");
+        assert_eq!(diff(new, old), format!("- {new}\n+ {old}"));
     }
 
     #[test]
     fn requirements_may_shrink_but_not_grow() {
         let few = "must match a::E: One";
         let many = "must match a::E: One Two";
-        assert_eq!(between(many, few), "");
-        assert_eq!(between(few, many), format!("- {few}\n+ {many}"));
+        assert_eq!(diff(many, few), "");
+        assert_eq!(diff(few, many), format!("- {few}\n+ {many}"));
 
         let none = requirement("implement a::T", &[]);
         let one = requirement("implement a::T", &["f"]);
-        assert_eq!(between(&none, &one), format!("- {none}\n+ {one}"));
-        assert_eq!(between(&one, &none), "");
-        assert_eq!(between(many, "pub enum a::E"), "");
-        assert_eq!(between("pub enum a::F", many), "- pub enum a::F");
+        assert_eq!(diff(&none, &one), format!("- {none}\n+ {one}"));
+        assert_eq!(diff(&one, &none), "");
+        assert_eq!(diff(many, "pub enum a::E"), "");
+        assert_eq!(diff("pub enum a::F", many), "- pub enum a::F");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Programs that use a released commit keep working: no part of its API may be removed or changed.
+//! Checks backward compatibility: no part of a released API may be removed or changed.
 //!
 //! `released` has a directory for each released commit, with one file for each crate, for the programs and for the npm
 //! package. The files are made by this test in a checkout of the commit, and never edited:
@@ -10,8 +10,11 @@
 //! `accepted.txt` lists differences that break no program, with reasons.
 //!
 //! # Code map
-//! - `compare.rs`: the rules. `rust.rs`, `bounds.rs`: public items of crates. `npm.rs`: entries and classes of the npm package. The
-//!   example `offers` of the crate `quipu` lists commands, flags and settings.
+//!
+//! - `compare.rs`: the rules.
+//! - `rust.rs`, `bounds.rs`: the public items of the crates.
+//! - `npm.rs`: the entry points and classes of the npm package.
+//! - The example `offers` of the crate `quipu`: commands, flags and settings.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -29,9 +32,10 @@ use std::process::Command;
 use compare::{Api, breaking_changes, parse_accepted};
 
 /// The program that lists commands, flags and settings.
-const PROGRAMS: &str = "target/debug/examples/offers";
+const CLI_LISTER: &str = "target/debug/examples/offers";
 
-/// Builds it, and the server that it asks. `--workspace` selects the features of `cargo test`, so that nothing is compiled twice.
+/// The cargo arguments that build [`CLI_LISTER`] and the server that it queries. `--workspace` selects the same
+/// features as `cargo test`, so that nothing is compiled twice.
 const BUILD: [&str; 7] = [
     "build",
     "--quiet",
@@ -56,14 +60,14 @@ copy its lines to xtask/tests/compatibility/accepted.txt, with the reason above 
 #[test]
 #[ignore = "run by the step promises"]
 fn the_crates_still_have_their_public_items() {
-    check(&rust::of_crates(root()).unwrap_or_else(|error| panic!("{error:#}")));
+    check_or_record(&rust::crate_apis(root()).unwrap_or_else(|error| panic!("{error:#}")));
 }
 
 #[test]
 #[ignore = "run by the step promises"]
 fn the_npm_package_still_has_its_classes() {
     let api = npm::api(&root().join("npm")).unwrap_or_else(|error| panic!("{error:#}"));
-    check(&BTreeMap::from([("npm.txt".to_owned(), api)]));
+    check_or_record(&BTreeMap::from([("npm.txt".to_owned(), api)]));
 }
 
 #[test]
@@ -75,26 +79,26 @@ fn the_programs_still_have_their_commands_flags_and_settings() {
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build.current_dir(root()).args(BUILD);
     // These variables describe this package. The build script of ring watches them, and would run again.
-    let own = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in
-        own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in variables
+        .filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
     {
         build.env_remove(name);
     }
     assert!(build.status().unwrap().success());
 
     let lists = releases.keys().filter(|file| file.ends_with(name));
-    let output = Command::new(root().join(PROGRAMS))
+    let output = Command::new(root().join(CLI_LISTER))
         .args(lists)
         .output()
         .unwrap();
     assert!(
         output.status.success(),
-        "{PROGRAMS}: {}",
+        "{CLI_LISTER}: {}",
         String::from_utf8_lossy(&output.stderr)
     );
 
-    check(&BTreeMap::from([(
+    check_or_record(&BTreeMap::from([(
         name.to_owned(),
         lines(&String::from_utf8_lossy(&output.stdout)),
     )]));
@@ -104,8 +108,9 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// Compares the current APIs with the files of the same names of each release, or writes those of a new one.
-fn check(current: &BTreeMap<String, Api>) {
+/// Compares each current API with the file of the same name in every release. If `QUIPU_RELEASE` names a commit,
+/// records the APIs as that release instead.
+fn check_or_record(current: &BTreeMap<String, Api>) {
     if let Some(commit) = std::env::var_os("QUIPU_RELEASE") {
         return record(&root().join(RELEASED).join(commit), current);
     }
@@ -137,7 +142,7 @@ fn check(current: &BTreeMap<String, Api>) {
     assert!(report.is_empty(), "\n{report}{ADVICE}");
 }
 
-/// The lists of all released commits, by their files.
+/// Reads the recorded APIs of all releases, by file path.
 fn releases(directory: &Path) -> BTreeMap<PathBuf, Api> {
     let entries = |directory: &Path| -> BTreeSet<PathBuf> {
         fs::read_dir(directory)

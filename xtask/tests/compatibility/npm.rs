@@ -1,4 +1,4 @@
-//! The entries, classes and types of the npm package, read from its sources.
+//! Lists the entry points, classes and types of the npm package, from its sources.
 //!
 //! wasm-bindgen makes the JavaScript classes from the items marked with its attribute. Reading these items needs no
 //! compiler for WebAssembly.
@@ -38,7 +38,7 @@ pub(crate) fn api(directory: &Path) -> Result<Api> {
     Ok(api)
 }
 
-/// The entries of the package, and whether each has types.
+/// Lists the required Node.js version, the entry points in `package.json`, and whether each has type declarations.
 fn entries(manifest: &str) -> Result<Api> {
     let manifest: Value = serde_json::from_str(manifest).context("npm/package.json")?;
     let mut api = Api::from([format!("Node.js: {}", manifest["engines"]["node"])]);
@@ -52,13 +52,15 @@ fn entries(manifest: &str) -> Result<Api> {
     Ok(api)
 }
 
-/// True if an entry names a file with types, under whichever condition.
+/// Returns true if an entry of `exports` has a `types` condition, at any depth.
 fn has_types(targets: &Value) -> bool {
     let mut targets = targets.as_object().into_iter().flatten();
     targets.any(|(condition, target)| condition == "types" || has_types(target))
 }
 
-/// The classes and types in the sources, each with the name of its module. A module may be an entry too.
+/// Lists the classes, functions and types in `sources`, which are pairs of module name and text.
+///
+/// If a module is also an entry point in `entries`, its classes get a second line that names it.
 fn classes(sources: &[(String, String)], entries: &Api) -> Result<Api> {
     let mut files = Vec::new();
     for (module, text) in sources {
@@ -71,43 +73,46 @@ fn classes(sources: &[(String, String)], entries: &Api) -> Result<Api> {
     }
 
     let all = || files.iter().flat_map(|(_, items)| items);
-    let macros = Macros::among(all());
-    let aliases = Aliases::among(all());
+    let macros = Macros::from_items(all());
+    let aliases = Aliases::from_items(all());
 
     let mut api = Api::new();
     for (module, items) in &files {
-        for item in macros.expanded(items) {
+        for item in macros.expand(items) {
             if let Item::Struct(class) = &item
                 && is_exported(&class.attrs)
                 && entries.contains(&format!("import quipu-crdt/{module}"))
             {
                 api.insert(format!("class {} in quipu-crdt/{module}", class.ident));
             }
-            api.extend(of_item(&item, &aliases));
+            api.extend(item_lines(&item, &aliases));
         }
     }
     Ok(api)
 }
 
-fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
+/// Returns the API lines of an item, or none if it is not exported to JavaScript.
+fn item_lines(item: &Item, aliases: &Aliases) -> Vec<String> {
     match item {
         Item::Struct(class) if is_exported(&class.attrs) => vec![format!("class {}", class.ident)],
         Item::Impl(methods) if is_exported(&methods.attrs) => {
-            let class = signature::text(&methods.self_ty);
+            let class = signature::token_text(&methods.self_ty);
             let methods = methods.items.iter().filter_map(|item| match item {
                 ImplItem::Fn(method) if matches!(method.vis, Visibility::Public(_)) => Some(method),
                 _ => None,
             });
-            let methods =
-                methods.filter(|method| !Options::of(&method.attrs).has("skip_typescript"));
+            let methods = methods
+                .filter(|method| !Options::from_attributes(&method.attrs).has("skip_typescript"));
             methods
-                .flat_map(|method| signature::of_method(&class, method, aliases))
+                .flat_map(|method| signature::method_lines(&class, method, aliases))
                 .collect()
         }
         Item::Fn(function) if is_exported(&function.attrs) => {
-            signature::of_function("", &function.attrs, &function.sig, aliases)
+            signature::function_lines("", &function.attrs, &function.sig, aliases)
         }
-        Item::Const(section) if Options::of(&section.attrs).has("typescript_custom_section") => {
+        Item::Const(section)
+            if Options::from_attributes(&section.attrs).has("typescript_custom_section") =>
+        {
             match &*section.expr {
                 Expr::Lit(literal) => match &literal.lit {
                     Lit::Str(text) => declarations(&text.value()),
@@ -126,7 +131,7 @@ fn is_exported(attributes: &[Attribute]) -> bool {
         .any(|attribute| attribute.path().is_ident("wasm_bindgen"))
 }
 
-/// The fields of the interfaces, and the other types, of a text in TypeScript.
+/// Lists the interfaces with their fields, and the other exported types, in TypeScript source.
 fn declarations(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut interface = None;
@@ -183,7 +188,7 @@ mod tests {
         }
     "#;
 
-    fn listed(source: &str) -> Api {
+    fn api_of(source: &str) -> Api {
         classes(&[("cart".to_owned(), source.to_owned())], &Api::new()).unwrap()
     }
 
@@ -202,7 +207,7 @@ mod tests {
             "type Line",
             "type Path = string[]",
         ];
-        assert_eq!(listed(SOURCE).into_iter().collect::<Vec<_>>(), lines);
+        assert_eq!(api_of(SOURCE).into_iter().collect::<Vec<_>>(), lines);
     }
 
     #[test]
@@ -226,7 +231,7 @@ mod tests {
             ),
             ("text: string", "words: string", "- Line.text: string"),
         ] {
-            let broken = breaking_changes(&listed(SOURCE), &listed(&SOURCE.replace(from, to)));
+            let broken = breaking_changes(&api_of(SOURCE), &api_of(&SOURCE.replace(from, to)));
             assert!(
                 broken.iter().any(|each| each.to_string() == line),
                 "{line}: {broken:?}"
@@ -236,6 +241,6 @@ mod tests {
             "count: Option<f64>",
             "count: Option<f64>, note: Option<String>",
         );
-        assert_eq!(breaking_changes(&listed(SOURCE), &listed(&more)), []);
+        assert_eq!(breaking_changes(&api_of(SOURCE), &api_of(&more)), []);
     }
 }

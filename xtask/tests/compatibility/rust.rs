@@ -1,8 +1,8 @@
-//! The public items of a crate, read from what rustdoc writes as JSON.
+//! Lists the public items of a crate, from rustdoc's JSON output.
 //!
-//! `public-api` prints each item with its types and bounds. Three things are missing there, because they follow from
-//! several items: whether a literal can name all fields of a struct, which variants a `match` must cover, and which items
-//! an implementation of a trait must have.
+//! `public-api` prints each item with its types and bounds. This module adds three facts that depend on several items:
+//! whether a struct can be written as a literal, which variants a `match` must cover, and which items an implementation
+//! of a trait must have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::bounds::{normalize, split};
 use crate::compare::{Api, requirement};
 
-/// Traits that are not stable, and appear or go with the toolchain.
+/// Unstable traits, whose implementations differ between toolchains.
 const UNSTABLE: [&str; 3] = ["Freeze", "StructuralPartialEq", "UnsafeUnpin"];
 
 /// The crates with a public API.
@@ -28,8 +28,8 @@ const CRATES: [&str; 5] = [
     "quipu-node",
 ];
 
-/// Lists the public items and features of all these crates, by the names of the files.
-pub(crate) fn of_crates(root: &Path) -> Result<BTreeMap<String, Api>> {
+/// Lists the public items and features of the [`CRATES`], keyed by file name, such as `quipu-crdt.txt`.
+pub(crate) fn crate_apis(root: &Path) -> Result<BTreeMap<String, Api>> {
     let packages = CRATES.map(|name| format!("--package={name}"));
     let args: Vec<_> = packages
         .iter()
@@ -64,7 +64,7 @@ pub(crate) fn of_crates(root: &Path) -> Result<BTreeMap<String, Api>> {
 
 /// Writes the documentation of packages as JSON, and returns its directory.
 ///
-/// The target directory is their own, because cargo would otherwise build the documentation as HTML anew each time.
+/// `target` is a separate target directory. In the shared one, cargo would rebuild the HTML documentation each time.
 fn document(root: &Path, target: &str, lints: &str, packages: &[&str]) -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
@@ -94,13 +94,13 @@ fn document(root: &Path, target: &str, lints: &str, packages: &[&str]) -> Result
     }
 }
 
-/// Runs rustdoc with options that are not stable. Cargo itself must not see them allowed, or it would compile all
-/// dependencies anew.
+/// A wrapper that lets rustdoc accept unstable options. Setting `RUSTC_BOOTSTRAP` for cargo itself would recompile all
+/// dependencies.
 const RUSTDOC: &str = "xtask/tests/compatibility/rustdoc.sh";
 
 const JSON: [&str; 3] = ["-Zunstable-options", "--output-format", "json"];
 
-/// Lists the features of the crates, by the names of the files.
+/// Lists the features of the [`CRATES`], keyed by file name.
 fn features(root: &Path) -> Result<BTreeMap<String, Api>> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
@@ -138,43 +138,43 @@ fn features(root: &Path) -> Result<BTreeMap<String, Api>> {
 /// Lists the public items of a crate.
 pub(crate) fn api(json: &Path) -> Result<Api> {
     let text = fs::read_to_string(json).with_context(|| format!("{}", json.display()))?;
-    let krate: Crate =
-        serde_json::from_str(&text).map_err(|error| anyhow!(unreadable(&text, &error)))?;
+    let krate: Crate = serde_json::from_str(&text)
+        .map_err(|error| anyhow!(unsupported_format_message(&text, &error)))?;
     let public = public_api::Builder::from_rustdoc_json(json)
         .omit_blanket_impls(true)
         .build();
-    let public = public.map_err(|error| anyhow!(unreadable(&text, &error)))?;
+    let public = public.map_err(|error| anyhow!(unsupported_format_message(&text, &error)))?;
 
     let mut api = Api::new();
     let mut names = Vec::new();
-    let implementations = public
+    let bounds_by_id: BTreeMap<u32, _> = public
         .items()
-        .map(|item| (item.id(), split(&item.to_string()).1));
-    let implementations: BTreeMap<u32, _> =
-        implementations.map(|(id, bounds)| (id.0, bounds)).collect();
+        .map(|item| (item.id().0, split(&item.to_string()).1))
+        .collect();
     let none = BTreeSet::new();
 
     for item in public.items() {
         let line = item.to_string();
         let parent = item
             .parent_id()
-            .filter(|parent| implemented(&krate, *parent).is_some());
-        let is_of_trait = parent.and_then(|parent| implemented(&krate, parent)) == Some(true);
-        // Methods of an implementation follow from the trait. They would also hide that an inherent method is gone,
-        // which programs call without the trait.
-        let is_implied = is_of_trait && is_function(&krate, item.id());
-        let is_block = implemented(&krate, item.id()) == Some(false);
+            .filter(|parent| is_trait_impl(&krate, *parent).is_some());
+        let is_in_trait_impl =
+            parent.and_then(|parent| is_trait_impl(&krate, parent)) == Some(true);
+        // The methods of a trait implementation follow from the trait. Listing them would also hide the removal of an
+        // inherent method with the same name, which callers use without importing the trait.
+        let is_implied = is_in_trait_impl && is_function(&krate, item.id());
+        let is_inherent_impl = is_trait_impl(&krate, item.id()) == Some(false);
         let is_unstable = UNSTABLE
             .iter()
             .any(|name| line.starts_with("impl") && line.contains(&format!("::{name} for ")));
 
-        if !is_implied && !is_block && !is_unstable {
+        if !is_implied && !is_inherent_impl && !is_unstable {
             names.push((item.id(), path(&line).to_owned()));
-            // The bounds of a block hold for each item in it.
+            // The bounds of an `impl` block apply to each item in it.
             let bounds = parent
-                .and_then(|parent| implementations.get(&parent.0))
+                .and_then(|parent| bounds_by_id.get(&parent.0))
                 .unwrap_or(&none);
-            api.insert(as_used(&normalize(&line, bounds)));
+            api.insert(canonicalize(&normalize(&line, bounds)));
         }
     }
 
@@ -280,8 +280,9 @@ fn is_function(krate: &Crate, id: Id) -> bool {
     )
 }
 
-/// For an `impl` block: whether it implements a trait.
-fn implemented(krate: &Crate, id: Id) -> Option<bool> {
+/// Returns `Some(true)` for the `impl` block of a trait, `Some(false)` for an inherent one, and `None` for any other
+/// item.
+fn is_trait_impl(krate: &Crate, id: Id) -> Option<bool> {
     match &krate.index.get(&id)?.inner {
         ItemEnum::Impl(block) => Some(block.trait_.is_some()),
         _ => None,
@@ -300,9 +301,9 @@ fn path(line: &str) -> &str {
         .trim_end_matches(':')
 }
 
-/// The line as programs see it: without private fields, and with the names of crates that they use. Items move between
-/// `std` and `serde` and the crates behind them.
-fn as_used(line: &str) -> String {
+/// Removes details that callers cannot observe: the private fields of a tuple struct, and whether an item is defined in
+/// `std` or `serde` or in a crate that they re-export.
+fn canonicalize(line: &str) -> String {
     let (item, bounds) = line.split_once(" where ").unwrap_or((line, ""));
     let (head, fields) = item.rsplit_once('(').unwrap_or((item, ""));
     let is_private = item.contains("pub struct ") && fields.chars().all(|ch| "_, )".contains(ch));
@@ -317,7 +318,7 @@ fn as_used(line: &str) -> String {
         .replace("alloc::", "std::")
 }
 
-fn unreadable(json: &str, error: &dyn std::fmt::Display) -> String {
+fn unsupported_format_message(json: &str, error: &dyn std::fmt::Display) -> String {
     let version = json
         .rsplit_once("\"format_version\":")
         .map_or("unknown", |(_, rest)| rest.trim_end_matches('}'));
@@ -343,7 +344,7 @@ mod tests {
     ";
 
     /// The public items of a crate with this source.
-    fn listed(source: &str) -> Api {
+    fn api_of(source: &str) -> Api {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("shop.rs");
         fs::write(&file, source).unwrap();
@@ -366,7 +367,7 @@ mod tests {
 
     #[test]
     fn each_way_to_break_a_program_is_named() {
-        let released = listed(SOURCE);
+        let released = api_of(SOURCE);
         for (from, to, line) in [
             (
                 "pub fn sell",
@@ -431,7 +432,7 @@ mod tests {
                 "- dyn shop::Pay",
             ),
         ] {
-            let broken = breaking_changes(&released, &listed(&SOURCE.replace(from, to)));
+            let broken = breaking_changes(&released, &api_of(&SOURCE.replace(from, to)));
             let broken = broken
                 .iter()
                 .map(|each| each.to_string() + "\n")
@@ -447,13 +448,13 @@ mod tests {
     fn additions_break_nothing() {
         let more = SOURCE.replace("fn tip", "fn thank(&self) {} fn tip")
             + "pub enum Note { Ten } pub struct Chair;";
-        assert_eq!(breaking_changes(&listed(SOURCE), &listed(&more)), []);
+        assert_eq!(breaking_changes(&api_of(SOURCE), &api_of(&more)), []);
     }
 
     #[test]
     fn a_definition_may_move_if_its_paths_stay() {
         let module = "pub mod till { #[derive(Clone)] pub struct Till; impl Till { pub fn open(&self) {} } }";
-        let released = listed(&format!("{module} pub use till::Till;"));
+        let released = api_of(&format!("{module} pub use till::Till;"));
         // A released list has each implementation under the path of the definition only.
         let released = released
             .into_iter()
@@ -461,15 +462,15 @@ mod tests {
             .collect();
 
         let moved = format!("mod inner {{ {module} }} pub use inner::till::{{self, Till}};");
-        assert_eq!(breaking_changes(&released, &listed(&moved)), []);
+        assert_eq!(breaking_changes(&released, &api_of(&moved)), []);
 
         let hidden = format!("mod inner {{ {module} }} pub use inner::till::Till;");
-        assert_ne!(breaking_changes(&released, &listed(&hidden)), []);
+        assert_ne!(breaking_changes(&released, &api_of(&hidden)), []);
     }
 
     #[test]
     fn an_unknown_format_is_reported_with_a_fix() {
-        let error = unreadable(r#"{"format_version":99}"#, &"unknown field");
+        let error = unsupported_format_message(r#"{"format_version":99}"#, &"unknown field");
         assert!(
             error.contains("format 99") && error.contains("rustup run"),
             "{error}"

@@ -70,7 +70,7 @@ impl Crate {
         Self { files }
     }
 
-    /// Returns the imports that `layers` forbids, the modules that it lacks, and its entries without a module.
+    /// Reports imports that `layers` forbids, modules without a layer, and entries of `layers` that match no module.
     pub(crate) fn import_violations(&self, layers: &Layers) -> Vec<String> {
         let mut violations = Vec::new();
         for entry in &layers.entries {
@@ -114,7 +114,7 @@ impl Crate {
         for (name, locations) in &definitions {
             if locations.len() > 1 {
                 let message = format!("{} types are called `{name}`", locations.len());
-                violations.push(report(locations, &message));
+                violations.push(format_at_locations(locations, &message));
             }
         }
 
@@ -150,14 +150,19 @@ impl Crate {
         locations
     }
 
-    /// Returns the path of an imported item from the root, also through a re-export there. Returns `None` for other crates.
+    /// Returns the path of an imported item from the crate root, following re-exports in `lib.rs`. Returns `None` for
+    /// items of other crates.
     fn resolve(&self, import: &Import) -> Option<ItemPath> {
         let Import { module, path, .. } = import;
-        let ups = path.iter().take_while(|name| *name == "super").count();
+        let supers = path.iter().take_while(|name| *name == "super").count();
         let target = match path[0].as_str() {
             "crate" => path[1..].to_vec(),
             "self" => [module, &path[1..]].concat(),
-            "super" => [&module[..module.len().checked_sub(ups)?], &path[ups..]].concat(),
+            "super" => [
+                &module[..module.len().checked_sub(supers)?],
+                &path[supers..],
+            ]
+            .concat(),
             _ => {
                 let target = [&module[..], path].concat();
                 if !self.is_module(&target[..=module.len()]) {
@@ -217,6 +222,7 @@ impl Crate {
     }
 }
 
+/// Returns the module path of a file below `src/`. It is empty for `lib.rs`.
 fn module_of(file: &str) -> ItemPath {
     let names = file
         .trim_end_matches(".rs")
@@ -226,7 +232,7 @@ fn module_of(file: &str) -> ItemPath {
 }
 
 /// Formats a message for the first of several locations, and lists the others.
-fn report(locations: &Locations<'_>, message: &str) -> String {
+fn format_at_locations(locations: &Locations<'_>, message: &str) -> String {
     let locations: Vec<String> = locations
         .iter()
         .map(|(file, line)| format!("{file}:{line}"))

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// A path, as it is written.
+/// A path in a `use` declaration or in other code, as it is written.
 pub(super) struct Import {
     /// The module that contains the path.
     pub(super) module: Vec<String>,
@@ -32,7 +32,10 @@ impl Source {
         source
     }
 
-    /// Reads the content of a module if `is_module`, and otherwise that of any other pair of brackets.
+    /// Records the imports, types and `impl` blocks in `stream`.
+    ///
+    /// `is_module` is true for the body of a module, and false inside other brackets, where `type` does not count as a
+    /// definition.
     fn scan(&mut self, stream: TokenStream, module: &[String], is_module: bool) {
         let tokens: Vec<TokenTree> = stream.into_iter().collect();
         let mut rest = &tokens[..];
@@ -50,7 +53,7 @@ impl Source {
                     rest
                 }
                 ("use", _) => self.add_imports(after, module, Vec::new()),
-                ("crate" | "super" | "self", _) if is_separator(after) => {
+                ("crate" | "super" | "self", _) if starts_with_path_separator(after) => {
                     self.add_imports(rest, module, Vec::new())
                 }
                 (
@@ -75,7 +78,8 @@ impl Source {
         }
     }
 
-    /// Returns the tokens after an item or a statement for tests.
+    /// Skips the item or statement after `#[cfg(test)]`, and returns the remaining tokens. Records it if it is a
+    /// module.
     fn skip_test<'a>(&mut self, tokens: &'a [TokenTree], module: &[String]) -> &'a [TokenTree] {
         let end = tokens
             .iter()
@@ -89,7 +93,8 @@ impl Source {
         rest
     }
 
-    /// Adds a path, or all paths of a tree such as `a::{b, c::d}`, each after `path`. Returns the following tokens.
+    /// Records the path at the start of `tokens`, or all paths of a tree such as `a::{b, c::d}`, each with the prefix
+    /// `path`. Returns the remaining tokens.
     fn add_imports<'a>(
         &mut self,
         tokens: &'a [TokenTree],
@@ -112,7 +117,7 @@ impl Source {
             path.push(text(token));
         }
         let name = match rest {
-            [_, _, rest @ ..] if is_separator(&tokens[1..]) => {
+            [_, _, rest @ ..] if starts_with_path_separator(&tokens[1..]) => {
                 return self.add_imports(rest, module, path);
             }
             [keyword, alias, ..] if text(keyword) == "as" => text(alias),
@@ -148,7 +153,7 @@ fn inherent_type(tokens: &[TokenTree]) -> Option<String> {
     name
 }
 
-/// Returns true if an item can follow the token. Elsewhere, `impl` begins a type.
+/// Returns true if an item can follow the token. After any other token, `impl` begins an `impl Trait` type.
 fn ends_item(token: &TokenTree) -> bool {
     matches!(token, TokenTree::Group(_)) || text(token) == ";"
 }
@@ -158,7 +163,7 @@ fn is_block(token: &TokenTree) -> bool {
 }
 
 /// Returns true if the tokens begin with `::`.
-fn is_separator(tokens: &[TokenTree]) -> bool {
+fn starts_with_path_separator(tokens: &[TokenTree]) -> bool {
     matches!(tokens, [first, second, ..] if text(first) == ":" && text(second) == ":")
 }
 

@@ -1,4 +1,4 @@
-//! The table of layers, as `layers.txt` describes it.
+//! Parses `layers.txt`, the table of layers. The comment at the top of that file describes its syntax.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +23,7 @@ impl Entry {
             .all(|part| names.next().is_some_and(|name| part == "*" || part == name))
     }
 
+    /// Returns true if `other` is in a lower layer, or in the same group.
     pub(super) fn may_import(&self, other: &Self) -> bool {
         other.level < self.level || other.group == self.group
     }
@@ -46,7 +47,7 @@ impl Layers {
             })
     }
 
-    /// Adds a row above the existing ones.
+    /// Parses a row `layer: modules`, and adds it as the new top layer.
     fn push_row(&mut self, row: &str) {
         let Some((layer, modules)) = row.split_once(':') else {
             panic!("`{row}` is not of the form `layer: modules`");
@@ -82,6 +83,7 @@ impl Layers {
 
 /// Returns the layers of each crate in the table. Panics if the table is malformed.
 pub(crate) fn parse(table: &str) -> BTreeMap<String, Layers> {
+    // An indented line continues the previous row.
     let table = table.replace("\n ", " ");
     let lines = table
         .lines()

@@ -5,7 +5,7 @@ use super::{Crate, table};
 /// The layers of [`BASE`].
 const LAYERS: &str = "bottom: low\ncenter: middle\ntop: high";
 
-/// Two directories, and a file between them.
+/// A crate without violations: the directories `low` and `high`, and the file `middle.rs` in a layer between them.
 const BASE: [(&str, &str); 6] = [
     (
         "lib.rs",
@@ -154,7 +154,7 @@ fn modules_of_one_layer_import_each_other_only_in_a_group() {
 #[test]
 fn a_part_of_a_directory_can_have_a_lower_layer() {
     let rows = "bottom: low\nstate: high/sub\ncenter: middle\ntop: high";
-    let with = |text| {
+    let files_with = |text| {
         [
             ("middle.rs", "use crate::high::sub::a;"),
             ("high/sub/mod.rs", ""),
@@ -162,15 +162,15 @@ fn a_part_of_a_directory_can_have_a_lower_layer() {
         ]
     };
 
-    assert_eq!(violations(rows, &with("use crate::low;")), [""; 0]);
+    assert_eq!(violations(rows, &files_with("use crate::low;")), [""; 0]);
     assert_finds_with(
         rows,
-        &with("use crate::high::inner::Deep;"),
+        &files_with("use crate::high::inner::Deep;"),
         "high/sub/a.rs:1: `high/sub` may not import `high`",
     );
     assert_finds_with(
         rows,
-        &with("use crate::middle;"),
+        &files_with("use crate::middle;"),
         "high/sub/a.rs:1: `high/sub` may not import `middle`",
     );
 }
@@ -178,7 +178,7 @@ fn a_part_of_a_directory_can_have_a_lower_layer() {
 #[test]
 fn the_commands_of_a_type_are_a_higher_layer() {
     let rows = "bottom: low\ncenter: middle\nhandlers: {low/*/commands low/*/writes}\ntop: high";
-    let with = |file, text| {
+    let files_with = |file, text| {
         [
             (
                 "low/set/commands.rs",
@@ -189,7 +189,7 @@ fn the_commands_of_a_type_are_a_higher_layer() {
         ]
     };
 
-    let files = with("high/table.rs", "use crate::low::set::commands;");
+    let files = files_with("high/table.rs", "use crate::low::set::commands;");
     assert_eq!(violations(rows, &files), [""; 0]);
 
     for (file, text, expected) in [
@@ -214,7 +214,11 @@ fn the_commands_of_a_type_are_a_higher_layer() {
             "`middle` may not import `low/*/writes`",
         ),
     ] {
-        assert_finds_with(rows, &with(file, text), &format!("{file}:1: {expected}"));
+        assert_finds_with(
+            rows,
+            &files_with(file, text),
+            &format!("{file}:1: {expected}"),
+        );
     }
 }
 

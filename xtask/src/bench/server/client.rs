@@ -6,21 +6,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-/// Commands that are sent at a time.
+/// The number of commands that a pipeline sends before it reads their replies.
 const BATCH: usize = 1000;
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 
-/// The strings and numbers of a reply, without the nesting of its lists and without its nulls.
+/// A reply, flattened to its strings and numbers. Nulls are dropped.
 pub(crate) type Reply = Vec<Vec<u8>>;
 
-/// A connection that speaks RESP2. An error reply fails.
+/// A blocking RESP2 connection. An error reply becomes an `Err`.
 pub(crate) struct Client {
     reader: BufReader<TcpStream>,
     writer: BufWriter<TcpStream>,
 }
 
 impl Client {
+    /// Connects to a port on this machine.
     pub(crate) fn new(port: u16) -> Result<Self> {
         let connect = || {
             let socket = TcpStream::connect(("127.0.0.1", port))?;
@@ -87,6 +88,7 @@ impl Client {
 
     fn read(&mut self) -> io::Result<Reply> {
         let mut reply = Vec::new();
+        // The number of values still to read. An array adds its elements.
         let mut remaining = 1;
         while remaining > 0 {
             remaining -= 1;

@@ -1,6 +1,7 @@
 //! The benchmarks `decisions` and `plain`: the cost of an elected home, compared with a fixed one.
 //!
-//! Each cluster has three sites. The first is the home, and has the first core. The others share the second with the client.
+//! Each cluster has three sites. The first site is the home, and runs on the first core. The other sites share the
+//! second core with `redis-benchmark`.
 
 use std::fs;
 use std::path::Path;
@@ -11,15 +12,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail};
 
 use super::client::Client;
-use super::home::thousands;
+use super::home::format_thousands;
 use super::servers::{Load, Server};
 use super::{NO_ROW, Options, Table, median};
 use crate::interop::clients::sites::Proxy;
 use crate::tools::ensure_programs;
 
+/// The measured decision: acquiring a lock that expires after 100 ms.
 const LOCK: [&str; 6] = ["set", "k:__rand_int__", "v", "nx", "px", "100"];
 
-/// The length of the measured pipelines.
+/// The number of commands in a measured pipeline.
 const DEPTH: u32 = 100;
 
 /// The approximate duration of each measurement of decisions.
@@ -48,7 +50,7 @@ struct DecisionRound {
     pipeline_rate: f64,
 }
 
-/// Three linked sites.
+/// Three linked sites. The first is the home.
 struct Sites {
     servers: Vec<Server>,
 }
@@ -64,7 +66,7 @@ impl Sites {
     ) -> Result<Self> {
         let program = options.program().display().to_string();
         let mut servers = Vec::new();
-        let mut first = String::new();
+        let mut home_address = String::new();
         for name in ["paris", "tokyo", "oslo"] {
             let data = directory
                 .join(if is_elected { "elected" } else { "fixed" })
@@ -75,7 +77,7 @@ impl Sites {
             let mut args = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
             args.extend(["--site", name, "--data", &data]);
             if !is_first {
-                args.extend(["--peer", &first]);
+                args.extend(["--peer", &home_address]);
             } else if is_elected {
                 args.push("--failover");
             }
@@ -97,7 +99,7 @@ impl Sites {
                 proxy.set_target(server.port);
             }
             if is_first {
-                first = announced.unwrap_or_else(|| format!("127.0.0.1:{}", server.port));
+                home_address = announced.unwrap_or_else(|| format!("127.0.0.1:{}", server.port));
             }
             servers.push(server);
         }
@@ -154,7 +156,7 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
         let home = if is_elected { "elected" } else { "fixed" };
         let names = ["at the home", "elsewhere"]
             .map(|client| format!("{home}, {round_trip_ms} ms, {client}"));
-        if !names.iter().any(|name| options.has_row(name)) {
+        if !names.iter().any(|name| options.is_selected(name)) {
             continue;
         }
         has_rows = true;
@@ -169,7 +171,7 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
         for (name, site) in names
             .iter()
             .zip(&sites.servers)
-            .filter(|(name, _)| options.has_row(name))
+            .filter(|(name, _)| options.is_selected(name))
         {
             let round = |_| {
                 measure_round(&sites, site)
@@ -181,11 +183,11 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
 
             let median_of = |field: fn(&DecisionRound) -> f64| median(rounds.iter().map(field));
             let cells = [
-                duration(median_of(|round| round.single_latency)),
-                duration(median_of(|round| round.pipeline_latency)),
+                format_latency(median_of(|round| round.single_latency)),
+                format_latency(median_of(|round| round.pipeline_latency)),
                 format!("{:.1}", median_of(|round| round.fsyncs_per_pipeline)),
-                per_second(median_of(|round| round.single_rate)),
-                per_second(median_of(|round| round.pipeline_rate)),
+                format_rate(median_of(|round| round.single_rate)),
+                format_rate(median_of(|round| round.pipeline_rate)),
             ];
             table.add(name, &cells);
         }
@@ -200,7 +202,7 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
 
 /// Measures one round of a row of decisions, with the client at `site`.
 fn measure_round(sites: &Sites, site: &Server) -> Result<DecisionRound> {
-    let one = median(latencies(site, 1)?.into_iter());
+    let single = median(latencies(site, 1)?.into_iter());
 
     let syncs = || sites.home().info("log_fsyncs");
     let before = syncs()?;
@@ -208,33 +210,35 @@ fn measure_round(sites: &Sites, site: &Server) -> Result<DecisionRound> {
     let syncs_each = (syncs()? - before) / pipelines.len() as f64;
     let pipeline = median(pipelines.into_iter());
 
-    // Each client sends as many pipelines as fit into `SPAN`.
-    let rate = |depth: u32, latency: f64, max_turns: u32| {
+    // Each of the 50 clients sends as many pipelines as fit into `SPAN`.
+    let rate = |depth: u32, latency: f64, max_pipelines: u32| {
         let fitting = SPAN.as_nanos() / Duration::from_secs_f64(latency).as_nanos().max(1);
-        let turns = u32::try_from(fitting + 1)
+        let pipelines_per_client = u32::try_from(fitting + 1)
             .unwrap_or(u32::MAX)
-            .min(max_turns);
+            .min(max_pipelines);
         site.benchmark(
             Load {
                 keyspace: 100_000_000,
-                ..Load::new(depth, 50 * depth * turns)
+                ..Load::new(depth, 50 * depth * pipelines_per_client)
             },
             &LOCK,
         )
     };
 
     Ok(DecisionRound {
-        single_latency: one,
+        single_latency: single,
         pipeline_latency: pipeline,
         fsyncs_per_pipeline: syncs_each,
-        single_rate: rate(1, one, 1000)?,
+        single_rate: rate(1, single, 1000)?,
         pipeline_rate: rate(DEPTH, pipeline, 40)?,
     })
 }
 
-/// Sends pipelines of locks one after the other, and returns their latencies in seconds. Fails unless all are granted.
+/// Sends pipelines of `depth` locks, one pipeline at a time, for at least [`SPAN`]. Returns their latencies in seconds.
+///
+/// Fails unless all locks are granted.
 fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>> {
-    // Each call has keys of its own.
+    // A new prefix keeps the keys apart from those of previous calls, which may still be locked.
     let prefix = site.number(&["INCR", "measurements"])?;
     let mut client = Client::new(site.port)?;
     let mut latencies = Vec::new();
@@ -263,14 +267,14 @@ fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>> {
     Ok(latencies)
 }
 
-fn duration(seconds: f64) -> String {
+fn format_latency(seconds: f64) -> String {
     let milliseconds = seconds * 1000.0;
     let digits = if milliseconds < 10.0 { 2 } else { 0 };
     format!("{milliseconds:.digits$} ms")
 }
 
 /// Formats a rate, rounded to tens, hundreds or thousands.
-fn per_second(rate: f64) -> String {
+fn format_rate(rate: f64) -> String {
     match rate {
         ..950.0 => format!("{:.0}0/s", rate / 10.0),
         ..9950.0 => {
@@ -278,7 +282,7 @@ fn per_second(rate: f64) -> String {
             let (thousands_digit, hundreds_digit) = hundreds.split_at(1);
             format!("{thousands_digit},{hundreds_digit}00/s")
         }
-        _ => format!("{}/s", thousands(rate)),
+        _ => format!("{}/s", format_thousands(rate)),
     }
 }
 
@@ -308,12 +312,12 @@ const PLAIN_WRITES: [PlainWrites; 3] = [
     },
 ];
 
-/// Measures plain writes at the home.
+/// Measures the CPU time and the instructions of plain writes with an elected home, relative to a fixed home.
 pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
     ensure_programs(&[("valgrind", "valgrind")])?;
     let rows: Vec<_> = PLAIN_WRITES
         .iter()
-        .filter(|row| options.has_row(row.name))
+        .filter(|row| options.is_selected(row.name))
         .collect();
     if rows.is_empty() {
         bail!(NO_ROW);
@@ -355,10 +359,10 @@ pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
 }
 
 impl PlainWrites {
-    /// Returns the CPU time of the home and of all sites in each round, as multiples of a fixed home.
+    /// Returns the CPU times of each round with an elected home, divided by those with a fixed home.
     ///
-    /// Both clusters work at the same time, because the machine's speed changes by more than the difference. Each
-    /// round starts new ones.
+    /// Both clusters run at the same time, because the machine's speed varies by more than the difference between them.
+    /// Each round starts new clusters.
     fn cpu_ratios(&self, options: &Options) -> Result<Vec<CpuTimes>> {
         let measure = |sites: &Sites, is_elected| {
             let before = sites.cpu_seconds()?;
@@ -390,9 +394,9 @@ impl PlainWrites {
         (0..options.rounds(9)).map(round).collect()
     }
 
-    /// Returns the home's instructions per command, which Valgrind counts. They include the start of the server.
+    /// Returns the home's instructions per command, as counted by Valgrind. The count includes the server's startup.
     ///
-    /// Valgrind slows the server down, so periodic work counts several times as much as it should.
+    /// Valgrind slows the server down, so timer-driven work is overrepresented several times.
     fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64> {
         let directory = options.clean_directory()?;
         let file = directory.join("instructions");
@@ -401,7 +405,7 @@ impl PlainWrites {
         let mut sites = Sites::start(options, &directory, is_elected, 0, &valgrind)?;
 
         let requests = options.scaled(500_000);
-        // The server is about ten times slower, and so are the locks.
+        // The server is about ten times slower under Valgrind, so the pause between locks is ten times longer.
         self.run(&sites, requests, Duration::from_millis(100))?;
         sites.wait_for_sync(is_elected)?;
         sites.servers[0].shut_down()?;

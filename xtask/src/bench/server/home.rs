@@ -1,4 +1,5 @@
-//! The benchmark `home`: pipelines of commands for the home, sent to the home itself and to another site.
+//! The benchmark `home`: the throughput of pipelined coordinated commands, sent to the home and to a site that forwards
+//! them.
 //!
 //! Both sites and the client share both cores.
 
@@ -40,7 +41,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
 
     let commands: Vec<_> = commands
         .into_iter()
-        .filter(|(name, _)| options.has_row(name))
+        .filter(|(name, _)| options.is_selected(name))
         .collect();
     if commands.is_empty() {
         bail!(NO_ROW);
@@ -58,7 +59,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     for (name, args) in commands {
         eprintln!("home: {name}");
         let mut cells = Vec::new();
-        let mut at_home = 0.0;
+        let mut home_rate = 0.0;
         for (pipeline, requests) in DEPTHS {
             let requests = options.scaled(requests);
             let load = Load {
@@ -82,18 +83,21 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
             let [direct, forwarded] =
                 [0, 1].map(|site| median(rounds.iter().map(|round| round[site])));
             cells.push(format!("{:.2}", forwarded / direct));
-            at_home = direct;
+            home_rate = direct;
         }
 
-        cells.push(format!("{}/s", thousands(at_home)));
+        cells.push(format!("{}/s", format_thousands(home_rate)));
         table.add(name, &cells);
     }
     Ok(table.finish())
 }
 
-/// Sends a command to a site, and returns the requests per second. Fails unless the home has the effect of each.
+/// Benchmarks a command at `site`, and returns the requests per second.
+///
+/// Fails unless each `LPOP` or script has taken effect at the home. For `LPOP`, it first fills the list.
 fn run(home: &Server, site: &Server, load: Load, args: &[&str]) -> Result<f64> {
-    let effects = || match args[0] {
+    // Returns a number that grows by one with each command that takes effect.
+    let count_effects = || match args[0] {
         "lpop" => home.number(&["LLEN", "list"]).map(|length| Some(-length)),
         "evalsha" => home.number(&["INCRBY", "counter", "0"]).map(Some),
         // The locks expire too soon to be counted.
@@ -111,9 +115,12 @@ fn run(home: &Server, site: &Server, load: Load, args: &[&str]) -> Result<f64> {
     }
     home.wait_for_replica()?;
 
-    let before = effects()?;
+    let before = count_effects()?;
     let per_second = site.benchmark(load, args)?;
-    match effects()?.zip(before).map(|(after, before)| after - before) {
+    match count_effects()?
+        .zip(before)
+        .map(|(after, before)| after - before)
+    {
         Some(count) if count < load.requests.into() => Err(anyhow!(
             "only {count} of {} times {} had an effect",
             load.requests,
@@ -123,8 +130,8 @@ fn run(home: &Server, site: &Server, load: Load, args: &[&str]) -> Result<f64> {
     }
 }
 
-/// Rounds to thousands, and groups the digits.
-pub(super) fn thousands(number: f64) -> String {
+/// Formats a number rounded to thousands, such as `1,234,000`.
+pub(super) fn format_thousands(number: f64) -> String {
     let digits = format!("{:.0}", number / 1000.0);
     let (millions, rest) = digits.split_at(digits.len().saturating_sub(3));
     if millions.is_empty() {

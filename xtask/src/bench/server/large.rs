@@ -1,7 +1,8 @@
-//! The benchmark `large`: the peak memory of a server and its replica with one large value, beside Valkey.
+//! The benchmark `large`: the peak memory of a server and its replica with one large value, compared with Valkey.
 //!
-//! A number is the peak resident size during a step, minus that of the idle server. A step lasts until the servers are
-//! idle again, so it includes the snapshot or the rewrite of the log that it causes. Valkey's child processes are left out.
+//! Each result is the peak resident set size during a step, minus that of the empty server. A step lasts until the
+//! servers are idle again, so it includes any snapshot or log rewrite that it causes. Valkey's child processes are not
+//! counted.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -9,14 +10,15 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail};
 
 use super::client::Client;
-use super::servers::{Server, quipu_pair, valkey_pair};
+use super::servers::{Server, start_quipu_pair, start_valkey_pair};
 use super::{NO_ROW, Options, Table};
 
-/// The highest peak, as a multiple of the value, and the bytes that buffers may add to it.
+/// The target for each peak, as a multiple of the value's size.
 const MAX_PEAK_RATIO: f64 = 2.0;
+/// The allowance for buffers, on top of [`MAX_PEAK_RATIO`].
 const BUFFER_BYTES: f64 = 32e6;
 
-/// The rows: a name, the commands that write and overwrite the value `#`, and the one that reads it.
+/// The rows: a name, and the commands that write, overwrite and read the value. `#` stands for the value.
 const CASES: [(&str, [&str; 3]); 4] = [
     ("`SET`", ["SET k #", "SET k #", "GET k"]),
     ("`SET EX`", ["SET k # EX 3600", "SET k # EX 3600", "GET k"]),
@@ -27,6 +29,7 @@ const CASES: [(&str, [&str; 3]); 4] = [
     ("`RPUSH`, `LSET`", ["RPUSH k #", "LSET k 0 #", "LINDEX k 0"]),
 ];
 
+/// The titles of the measured columns.
 const STEPS: [&str; 6] = [
     "write",
     "its replica",
@@ -39,7 +42,7 @@ const STEPS: [&str; 6] = [
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let cases: Vec<_> = CASES
         .iter()
-        .filter(|(name, _)| options.has_row(name))
+        .filter(|(name, _)| options.is_selected(name))
         .collect();
     if cases.is_empty() {
         bail!(NO_ROW);
@@ -55,7 +58,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         eprintln!("large: {name}");
 
         let ours = peaks(
-            quipu_pair(options, &options.clean_directory()?, "everysec")?,
+            start_quipu_pair(options, &options.clean_directory()?, "everysec")?,
             commands,
             megabytes << 20,
         )?;
@@ -70,7 +73,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         table.add(name, &cells);
 
         // The default limit would disconnect the replica.
-        let valkey = valkey_pair(
+        let valkey = start_valkey_pair(
             options,
             &options.clean_directory()?,
             &["--client-output-buffer-limit", "replica 0 0 0"],
@@ -82,29 +85,29 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     Ok(table.finish())
 }
 
-/// Returns the bytes that each of the [`STEPS`] takes.
+/// Runs the commands with a value of `size` bytes, and returns the peak memory of each of the [`STEPS`] in bytes.
 fn peaks(pair: [Server; 2], [write, overwrite, read]: &[&str; 3], size: usize) -> Result<[f64; 6]> {
     let [mut server, replica] = pair;
     let idle = peaks_once_idle(&server, &replica)?;
-    let added = |[peak, replicas]: [f64; 2]| [peak - idle[0], replicas - idle[1]];
+    let added = |[peak, replica_peak]: [f64; 2]| [peak - idle[0], replica_peak - idle[1]];
 
     let mut value = random_bytes(size);
     call(&server, write, &value)?;
     let written = added(peaks_once_idle(&server, &replica)?);
 
-    expect(&server, read, &value)?;
+    ensure_reply(&server, read, &value)?;
     let [reading, _] = added(peaks_once_idle(&server, &replica)?);
 
     value.reverse();
     call(&server, overwrite, &value)?;
     let overwritten = added(peaks_once_idle(&server, &replica)?);
-    expect(&replica, read, &value)?;
+    ensure_reply(&replica, read, &value)?;
 
     drop(replica);
     server.restart()?;
     wait_until_idle(&server)?;
     let restarted = server.take_peak()? - idle[0];
-    expect(&server, read, &value)?;
+    ensure_reply(&server, read, &value)?;
 
     Ok([
         written[0],
@@ -143,7 +146,7 @@ fn call(server: &Server, line: &str, value: &[u8]) -> Result<Vec<Vec<u8>>> {
 }
 
 /// Fails unless a command returns `value`.
-fn expect(server: &Server, line: &str, value: &[u8]) -> Result<()> {
+fn ensure_reply(server: &Server, line: &str, value: &[u8]) -> Result<()> {
     if call(server, line, &[])? == [value] {
         Ok(())
     } else {

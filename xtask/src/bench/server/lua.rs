@@ -1,4 +1,4 @@
-//! The benchmark `lua`: the CPU time of scripts that call no command, beside Redis.
+//! The benchmark `lua`: the CPU time of scripts that call no command, compared with Redis.
 
 use anyhow::{Result, bail};
 
@@ -6,6 +6,7 @@ use super::client::{Client, Reply};
 use super::servers::{Server, start_quipu, start_redis};
 use super::{NO_ROW, Options, Table, geometric_mean, median};
 
+/// The scripts. Each follows a line `--- NAME`.
 const PROGRAMS: &str = include_str!("programs.lua");
 
 /// The maximum CPU time that a program may take, as a multiple of Redis's.
@@ -19,7 +20,9 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         .split("\n--- ")
         .skip(1)
         .filter_map(|program| program.split_once('\n'));
-    let programs: Vec<_> = programs.filter(|(name, _)| options.has_row(name)).collect();
+    let programs: Vec<_> = programs
+        .filter(|(name, _)| options.is_selected(name))
+        .collect();
     if programs.is_empty() {
         bail!(NO_ROW);
     }

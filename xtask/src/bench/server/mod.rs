@@ -1,11 +1,11 @@
 //! `cargo xtask bench server`: measures `quipu serve` beside Redis and Valkey, in the same run.
 //!
-//! Servers run on the first core. Their replicas and `redis-benchmark` share the second. Rounds alternate between the
-//! servers, and each number is compared with the other server's in the same round, so that a slow moment of the machine
-//! affects both. Tables go to stdout, and progress to stderr.
+//! Servers run on the first core. Their replicas and `redis-benchmark` share the second. Each round measures the
+//! servers in turn, and results are compared within a round, so that a temporary slowdown of the machine affects both.
+//! Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table of
-//!   `docs/benchmarks.md`.
+//! - `redis.rs`, `valkey.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`: the parts, each with a table
+//!   of `docs/benchmarks.md`.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them.
 
 mod client;
@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail};
 
 pub(crate) use client::Client;
-pub(crate) use servers::{Server, start_quipu, start_redis, valkey_program};
+pub(crate) use servers::{Server, ensure_valkey, start_quipu, start_redis};
 
 use crate::bench::machine;
 use crate::ci::build_release;
@@ -110,8 +110,8 @@ impl Options {
                 "--rounds" => options.rounds = Some(count(1000)?),
                 "--rate" => options.rate = Some(count(1_000_000)?),
                 "--megabytes" => options.megabytes = Some(count(512)?),
-                "--program" => options.program = Some(existing(value()?)?),
-                "--valkey" => options.valkey = Some(existing(value()?)?),
+                "--program" => options.program = Some(canonical_path(value()?)?),
+                "--valkey" => options.valkey = Some(canonical_path(value()?)?),
                 "--only" => options.only.push(value()?.to_lowercase()),
                 "--quick" => options.is_quick = true,
                 part if PARTS.iter().any(|(name, _)| *name == part) => {
@@ -139,6 +139,7 @@ impl Options {
         dirs::scratch(&self.root, "bench-server")
     }
 
+    /// Returns the number of rounds: that of `--rounds`, 1 for `--quick`, and otherwise `default`.
     fn rounds(&self, default: usize) -> usize {
         self.rounds
             .unwrap_or(if self.is_quick { 1 } else { default })
@@ -149,8 +150,8 @@ impl Options {
         if self.is_quick { default / 20 } else { default }
     }
 
-    /// Returns true if `--only` selects the row.
-    fn has_row(&self, name: &str) -> bool {
+    /// Returns true if `--only` is absent, or matches the name of this row.
+    fn is_selected(&self, name: &str) -> bool {
         self.only.is_empty()
             || self
                 .only
@@ -159,7 +160,9 @@ impl Options {
     }
 }
 
-/// Measures the chosen parts. Fails if a result is wrong, or a target is missed.
+/// Builds `quipu` unless `--program` names one, and measures the chosen parts.
+///
+/// Fails if a reply is wrong or, without `--quick`, if a target is missed.
 pub(crate) fn run(options: &Options) -> Result<String> {
     ensure_programs(&[
         ("redis-server", "redis-server"),
@@ -188,11 +191,11 @@ pub(crate) fn run(options: &Options) -> Result<String> {
     }
 }
 
-fn existing(file: &str) -> Result<PathBuf> {
+fn canonical_path(file: &str) -> Result<PathBuf> {
     std::fs::canonicalize(file).with_context(|| format!("cannot use {file}"))
 }
 
-/// A Markdown table, and the targets that its numbers have missed.
+/// A Markdown table under construction, and the targets that were missed so far.
 struct Table {
     text: String,
     missed: Vec<String>,
@@ -211,7 +214,7 @@ impl Table {
         }
     }
 
-    /// Adds a row, and shows it as progress.
+    /// Adds a row, and prints it to stderr as progress.
     fn add(&mut self, name: &str, cells: &[String]) {
         let row = format!("| {name} | {} |\n", cells.join(" | "));
         eprint!("  {row}");

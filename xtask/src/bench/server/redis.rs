@@ -1,4 +1,5 @@
-//! The benchmark `redis`: counters beside Redis without persistence, the memory of small keys, and the bytes between sites.
+//! The benchmark `redis`: `INCR` compared with Redis without persistence, the memory of small keys, and replication
+//! traffic.
 
 use std::thread;
 use std::time::Duration;
@@ -6,15 +7,15 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::Options;
-use super::servers::{Load, Server, quipu_pair, start_redis};
+use super::servers::{Load, Server, start_quipu_pair, start_redis};
 use crate::bench::{Row, Target, table};
 
 /// The pipeline depths, with the number of requests for each: about a second of work.
 const PIPELINES: [(u32, u32); 3] = [(1, 100_000), (16, 1_000_000), (64, 1_500_000)];
 
-/// The ratios to reach, for each pipeline depth.
-const EVERYSEC: [f64; 3] = [1.0, 1.5, 1.7];
-const ALWAYS: [f64; 3] = [0.5, 0.9, 1.3];
+/// The target throughput for each of the [`PIPELINES`], as a multiple of Redis's, by `--fsync` policy.
+const MIN_RATIOS_EVERYSEC: [f64; 3] = [1.0, 1.5, 1.7];
+const MIN_RATIOS_ALWAYS: [f64; 3] = [0.5, 0.9, 1.3];
 
 const INCR: [&str; 2] = ["incr", "key:__rand_int__"];
 
@@ -29,20 +30,24 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         .collect())
 }
 
-/// Increments of 100,000 random keys per second, as multiples of the rate of Redis without persistence.
+/// Measures the rate of `INCR` on 100,000 random keys, relative to Redis without persistence, and its CPU time.
 fn throughput(options: &Options) -> Result<Vec<Row>> {
     let directory = options.clean_directory()?;
     let redis = start_redis(&directory, "redis", "no")?;
     let durable = start_redis(&directory, "redis-always", "yes")?;
-    let everysec = quipu_pair(options, &directory.join("everysec"), "everysec")?;
-    let always = quipu_pair(options, &directory.join("always"), "always")?;
+    let everysec = start_quipu_pair(options, &directory.join("everysec"), "everysec")?;
+    let always = start_quipu_pair(options, &directory.join("always"), "always")?;
     let measured: [(&str, &Server, Option<[f64; 3]>); 3] = [
         (
             "quipu serve with a peer, everysec",
             &everysec[0],
-            Some(EVERYSEC),
+            Some(MIN_RATIOS_EVERYSEC),
         ),
-        ("quipu serve with a peer, always", &always[0], Some(ALWAYS)),
+        (
+            "quipu serve with a peer, always",
+            &always[0],
+            Some(MIN_RATIOS_ALWAYS),
+        ),
         ("Redis with appendfsync always", &durable, None),
     ];
 
@@ -105,7 +110,8 @@ fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64)> {
     Ok((program + kernel, kernel))
 }
 
-/// Small keys with names and values of 8 bytes, the command that makes one, and its maximum size in bytes.
+/// Small keys whose fields and members have 8 bytes: a label, the command that creates one, and its target size in
+/// bytes.
 const SMALL_KEYS: [(&str, &str, f64); 2] = [
     (
         "a hash of 4 fields",
@@ -119,13 +125,13 @@ const SMALL_KEYS: [(&str, &str, f64); 2] = [
     ),
 ];
 
-/// Memory for each counter, small hash, small set and set member, and bytes between sites for each increment.
+/// Measures the memory per counter, small hash, small set and set member, and the replication traffic per increment.
 fn sizes(options: &Options) -> Result<Vec<Row>> {
     const COUNTERS: [&str; 2] = ["incr", "counter:__rand_int__"];
     const MEMBERS: [&str; 3] = ["sadd", "members", "member:__rand_int__"];
     let directory = options.clean_directory()?;
     let redis = start_redis(&directory, "redis", "no")?;
-    let [one, other] = quipu_pair(options, &directory, "everysec")?;
+    let [one, other] = start_quipu_pair(options, &directory, "everysec")?;
     let fill = Load {
         keyspace: options.scaled(1_000_000),
         ..Load::new(64, options.scaled(3_000_000))
@@ -139,22 +145,22 @@ fn sizes(options: &Options) -> Result<Vec<Row>> {
 
     row(
         "memory of a counter key: Redis",
-        growth(&redis, fill, &COUNTERS)?,
+        bytes_per_item(&redis, fill, &COUNTERS)?,
         Target::None,
     );
     row(
         "memory of a counter key: quipu serve, one writer",
-        growth(&one, fill, &COUNTERS)?,
+        bytes_per_item(&one, fill, &COUNTERS)?,
         Target::AtMost(48.0),
     );
 
-    let first = memory(&one)?;
+    let before = used_memory(&one)?;
     let keys = one.number(&["DBSIZE"])?;
     other.benchmark(fill, &COUNTERS)?;
     other.wait_for_replica()?;
     row(
         "the same: added by a second writer",
-        (memory(&one)? - first) / keys,
+        (used_memory(&one)? - before) / keys,
         Target::AtMost(16.0),
     );
 
@@ -162,44 +168,45 @@ fn sizes(options: &Options) -> Result<Vec<Row>> {
         let args: Vec<_> = line.split(' ').collect();
         row(
             &format!("memory of {label}: Redis"),
-            growth(&redis, fill, &args)?,
+            bytes_per_item(&redis, fill, &args)?,
             Target::None,
         );
         row(
             &format!("memory of {label}: quipu serve"),
-            growth(&one, fill, &args)?,
+            bytes_per_item(&one, fill, &args)?,
             Target::AtMost(max_bytes),
         );
     }
 
     row(
         "memory of a set member: Redis",
-        growth(&redis, fill, &MEMBERS)?,
+        bytes_per_item(&redis, fill, &MEMBERS)?,
         Target::None,
     );
     row(
         "memory of a set member: quipu serve",
-        growth(&one, fill, &MEMBERS)?,
+        bytes_per_item(&one, fill, &MEMBERS)?,
         Target::AtMost(40.0),
     );
 
     let load = Load::new(16, options.scaled(1_000_000));
     row(
         "sent to a peer per INCR of random keys",
-        sent(&one, load, &COUNTERS)?,
+        bytes_sent_per_request(&one, load, &COUNTERS)?,
         Target::AtMost(21.0),
     );
     row(
         "sent to a peer per INCR of one key",
-        sent(&one, load, &["incr", "hot"])?,
+        bytes_sent_per_request(&one, load, &["incr", "hot"])?,
         Target::AtMost(1.0),
     );
     Ok(rows)
 }
 
-/// Returns the memory in use. Two small writes come first, because the log keeps the buffer of a large sync until
-/// the next small one.
-fn memory(server: &Server) -> Result<f64> {
+/// Returns `used_memory` from `INFO`, which takes over two seconds.
+///
+/// It makes two small writes first, because the log keeps the buffer of a large sync until the next small one.
+fn used_memory(server: &Server) -> Result<f64> {
     for _ in 0..2 {
         server.query(&["INCR", "small"])?;
         thread::sleep(Duration::from_millis(1200));
@@ -207,21 +214,21 @@ fn memory(server: &Server) -> Result<f64> {
     server.info("used_memory")
 }
 
-/// The memory for each new key or set member that a command adds.
-fn growth(server: &Server, load: Load, args: &[&str]) -> Result<f64> {
+/// Runs a command under `load`, and returns the memory that each new key or set member takes.
+fn bytes_per_item(server: &Server, load: Load, args: &[&str]) -> Result<f64> {
     let size = || match args {
         ["sadd", set, _] => server.number(&["SCARD", set]),
         _ => server.number(&["DBSIZE"]),
     };
 
-    let used = memory(server)?;
+    let used = used_memory(server)?;
     let before = size()?;
     server.benchmark(load, args)?;
-    Ok((memory(server)? - used) / (size()? - before))
+    Ok((used_memory(server)? - used) / (size()? - before))
 }
 
-/// The bytes that a site sends to its peer for each request.
-fn sent(site: &Server, load: Load, args: &[&str]) -> Result<f64> {
+/// Runs a command under `load`, and returns the bytes that the site sends to its peer for each request.
+fn bytes_sent_per_request(site: &Server, load: Load, args: &[&str]) -> Result<f64> {
     let total = || {
         site.wait_for_replica()
             .and_then(|()| site.info("total_net_repl_output_bytes"))

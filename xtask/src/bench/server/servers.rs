@@ -1,4 +1,4 @@
-//! The processes under test, and `redis-benchmark`.
+//! Starts the servers under test, queries them, and runs `redis-benchmark` against them.
 
 use std::fs;
 use std::net::TcpListener;
@@ -25,6 +25,7 @@ pub(crate) struct Server {
 /// The settings of one run of `redis-benchmark`.
 #[derive(Clone, Copy)]
 pub(super) struct Load {
+    /// The cores of `redis-benchmark`, as a list for `taskset`.
     pub(super) cores: &'static str,
     pub(super) connections: u32,
     pub(super) pipeline: u32,
@@ -46,7 +47,7 @@ impl Load {
 }
 
 impl Server {
-    /// Starts a program on some cores, and waits until it answers.
+    /// Runs the command line `args` with a free `--port`, pinned to `cores`, and waits until the server answers.
     pub(super) fn start(cores: &str, args: &[&str]) -> Result<Self> {
         let port = free_port()?;
         let mut command = Command::new("taskset");
@@ -78,7 +79,7 @@ impl Server {
         self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
     }
 
-    /// Shuts the server down, and waits until it has ended.
+    /// Sends `SHUTDOWN`, and waits for up to 90 seconds until the process has exited.
     pub(super) fn shut_down(&mut self) -> Result<()> {
         self.query(&["SHUTDOWN", "NOSAVE", "NOW"])?;
 
@@ -113,16 +114,17 @@ impl Server {
     /// Sends a command, and parses its reply as a number.
     pub(crate) fn number(&self, args: &[&str]) -> Result<f64> {
         let reply = self.query(args)?;
-        number(&reply).with_context(|| format!("`{}` was answered with {reply}", args.join(" ")))
+        parse_number(&reply)
+            .with_context(|| format!("`{}` was answered with {reply}", args.join(" ")))
     }
 
-    /// Returns the value of a line of `INFO`.
+    /// Returns a numeric field of `INFO`.
     pub(super) fn info(&self, name: &str) -> Result<f64> {
         let all = self.query(&["INFO"])?;
         let value = all
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-            .and_then(number);
+            .and_then(parse_number);
         value.with_context(|| format!("INFO has no number {name}"))
     }
 
@@ -131,24 +133,27 @@ impl Server {
         cpu_times(self.process.id()).context("the server has ended")
     }
 
+    /// Returns the sum of [`Self::cpu_times`].
     pub(super) fn cpu_seconds(&self) -> Result<f64> {
         self.cpu_times().map(|[user, system]| user + system)
     }
 
-    /// Returns the peak resident size since the start or the previous call, in bytes.
+    /// Returns the peak resident set size in bytes, and resets it.
     pub(super) fn take_peak(&self) -> Result<f64> {
         let directory = PathBuf::from(format!("/proc/{}", self.process.id()));
         let status = fs::read_to_string(directory.join("status")).unwrap_or_default();
         let peak = status
             .lines()
-            .find_map(|line| number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
+            .find_map(|line| parse_number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
 
+        // Writing 5 makes Linux reset `VmHWM` to the current size.
         fs::write(directory.join("clear_refs"), "5").context("cannot reset the peak")?;
         peak.map(|kilobytes| kilobytes * 1024.0)
             .context("the server has ended")
     }
 
-    /// Repeats a command, and returns the requests per second. Fails unless the server has run all without an error.
+    /// Runs a command with `redis-benchmark`, and returns the requests per second. Fails unless the server has executed
+    /// every request without an error.
     pub(super) fn benchmark(&self, load: Load, args: &[&str]) -> Result<f64> {
         let commands_before = self.info("total_commands_processed")?;
         let errors_before = self.info("total_error_replies")?;
@@ -183,16 +188,16 @@ impl Server {
             );
         }
 
-        // The rate is followed by six latencies. The command before it can contain anything.
+        // A CSV row has the command, the rate and six latencies. The command may contain commas, so count backwards.
         let rate = printed
             .lines()
-            .filter_map(|row| number(row.rsplit("\",\"").nth(6)?))
+            .filter_map(|row| parse_number(row.rsplit("\",\"").nth(6)?))
             .next_back();
         let rate = rate.filter(|rate| rate.is_finite());
         rate.with_context(|| format!("redis-benchmark printed no result: {printed}"))
     }
 
-    /// Waits until a replica has all writes so far.
+    /// Writes the key `replicated`, and waits until a replica has that write and all previous ones.
     pub(super) fn wait_for_replica(&self) -> Result<()> {
         // `WAIT` covers only what precedes the last write of its own connection.
         let mut client = Client::new(self.port)?;
@@ -202,14 +207,14 @@ impl Server {
         })
     }
 
-    /// Polls `holds` for up to 90 seconds. `what` completes the error "the server never ...".
+    /// Polls `condition` for up to 90 seconds, until it is true. `what` completes the error "the server never ...".
     pub(crate) fn wait_until(
         &self,
         what: &str,
-        mut holds: impl FnMut() -> Result<bool>,
+        mut condition: impl FnMut() -> Result<bool>,
     ) -> Result<()> {
         let started = Instant::now();
-        while !holds()? {
+        while !condition()? {
             if started.elapsed() > Duration::from_secs(90) {
                 bail!("the server on port {} never {what}", self.port);
             }
@@ -226,7 +231,11 @@ impl Drop for Server {
 }
 
 /// Starts two sites that replicate to each other. The second one shares its core with the benchmark.
-pub(super) fn quipu_pair(options: &Options, directory: &Path, fsync: &str) -> Result<[Server; 2]> {
+pub(super) fn start_quipu_pair(
+    options: &Options,
+    directory: &Path,
+    fsync: &str,
+) -> Result<[Server; 2]> {
     let program = options.program();
     let one = start_quipu(&program, directory, "one", "0", &["--fsync", fsync])?;
     let peer = format!("127.0.0.1:{}", one.port);
@@ -240,7 +249,7 @@ pub(super) fn quipu_pair(options: &Options, directory: &Path, fsync: &str) -> Re
     Ok([one, other])
 }
 
-/// Starts a site on some cores.
+/// Starts `quipu serve`, pinned to `cores`, with its data in `directory/SITE`.
 pub(crate) fn start_quipu(
     program: &Path,
     directory: &Path,
@@ -260,8 +269,9 @@ pub(crate) fn start_quipu(
     Server::start(cores, &[&args[..], extra_args].concat())
 }
 
-/// Starts Redis without snapshots. `append` is `no`, or `yes` for a log that is synced before each reply.
-pub(crate) fn start_redis(directory: &Path, name: &str, append: &str) -> Result<Server> {
+/// Starts Redis on the first core, without snapshots. `append_only` is `no`, or `yes` for an AOF that is synced before
+/// each reply.
+pub(crate) fn start_redis(directory: &Path, name: &str, append_only: &str) -> Result<Server> {
     let data = create_data_dir(directory, name)?;
     Server::start(
         "0",
@@ -272,14 +282,14 @@ pub(crate) fn start_redis(directory: &Path, name: &str, append: &str) -> Result<
             "--save",
             "",
             "--appendonly",
-            append,
+            append_only,
             "--appendfsync",
             "always",
         ],
     )
 }
 
-/// Starts Valkey on some cores, with a log that is synced every second.
+/// Starts Valkey, pinned to `cores`, with an AOF that is synced every second. Installs it if necessary.
 pub(super) fn start_valkey(
     options: &Options,
     directory: &Path,
@@ -287,7 +297,7 @@ pub(super) fn start_valkey(
     cores: &str,
     extra_args: &[&str],
 ) -> Result<Server> {
-    let program = valkey_program(&options.root, options.valkey.clone())?;
+    let program = ensure_valkey(&options.root, options.valkey.clone())?;
     let data = create_data_dir(directory, name)?;
     let args = [
         &*program.to_string_lossy(),
@@ -304,7 +314,7 @@ pub(super) fn start_valkey(
 }
 
 /// Starts Valkey and a replica, which shares its core with the benchmark. Both sync their log every second.
-pub(super) fn valkey_pair(
+pub(super) fn start_valkey_pair(
     options: &Options,
     directory: &Path,
     extra_args: &[&str],
@@ -333,9 +343,9 @@ pub(super) fn valkey_pair(
     Ok([valkey, replica])
 }
 
-/// Returns the path of `valkey-server`. If it is neither `given` nor installed, installs it from conda-forge into the directory
-/// `target`.
-pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<PathBuf> {
+/// Returns the path of `valkey-server`. If it is neither `given` nor on the `PATH`, installs it from conda-forge into
+/// `target/xtask/valkey`.
+pub(crate) fn ensure_valkey(root: &Path, given: Option<PathBuf>) -> Result<PathBuf> {
     const NAME: &str = "valkey-server";
     if let Some(program) = given {
         return Ok(program);
@@ -372,7 +382,7 @@ fn create_data_dir(directory: &Path, name: &str) -> Result<String> {
     Ok(data.to_string_lossy().into_owned())
 }
 
-fn number(text: &str) -> Option<f64> {
+fn parse_number(text: &str) -> Option<f64> {
     text.trim().trim_start_matches("(integer) ").parse().ok()
 }
 

@@ -1,8 +1,8 @@
-//! The benchmark `valkey`: common commands beside Valkey with the same durability. Both sync their log every second and have
-//! one replica.
+//! The benchmark `valkey`: common commands, compared with Valkey at the same durability. Both sync their log every
+//! second and have one replica.
 //!
-//! After each workload, its data is read from all four servers. Each replica must have exactly the data of its server,
-//! and Quipu about as much as Valkey: the names are random.
+//! After each workload, the data is read back from all four servers. Each replica must equal its primary. The keys are
+//! random, so Quipu and Valkey need only hold about the same amount of data.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::thread::sleep;
@@ -11,12 +11,13 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, bail};
 
 use super::client::Client;
-use super::servers::{Load, Server, quipu_pair, valkey_pair};
+use super::servers::{Load, Server, start_quipu_pair, start_valkey_pair};
 use super::{NO_ROW, Options, Table, geometric_mean, median};
 use crate::bench::children_cpu_seconds;
 
-/// The speeds to reach: at pipeline 1, at pipeline 16, and as the mean at pipeline 16.
+/// The target throughput of each workload at pipeline depths 1 and 16, as a multiple of Valkey's.
 const MIN_SPEEDS: [f64; 2] = [1.0, 1.1];
+/// The target for the geometric mean of all workloads at pipeline depth 16.
 const MIN_MEAN_SPEED: f64 = 1.5;
 
 /// The maximum number of requests of a run at pipeline 1.
@@ -25,9 +26,11 @@ const SINGLE_REQUESTS: u32 = 40_000;
 /// The share by which the amounts of data in Quipu and Valkey may differ.
 const TOLERANCE: f64 = 0.1;
 
+/// A fixed-window rate limiter.
 const RATE_LIMIT: &str = "local n=redis.call('incr',KEYS[1]) if n==1 then redis.call('pexpire',KEYS[1],60000) end \
     return {n,redis.call('pttl',KEYS[1])}";
 
+/// A script that adds a job to a queue, pops it, logs an event, and deletes the job.
 const JOB: &str = "local t=cjson.decode(ARGV[1]) local id=redis.call('incr',KEYS[1]) \
     redis.call('hset','job:'..id,'name',t.name,'data',cjson.encode(t),'at',ARGV[2]) redis.call('lpush',KEYS[2],id) \
     local j=redis.call('rpop',KEYS[2]) redis.call('xadd',KEYS[3],'maxlen','~',1000,'*','id',j) \
@@ -39,7 +42,7 @@ struct Workload {
     /// The commands that fill the server before each run. Each is sent as often as the measured one.
     prepare: &'static [&'static str],
     command: &'static str,
-    /// The command that reads the resulting data. It is sent for every number.
+    /// The command that reads the resulting data. It is sent once for each possible value of `#`.
     check: &'static str,
     /// The requests of a run at pipeline 16.
     requests: u32,
@@ -61,7 +64,7 @@ const fn workload(
 }
 
 impl Workload {
-    const fn after(self, prepare: &'static [&'static str]) -> Self {
+    const fn prepared_by(self, prepare: &'static [&'static str]) -> Self {
         Self { prepare, ..self }
     }
 }
@@ -69,7 +72,7 @@ impl Workload {
 const WORKLOADS: [Workload; 18] = [
     workload("`INCR`", "incr c:#", "get c:#", 800_000),
     workload("`SET`", "set k:# value", "get k:#", 800_000),
-    workload("`GET`", "get k:#", "get k:#", 800_000).after(&["set k:# value"]),
+    workload("`GET`", "get k:#", "get k:#", 800_000).prepared_by(&["set k:# value"]),
     workload(
         "`SET EX` of 1 kB",
         "set e:# KILOBYTE ex 600",
@@ -78,7 +81,7 @@ const WORKLOADS: [Workload; 18] = [
     ),
     workload("`SET NX PX`", "set l:# me nx px 50", "get l:#", 400_000),
     workload("`HSET`", "hset h:# a 1 b 2", "hmget h:# a b", 400_000),
-    workload("`HGETALL`", "hgetall h:#", "hgetall h:#", 400_000).after(&["hset h:# a 1 b 2"]),
+    workload("`HGETALL`", "hgetall h:#", "hgetall h:#", 400_000).prepared_by(&["hset h:# a 1 b 2"]),
     workload("`SADD`", "sadd s m:#", "sismember s m:#", 800_000),
     workload("`ZADD`", "zadd z # m:#", "zcard z", 300_000),
     workload("`ZINCRBY`", "zincrby zi 1 m:#", "zscore zi m:#", 300_000),
@@ -88,16 +91,17 @@ const WORKLOADS: [Workload; 18] = [
         "zrange z 500 509",
         300_000,
     )
-    .after(&["zadd z # m:#"]),
+    .prepared_by(&["zadd z # m:#"]),
     workload("`LPUSH`", "lpush q job", "llen q", 600_000),
-    workload("`RPOP`", "rpop q2", "llen q2", 400_000).after(&["lpush q2 job", "lpush q2 job"]),
+    workload("`RPOP`", "rpop q2", "llen q2", 400_000)
+        .prepared_by(&["lpush q2 job", "lpush q2 job"]),
     workload(
         "`LRANGE` of 100",
         "lrange q3 0 99",
         "lrange q3 0 99",
         60_000,
     )
-    .after(&["lpush q3 job"]),
+    .prepared_by(&["lpush q3 job"]),
     workload("`XADD`", "xadd x maxlen ~ 10000 * a 1", "xlen x", 400_000),
     workload("`PFADD`", "pfadd p #", "pfcount p", 600_000),
     workload(
@@ -124,7 +128,7 @@ struct Run {
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let workloads: Vec<_> = WORKLOADS
         .iter()
-        .filter(|workload| options.has_row(&workload.name.replace('`', "")))
+        .filter(|workload| options.is_selected(&workload.name.replace('`', "")))
         .collect();
     if workloads.is_empty() {
         bail!(NO_ROW);
@@ -132,8 +136,8 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
 
     let directory = options.clean_directory()?;
     let pairs = [
-        quipu_pair(options, &directory, "everysec")?,
-        valkey_pair(options, &directory, &[])?,
+        start_quipu_pair(options, &directory, "everysec")?,
+        start_valkey_pair(options, &directory, &[])?,
     ];
 
     let mut table = Table::new(
@@ -169,7 +173,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
         );
         let mut ratios = |load| ratios(options, &pairs, workload, load, &mut times);
         let [single, ..] = ratios(Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
-        let [speed, own, both] = ratios(Load::new(16, workload.requests))?;
+        let [speed, server_cpu, pair_cpu] = ratios(Load::new(16, workload.requests))?;
         verify(&pairs, workload)?;
 
         let cells = [
@@ -183,11 +187,11 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
                 speed,
                 speed >= MIN_SPEEDS[1],
             ),
-            format!("{own:.2}"),
-            format!("{both:.2}"),
+            format!("{server_cpu:.2}"),
+            format!("{pair_cpu:.2}"),
         ];
         table.add(workload.name, &cells);
-        rows.push([single, speed, own, both]);
+        rows.push([single, speed, server_cpu, pair_cpu]);
     }
 
     let means = [0, 1, 2, 3].map(|column| geometric_mean(rows.iter().map(|row| row[column])));
@@ -208,8 +212,10 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     Ok(missed)
 }
 
-/// Returns the medians of Quipu's speed and of two of its CPU times, as multiples of Valkey's. Adds the times per
-/// command of both servers to `times`.
+/// Runs a workload on both pairs. Returns three medians, as multiples of Valkey's: Quipu's throughput, the CPU time of
+/// its primary, and the CPU time of primary and replica together.
+///
+/// Also adds a row of times per command to `times` for each system.
 fn ratios(
     options: &Options,
     pairs: &[[Server; 2]; 2],
@@ -247,8 +253,13 @@ fn ratios(
         times.add(workload.name, &cells);
     }
 
-    let ratio =
-        |of: fn(&Run) -> f64| median(rounds.iter().map(|[ours, theirs]| of(ours) / of(theirs)));
+    let ratio = |metric: fn(&Run) -> f64| {
+        median(
+            rounds
+                .iter()
+                .map(|[ours, theirs]| metric(ours) / metric(theirs)),
+        )
+    };
     Ok([
         ratio(|run| run.per_second),
         ratio(|run| run.cpu[0]),
@@ -279,27 +290,27 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
         children_cpu_seconds()?,
     ];
     let per_second = benchmark(load, workload.command)?;
-    let client = children_cpu_seconds()? - before[2];
+    let client_cpu = children_cpu_seconds()? - before[2];
 
-    // Work that a server leaves for later counts as well.
+    // Deferred work, such as replication, counts towards the CPU time.
     server.wait_for_replica()?;
     sleep(Duration::from_millis(300));
-    // The kernel counts in hundredths of a second.
-    let own = (server.cpu_seconds()? - before[0]).max(0.01);
+    // The kernel counts in hundredths of a second. One tick is the minimum, so that ratios never divide by zero.
+    let server_cpu = (server.cpu_seconds()? - before[0]).max(0.01);
     Ok(Run {
         per_second,
-        cpu: [own, replica.cpu_seconds()? - before[1], client],
+        cpu: [server_cpu, replica.cpu_seconds()? - before[1], client_cpu],
     })
 }
 
-/// Fails unless the replicas have the data of their servers, and Quipu about as much as Valkey.
+/// Fails unless each replica has the same data as its primary, and Quipu has about as much data as Valkey.
 fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<()> {
     let mut amounts = [0.0; 2];
-    // Keys can expire between two readings, so a difference must last.
+    // Keys can expire between two reads, so the comparison is retried until the timeout.
     let verified = quipu[0].wait_until("has the data of its replica and of Valkey", || {
         for (amount, [server, replica]) in amounts.iter_mut().zip([quipu, valkey]) {
-            let (hash, server_amount) = read(server, workload.check)?;
-            let (replica_hash, _) = read(replica, workload.check)?;
+            let (hash, server_amount) = fingerprint(server, workload.check)?;
+            let (replica_hash, _) = fingerprint(replica, workload.check)?;
             *amount = server_amount;
             if hash != replica_hash {
                 return Ok(false);
@@ -318,9 +329,10 @@ fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<()>
     })
 }
 
-/// Returns a hash of the replies to a command, and their amount: the sum of all numbers and of the lengths of all texts.
-fn read(server: &Server, line: &str) -> Result<(u64, f64)> {
-    let names = if line.contains('#') {
+/// Sends a command for each value of `#`. Returns a hash of the replies, and a measure of their amount of data: the sum
+/// of all numbers and of the lengths of all other strings.
+fn fingerprint(server: &Server, line: &str) -> Result<(u64, f64)> {
+    let key_count = if line.contains('#') {
         Load::new(1, 1).keyspace
     } else {
         1
@@ -328,7 +340,8 @@ fn read(server: &Server, line: &str) -> Result<(u64, f64)> {
 
     let mut hasher = DefaultHasher::new();
     let mut amount = 0.0;
-    let commands = (0..names).map(|name| expand(line, &format!("{name:012}")));
+    // `redis-benchmark` pads `__rand_int__` to 12 digits.
+    let commands = (0..key_count).map(|key| expand(line, &format!("{key:012}")));
     Client::new(server.port)?.pipeline(commands, |reply| {
         reply.hash(&mut hasher);
         let number = |part: &Vec<u8>| {

@@ -1,6 +1,6 @@
 //! Finds the ignored tests, and the reason why plain `cargo test` leaves each one out.
 //!
-//! Test programs do not list these reasons, so they are read from the sources. There are two forms:
+//! Test binaries do not list these reasons, so they are read from the sources. There are two forms:
 //!
 //! - `needs A, B and C` names tools of [`NEEDS`]. The test runs if they are present.
 //! - `run by the step NAME` names the step that prepares and runs the test.
@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use crate::tools::{CC, GIT, NATS, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
 use crate::tree;
 
-/// The names that a test may need, and their tools.
+/// The names that may follow `needs`, each with the tools that provide it.
 const NEEDS: [(&str, &[Tool]); 15] = [
     ("cc", &[CC]),
     ("curl", &[Tool::Debian("curl", "curl")]),
@@ -27,7 +27,7 @@ const NEEDS: [(&str, &[Tool]); 15] = [
     ("python3", &[PYTHON]),
     ("redis-cli", &[Tool::Debian("redis-cli", "redis-tools")]),
     ("redis-py", &[PYTHON, PYTHON_CLIENTS]),
-    // Redis is one program with several names. This package has it, and starts no service.
+    // `redis-check-rdb` is the Redis server under another name. Unlike `redis-server`, its package starts no service.
     (
         "redis-server",
         &[Tool::Debian("redis-check-rdb", "redis-tools")],
@@ -39,7 +39,7 @@ const NEEDS: [(&str, &[Tool]); 15] = [
     ("valgrind", &[Tool::Debian("valgrind", "valgrind")]),
 ];
 
-/// The needs of tests that are only compiled for Linux.
+/// The names in [`NEEDS`] whose tests are compiled only for Linux. Other systems do not need these tools.
 const LINUX_ONLY: [&str; 3] = ["faketime", "redis-server-7.4", "valgrind"];
 
 /// A test with the attribute `ignore`.
@@ -72,6 +72,7 @@ pub(crate) fn scan(root: &Path) -> Result<Vec<Ignored>> {
     Ok(tests)
 }
 
+/// Returns the ignored tests of one source file.
 fn parse(source: &str) -> Result<Vec<Ignored>> {
     let mut tests = Vec::new();
     let mut lines = source.lines().map(str::trim);
@@ -101,14 +102,15 @@ fn parse(source: &str) -> Result<Vec<Ignored>> {
     Ok(tests)
 }
 
+/// Returns the tools for a list of names such as `git, cc and node`.
 fn tools_of(needs: &str) -> Result<Vec<Tool>> {
     let mut tools = Vec::new();
     for need in needs.split(", ").flat_map(|part| part.split(" and ")) {
-        let Some((_, known)) = NEEDS.iter().find(|(name, _)| *name == need) else {
+        let Some((_, providers)) = NEEDS.iter().find(|(name, _)| *name == need) else {
             bail!("a test needs `{need}`, which {} does not list", file!());
         };
         if cfg!(target_os = "linux") || !LINUX_ONLY.contains(&need) {
-            tools.extend_from_slice(known);
+            tools.extend_from_slice(providers);
         }
     }
     Ok(tools)

@@ -12,13 +12,15 @@ use anyhow::{Context, Result, anyhow};
 use crate::command::{cargo, compiled_files, cores, run};
 use crate::tools::{NEXTEST, path_with_tools};
 
-/// The setting that all builds of the tests share. Some tests call cargo, and inherit it.
+/// The environment variable that compiles test binaries without optimization. Every build of the tests must set it, or
+/// cargo compiles them again. Tests that call cargo inherit it.
 const WRAPPER: (&str, &str) = (
     "RUSTC_WORKSPACE_WRAPPER",
     concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"),
 );
 
-/// Smaller samples for the longest random tests. `cargo test` runs their defaults, and `--all` far more.
+/// Reduced sample sizes for the longest randomized tests, unless the environment sets them. Plain `cargo test` uses the
+/// tests' defaults, and `--all` runs far more.
 const SAMPLES: [(&str, &str); 3] = [
     ("QUIPU_LAWS_EXECUTIONS", "10"),
     ("QUIPU_SEEDS", "25"),
@@ -91,7 +93,7 @@ pub(crate) fn runner(root: &Path) -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a command that runs the ignored tests of one test program, however long they take. Further arguments are filters.
+/// Returns a command that runs the ignored tests of one test binary, without a timeout. Further arguments are filters.
 pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Command> {
     let mut command = cargo_test(root);
     command

@@ -1,9 +1,12 @@
-//! `cargo xtask clients`: runs popular packages that use Redis with `quipu serve`, and prints the results that
+//! `cargo xtask clients`: tests popular Redis client packages against `quipu serve`, and prints the results that
 //! `docs/server/packages.md` summarizes.
 //!
-//! Each package has a [script](scripts) that uses it at two addresses at the same time. The script runs with one site, with two
-//! sites on loopback, and with two distant sites. A race can pass by luck, so a script that depends on the home also has a
-//! control run: without what it needs, it must lose its race. With `--failover`, there are three sites that elect their home.
+//! Each package has a [script](scripts) that uses it concurrently at two addresses, to provoke a race. The script runs
+//! against one site, two sites on loopback, and two distant sites. With `--failover`, there are three sites that elect
+//! their home.
+//!
+//! A script can pass by luck. A script that needs coordination therefore also has a *control run*, in which that
+//! coordination is turned off and the script must observe an anomaly.
 
 pub(crate) mod options;
 pub(crate) mod scripts;
@@ -34,7 +37,7 @@ struct Row {
 }
 
 /// Runs the selected scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
-pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
     let mut options = Options::parse_with_failover(root, args)?;
 
     // One site cannot elect a home.
@@ -47,7 +50,7 @@ pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
 
     let scripts = options.select(scripts::packages(root)?)?;
     options.prepare(root, &scripts)?;
-    let rows = options.run_each(&scripts, |script| row(root, &options, script));
+    let rows = options.run_each(&scripts, |script| run_script(root, &options, script));
     let table = format_tables(&options, &scripts, &rows);
 
     let mut failures = Vec::new();
@@ -98,8 +101,8 @@ fn heading(language: &str, options: &Options) -> String {
     )
 }
 
-/// Runs a script in each selected kind of cluster.
-fn row(root: &Path, options: &Options, script: &Script) -> Row {
+/// Runs a script in each selected kind of cluster, and prints each outcome.
+fn run_script(root: &Path, options: &Options, script: &Script) -> Row {
     let mut row = Row {
         results: Vec::new(),
         latency: String::new(),
@@ -111,9 +114,9 @@ fn row(root: &Path, options: &Options, script: &Script) -> Row {
         }
 
         let name = format!("{} ({})", script.package, run.name());
-        let attempt = || try_script(root, options, script, run).with_context(|| name.clone());
-        // A race can go well by luck, so the control run gets retries: one anomaly shows that the script can detect the
-        // fault. All other runs must pass at the first attempt.
+        let attempt = || run_once(root, options, script, run).with_context(|| name.clone());
+        // An anomaly depends on timing, so the control run is retried: one occurrence shows that the script can detect
+        // it. All other runs must pass at the first attempt.
         let retries = if run == Run::Control { 2 } else { 0 };
         let mut result = attempt();
         for _ in 0..retries {
@@ -132,15 +135,17 @@ fn row(root: &Path, options: &Options, script: &Script) -> Row {
     row
 }
 
-/// Runs a script in a new cluster, and returns its output.
-fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
+/// Runs a script in a new cluster, and returns its output. Fails unless the script passes or, in a control run, exits
+/// with [`LOST_RACE`].
+fn run_once(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
     let data = script.new_directory(root, run.name())?;
+    // A control run takes away what the script needs. All other runs provide it.
     let configure = |home: &Site| match (&script.need, run) {
         _ if options.consistency.is_some() => Ok(()),
         (Need::Home, Run::Control) => home.set_mode("*", "LOCAL"),
         (Need::DefaultEntry(prefix), Run::Control) => home.set_mode(prefix, "DECISIONS"),
         (Need::Setting(_), Run::Control) => Ok(()),
-        (Need::Setting(args), _) => home.configure(&args.split(' ').collect::<Vec<_>>()),
+        (Need::Setting(args), _) => home.run_home_command(&args.split(' ').collect::<Vec<_>>()),
         _ => Ok(()),
     };
 
@@ -179,8 +184,9 @@ fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Resu
     }
 }
 
-/// Joins the measurements in a script's output, in whole round trips. A busy machine only adds time, so they are rounded
-/// down, unless they are just short of the next number.
+/// Formats the added latencies in a script's output as whole round trips, such as `get: 0; lock: 2`.
+///
+/// A busy machine only adds time, so each is rounded down, unless it is within 0.2 of the next whole number.
 fn round_trips(output: &str, round_trip_ms: u64) -> String {
     let mut measurements: Vec<_> = output
         .lines()

@@ -1,4 +1,4 @@
-//! The command line of `cargo xtask clients` and `cargo xtask jobs`.
+//! The command line of `cargo xtask clients`, `cargo xtask jobs` and `cargo xtask sentinel`.
 
 use std::path::{self, Path, PathBuf};
 
@@ -8,13 +8,15 @@ use super::scripts::{self, Script};
 use crate::ci::{QUIPU, build_quipu};
 use crate::command::{cores, in_parallel};
 
-/// A cluster in which a script runs.
+/// The kind of cluster in which a script runs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Run {
     OneSite,
+    /// Two sites without added latency.
     Loopback,
+    /// Two sites with the latency of `--round-trip`.
     Distant,
-    /// Two distant sites without what the script needs.
+    /// Two distant sites without the coordination that the script needs. The script must observe an anomaly.
     Control,
 }
 
@@ -43,6 +45,7 @@ impl Run {
 
 #[derive(Debug)]
 pub(crate) struct Options {
+    /// The path of `quipu`.
     pub(crate) program: PathBuf,
     pub(crate) round_trip_ms: u64,
     /// The value of `quipu serve --consistency`, which replaces the settings of the scripts.
@@ -50,6 +53,7 @@ pub(crate) struct Options {
     pub(crate) runs: Vec<Run>,
     /// True if the sites elect their home.
     pub(crate) has_failover: bool,
+    /// False if `--program` has named an existing build.
     must_build: bool,
     /// The number of scripts that run at the same time.
     parallel: usize,
@@ -131,7 +135,7 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the options of the site that creates a cluster.
+    /// Returns the arguments of `quipu serve` for the site that bootstraps the cluster.
     pub(crate) fn first_site_args(&self) -> Vec<String> {
         let mut args = Vec::new();
         if let Some(modes) = &self.consistency {

@@ -1,8 +1,8 @@
 //! Finds, installs and starts the scripts in `crates/quipu/tests/packages`.
 //!
-//! The script of a package begins with the comment `PACKAGE: PURPOSE`. A comment `Needs: ...` can follow; see [`Need`]. The scripts
-//! of `cargo xtask jobs` are called `jobs_QUEUE`, and those of `cargo xtask sentinel` are called `sentinel_PACKAGE`.
-//! All other files are their modules.
+//! The script of a package begins with the comment `PACKAGE: PURPOSE`. A comment `Needs: ...` can follow; see [`Need`].
+//! The scripts of `cargo xtask jobs` are called `jobs_QUEUE`, and those of `cargo xtask sentinel` are called
+//! `sentinel_PACKAGE`. All other files are modules that the scripts import.
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::{dirs, tree};
 /// The directory of the scripts, from the root of the repository.
 pub(crate) const SOURCES: &str = "crates/quipu/tests/packages";
 
-/// The directory of their copies, packages and logs.
+/// The directory for the copies of the scripts, the installed packages, and the logs.
 pub(crate) const TARGET: &str = "target/clients";
 
 const RUBY_PACKAGES: &str =
@@ -72,13 +72,13 @@ impl Language {
 /// The server configuration that a script needs to pass with two sites.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Need {
-    /// The script also passes if every site decides alone.
+    /// The script passes without any coordination between sites.
     Nothing,
-    /// `Needs: the home`, which is the default mode.
+    /// `Needs: the home`: coordinated commands must run at the home, as they do by default.
     Home,
-    /// `Needs: the default entry PREFIX`: a key prefix whose consistency mode every new cluster presets.
+    /// `Needs: the default entry PREFIX`: keys with this prefix must be strong, as they are in every new cluster.
     DefaultEntry(String),
-    /// `Needs: quipu home ARGUMENTS`.
+    /// `Needs: quipu home ARGUMENTS`: the user must run this command.
     Setting(String),
 }
 
@@ -108,7 +108,7 @@ impl Need {
 /// A script that exercises one package.
 pub(crate) struct Script {
     pub(crate) language: Language,
-    /// The path below the directory of all scripts.
+    /// The path, relative to [`SOURCES`].
     pub(crate) path: String,
     pub(crate) package: String,
     pub(crate) purpose: String,
@@ -125,8 +125,9 @@ impl Script {
         Ok(directory)
     }
 
-    /// Starts the script with the ports of two sites, and appends its output to `log`. Its processes share files in the
-    /// directory of the log.
+    /// Starts the script with the ports of two sites and a timeout of `seconds`, and appends its output to `log`.
+    ///
+    /// The environment variable `DONE` names the file `done` beside the log, in which the script records finished jobs.
     pub(crate) fn start(
         &self,
         root: &Path,
@@ -156,7 +157,7 @@ impl Script {
     }
 }
 
-/// Returns the scripts of `cargo xtask clients`, by language and package.
+/// Returns the scripts of `cargo xtask clients`, sorted by language and package.
 pub(crate) fn packages(root: &Path) -> Result<Vec<Script>> {
     let mut scripts = Vec::new();
     for (language, path) in files(root)? {
@@ -191,9 +192,8 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>> {
     Ok(scripts)
 }
 
-/// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. Their file names start with
-/// `{task}_`.
-pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>> {
+/// Returns the scripts whose file names start with `{task}_`, sorted by package. `task` is `jobs` or `sentinel`.
+pub(crate) fn for_task(root: &Path, task: &str) -> Result<Vec<Script>> {
     let scripts = files(root)?.into_iter().filter_map(|(language, path)| {
         let (_, file) = path.split_once(&format!("/{task}_"))?;
         let (package, _) = file.split_once('.')?;
@@ -212,7 +212,7 @@ pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>> {
     Ok(scripts)
 }
 
-/// Returns the paths of all files, below the directory of all scripts.
+/// Returns the language and the path of every file, relative to [`SOURCES`].
 fn files(root: &Path) -> Result<Vec<(Language, String)>> {
     let mut files = Vec::new();
     for language in Language::ALL {
@@ -228,7 +228,8 @@ fn files(root: &Path) -> Result<Vec<(Language, String)>> {
     Ok(files)
 }
 
-/// Copies the scripts, because Node looks for packages beside them, and installs what these languages need.
+/// Copies all scripts to [`TARGET`], and installs the interpreters and packages of these languages. The copy is needed
+/// because Node looks for packages beside a script.
 pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
     let target = root.join(TARGET);
     for (language, path) in files(root)? {
@@ -267,7 +268,7 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<()> {
     Ok(())
 }
 
-/// The program that runs a Python script with the packages that its first lines name.
+/// Returns the path of `uv`, which runs a Python script with the dependencies that its header declares.
 fn uv(root: &Path) -> PathBuf {
     root.join(TARGET).join("tools/bin/uv")
 }

@@ -33,8 +33,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts the home, configures it, and starts the other sites: one, or two if they elect the home. Returns when they have
-    /// the home's data.
+    /// Starts the home, configures it, and starts the other sites: one, or two with `--failover`. Returns when they
+    /// have the home's data.
     pub(crate) fn start(
         options: &Options,
         data: &Path,
@@ -78,7 +78,7 @@ impl Cluster {
         [0, 1].map(|site| self.sites[site].port)
     }
 
-    /// Cuts all links for a while.
+    /// Cuts all links, sleeps for `duration`, and heals them.
     pub(crate) fn partition(&self, duration: Duration) {
         self.proxies.iter().for_each(Proxy::cut);
         thread::sleep(duration);
@@ -168,8 +168,8 @@ impl Site {
         self.wait_for("PING", "+PONG")
     }
 
-    /// Runs `quipu home` with these arguments.
-    pub(crate) fn configure(&self, args: &[&str]) -> Result<()> {
+    /// Runs `quipu home` with these arguments against this site.
+    pub(crate) fn run_home_command(&self, args: &[&str]) -> Result<()> {
         let mut home = Command::new(self.command.get_program());
         home.args(["home", "--server", &format!("127.0.0.1:{}", self.port)])
             .args(args);
@@ -202,11 +202,12 @@ impl Site {
         self.ensure_leader()
     }
 
+    /// Sets the consistency mode of the keys with this prefix.
     pub(crate) fn set_mode(&self, prefix: &str, mode: &str) -> Result<()> {
         self.wait_for(&format!("QUIPU.CONSISTENCY {prefix} {mode}"), "+OK")
     }
 
-    /// Waits until a write has gone to another site, and one has come back.
+    /// Waits until replication works in both directions between this site and `other`.
     fn wait_for_link(&self, other: &Self) -> Result<()> {
         self.wait_for("SET linked 1", "+OK")?;
         other.wait_for("EXISTS linked", ":1")?;
@@ -214,7 +215,7 @@ impl Site {
         self.wait_for("EXISTS linked", ":0")
     }
 
-    /// Repeats a command for 30 seconds, until its reply starts with `expected`.
+    /// Repeats an inline command for up to 30 seconds, until its raw RESP reply starts with `expected`.
     pub(crate) fn wait_for(&self, command: &str, expected: &str) -> Result<()> {
         for _ in 0..600 {
             if self
@@ -232,7 +233,7 @@ impl Site {
         ))
     }
 
-    /// Returns the first line of a command's reply.
+    /// Sends an inline command on a new connection. Returns the first line of the reply, or `None` after an I/O error.
     fn query(&self, command: &str) -> Option<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
         stream

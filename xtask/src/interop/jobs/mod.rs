@@ -1,8 +1,9 @@
-//! `cargo xtask jobs`: runs queues of popular packages at two distant sites, and checks that each job runs once although the
-//! link is cut and each site is killed. With `--failover`, three sites elect their home, which is killed for good.
+//! `cargo xtask jobs`: runs popular job queues at two distant sites, and checks that each job runs once although the
+//! link is cut and each site is killed. With `--failover`, three sites elect their home, which is killed and never
+//! restarted.
 //!
-//! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. `jobs_NAME work NUMBER` runs a worker, and `jobs_NAME add
-//! FIRST COUNT` adds jobs. A job writes its number into the file `DONE`.
+//! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. The arguments `work NUMBER` run a worker, and
+//! `add FIRST COUNT` adds jobs. A job writes its number into the file that the variable `DONE` names.
 
 mod trial;
 
@@ -18,25 +19,28 @@ use trial::{Count, Trial};
 /// The number of sites that are killed and restarted.
 const KILLS: usize = 2;
 
-/// The maximum number of jobs that may run twice. The partition and each kill can keep both workers from acknowledging their current job.
+/// The maximum number of jobs that may run twice. The partition and each kill can keep both workers from acknowledging
+/// their current job.
 const MAX_REPEATED: usize = 2 * (1 + KILLS);
 
-/// Queues that remove a job with `BRPOP`. They lose it if the reply never arrives, which can happen once for each killed site.
-const POPPING: [&str; 2] = ["celery", "sidekiq"];
+/// Queues that remove a job with `BRPOP`. They lose the job if the reply never arrives, which can happen once for each
+/// killed site.
+const AT_MOST_ONCE_QUEUES: [&str; 2] = ["celery", "sidekiq"];
 
-/// Queues that run the job of a lost worker again. Only these have a worker at a home that never returns.
-const RECOVERING: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
+/// Queues that redeliver the job of a lost worker. With `--failover`, only these get a worker at the home that is
+/// killed.
+const REDELIVERING_QUEUES: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
-/// Runs the selected queues, and returns a table.
-pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
+/// Runs the selected queues, and returns a table. Fails, with the table, if a queue exceeds its [`tolerance`].
+pub(crate) fn run(root: &Path, args: &[&str]) -> Result<String> {
     let options = Options::parse_with_failover(root, args)?;
-    let scripts = options.select(scripts::with_prefix(root, "jobs")?)?;
+    let scripts = options.select(scripts::for_task(root, "jobs")?)?;
     options.prepare(root, &scripts)?;
 
     let counts = options.run_each(&scripts, |script| {
         let trial = Trial::new(root, &options, script)?;
         if options.has_failover {
-            trial.run_with_failover(RECOVERING.contains(&&*script.package))
+            trial.run_with_failover(REDELIVERING_QUEUES.contains(&&*script.package))
         } else {
             trial.run_with_restarts()
         }
@@ -53,7 +57,7 @@ pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
     for (Script { package, .. }, count) in scripts.iter().zip(counts) {
         match count {
             Ok(Count {
-                all,
+                added,
                 missing,
                 repeated,
                 outage,
@@ -66,7 +70,7 @@ pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
                 let outage = outage.map_or_else(String::new, |outage| {
                     format!(" {:.1} s |", outage.as_secs_f64())
                 });
-                let _ = writeln!(table, "| {package} | {all} | {lost} | {twice} |{outage}");
+                let _ = writeln!(table, "| {package} | {added} | {lost} | {twice} |{outage}");
                 if lost + twice > 0 {
                     let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {repeated:?}");
                 }
@@ -87,9 +91,13 @@ pub(crate) fn table(root: &Path, args: &[&str]) -> Result<String> {
 fn tolerance(package: &str, has_failover: bool) -> (usize, usize) {
     if has_failover {
         // The worker at the killed home cannot acknowledge its job.
-        (0, usize::from(RECOVERING.contains(&package)))
+        (0, usize::from(REDELIVERING_QUEUES.contains(&package)))
     } else {
-        let may_lose = if POPPING.contains(&package) { KILLS } else { 0 };
+        let may_lose = if AT_MOST_ONCE_QUEUES.contains(&package) {
+            KILLS
+        } else {
+            0
+        };
         (may_lose, MAX_REPEATED)
     }
 }

@@ -14,7 +14,7 @@ use crate::interop::clients::options::Options;
 use crate::interop::clients::scripts::Script;
 use crate::interop::clients::sites::Cluster;
 
-/// Jobs that a producer adds.
+/// The number of jobs that each producer adds.
 const JOBS: usize = 40;
 
 /// The timeout of one script, in seconds.
@@ -23,15 +23,18 @@ const SCRIPT_TIMEOUT: u32 = 600;
 /// The maximum wait for the next finished job. `rq` takes a minute to recover the jobs of a lost worker.
 const STALL_TIMEOUT: Duration = Duration::from_mins(3);
 
-/// The number of finished jobs that prove that the workers run again. It is more than they can have prefetched.
+/// The number of jobs that must finish after a kill to show that the workers run again. It exceeds the number that they
+/// can have prefetched.
 const JOBS_AFTER_OUTAGE: usize = 12;
 
-/// The jobs that did not run once.
+/// The outcome of a trial.
 pub(super) struct Count {
-    pub(super) all: usize,
+    pub(super) added: usize,
+    /// The numbers of the jobs that never ran.
     pub(super) missing: Vec<usize>,
+    /// The numbers of the jobs that ran more than once.
     pub(super) repeated: Vec<usize>,
-    /// The longest time without a finished job after the home was killed for good.
+    /// The longest time without a finished job after the home was killed. `None` without `--failover`.
     pub(super) outage: Option<Duration>,
 }
 
@@ -42,8 +45,10 @@ pub(super) struct Trial<'a> {
     data: PathBuf,
     cluster: Cluster,
     workers: Vec<Child>,
-    /// True if workers that end are started again, as by a service manager. Each has the number of its site.
+    /// True if workers that exit are restarted, as by a service manager. The worker with index `n` must then be at site
+    /// `n`.
     restarts_workers: bool,
+    /// The number of jobs given to producers so far. Jobs are numbered from 0.
     added: usize,
 }
 
@@ -58,6 +63,7 @@ impl Drop for Trial<'_> {
 }
 
 impl<'a> Trial<'a> {
+    /// Starts the cluster in a new directory.
     pub(super) fn new(root: &'a Path, options: &Options, script: &'a Script) -> Result<Self> {
         let run = if options.has_failover {
             "failover"
@@ -81,23 +87,23 @@ impl<'a> Trial<'a> {
     pub(super) fn run_with_restarts(mut self) -> Result<Count> {
         self.restarts_workers = true;
         self.start_workers(&[0, 1])?;
-        self.add(&[0, 1])?;
-        self.wait(0.2)?;
+        self.add_jobs(&[0, 1])?;
+        self.wait_for_share(0.2)?;
 
-        // Queues that add jobs with a script wait for the home.
-        let adding = self.start_producers(&[0, 1])?;
+        // Producers that use Lua scripts block until they can reach the home, so they are joined after the partition.
+        let producers = self.start_producers(&[0, 1])?;
         self.cluster.partition(Duration::from_secs(3));
-        self.join_producers(adding)?;
+        self.join_producers(producers)?;
 
         for site in [1, 0] {
-            self.add(&[1 - site])?;
-            self.wait(0.7)?;
+            self.add_jobs(&[1 - site])?;
+            self.wait_for_share(0.7)?;
             self.cluster.sites[site].kill();
             thread::sleep(Duration::from_secs(1));
             self.cluster.sites[site].restart()?;
         }
 
-        self.count(None)
+        self.finish(None)
     }
 
     /// Kills the elected home of three sites while jobs are added and run. Neither it nor any worker is restarted.
@@ -107,14 +113,14 @@ impl<'a> Trial<'a> {
         } else {
             &[1, 2]
         })?;
-        self.add(&[1, 2])?;
-        self.add(&[0, 0])?;
+        self.add_jobs(&[1, 2])?;
+        self.add_jobs(&[0, 0])?;
 
         let first = self.added;
-        let adding = self.start_producers(&[1, 2])?;
+        let producers = self.start_producers(&[1, 2])?;
         // A producer takes seconds to start. Until then the queue can be empty, and the kill would hit an idle home.
         self.wait_until(|done| done.keys().any(|job| *job >= first))?;
-        if self.done().len() + JOBS_AFTER_OUTAGE > self.added {
+        if self.run_counts().len() + JOBS_AFTER_OUTAGE > self.added {
             bail!("too few jobs are left to kill the home under load");
         }
 
@@ -123,8 +129,8 @@ impl<'a> Trial<'a> {
         home.kill();
         let outage = self.measure_outage();
 
-        self.join_producers(adding)?;
-        self.count(Some(outage))
+        self.join_producers(producers)?;
+        self.finish(Some(outage))
     }
 
     fn start_workers(&mut self, sites: &[usize]) -> Result<()> {
@@ -136,7 +142,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Starts the script at a site.
-    fn start(&self, site: usize, args: &[&str]) -> Result<Child> {
+    fn start_script(&self, site: usize, args: &[&str]) -> Result<Child> {
         let log = self.data.join(format!("{}{site}.log", args[0]));
         self.script.start(
             self.root,
@@ -148,7 +154,7 @@ impl<'a> Trial<'a> {
     }
 
     fn start_worker(&self, site: usize, number: usize) -> Result<Child> {
-        self.start(site, &["work", &number.to_string()])
+        self.start_script(site, &["work", &number.to_string()])
     }
 
     /// Starts a producer at each of the sites.
@@ -156,7 +162,7 @@ impl<'a> Trial<'a> {
         let start = |site: &usize| {
             let first = self.added.to_string();
             self.added += JOBS;
-            self.start(*site, &["add", &first, &JOBS.to_string()])
+            self.start_script(*site, &["add", &first, &JOBS.to_string()])
         };
         sites.iter().map(start).collect()
     }
@@ -180,14 +186,14 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Adds jobs at each of the sites.
-    fn add(&mut self, sites: &[usize]) -> Result<()> {
+    /// Adds [`JOBS`] jobs at each of the sites, and waits until they are queued.
+    fn add_jobs(&mut self, sites: &[usize]) -> Result<()> {
         let producers = self.start_producers(sites)?;
         self.join_producers(producers)
     }
 
-    /// Counts how often each job has run.
-    fn done(&self) -> BTreeMap<usize, usize> {
+    /// Returns how often each job has run, by job number. Jobs that have not run are absent.
+    fn run_counts(&self) -> BTreeMap<usize, usize> {
         let mut times = BTreeMap::new();
         let lines = fs::read_to_string(self.data.join("done")).unwrap_or_default();
         for job in lines.lines().filter_map(|line| line.parse().ok()) {
@@ -206,13 +212,16 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Waits until a share of all jobs has run, or until progress stalls.
-    fn wait(&mut self, share: f64) -> Result<()> {
+    /// Waits until a `share` (0 to 1) of the added jobs has run, or until progress stalls.
+    fn wait_for_share(&mut self, share: f64) -> Result<()> {
         let enough = share * self.added as f64;
         self.wait_until(|done| done.len() as f64 >= enough)
     }
 
-    /// Waits until the finished jobs meet a condition, or until progress stalls.
+    /// Waits until the [run counts](Self::run_counts) meet a condition, and meanwhile restarts workers if that is
+    /// enabled.
+    ///
+    /// Also returns `Ok` after [`STALL_TIMEOUT`] without progress. The final count then shows the missing jobs.
     fn wait_until(&mut self, is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool) -> Result<()> {
         let mut last = 0;
         let mut last_progress = Instant::now();
@@ -221,7 +230,7 @@ impl<'a> Trial<'a> {
                 self.restart_exited_workers()?;
             }
 
-            let done = self.done();
+            let done = self.run_counts();
             if is_enough(&done) || last_progress.elapsed() > STALL_TIMEOUT {
                 return Ok(());
             }
@@ -233,9 +242,9 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Returns the longest time between the next finished jobs.
+    /// Waits for the next [`JOBS_AFTER_OUTAGE`] jobs to finish, and returns the longest time without a finished job.
     fn measure_outage(&self) -> Duration {
-        let mut last = self.done().len();
+        let mut last = self.run_counts().len();
         let mut last_progress = Instant::now();
         let mut longest = Duration::ZERO;
         let enough = self.added.min(last + JOBS_AFTER_OUTAGE);
@@ -243,7 +252,7 @@ impl<'a> Trial<'a> {
         while last < enough && longest < STALL_TIMEOUT {
             thread::sleep(Duration::from_millis(20));
             longest = longest.max(last_progress.elapsed());
-            let done = self.done().len();
+            let done = self.run_counts().len();
             if done > last {
                 last = done;
                 last_progress = Instant::now();
@@ -252,13 +261,13 @@ impl<'a> Trial<'a> {
         longest
     }
 
-    /// Waits for the remaining jobs, and counts all.
-    fn count(mut self, outage: Option<Duration>) -> Result<Count> {
-        self.wait(1.0)?;
+    /// Waits for the remaining jobs, and returns the outcome.
+    fn finish(mut self, outage: Option<Duration>) -> Result<Count> {
+        self.wait_for_share(1.0)?;
         // Give duplicate runs time to appear.
         thread::sleep(Duration::from_secs(5));
 
-        let times = self.done();
+        let times = self.run_counts();
         let missing = (0..self.added)
             .filter(|job| !times.contains_key(job))
             .collect();
@@ -268,7 +277,7 @@ impl<'a> Trial<'a> {
             .map(|(job, _)| job)
             .collect();
         Ok(Count {
-            all: self.added,
+            added: self.added,
             missing,
             repeated,
             outage,

@@ -44,7 +44,7 @@ impl Check {
         }
     }
 
-    /// Returns the path of the exempt list, which has one file on each line and comments after `#`.
+    /// Returns the path of the exempt list, which has one file on each line. Lines that start with `#` are comments.
     pub(super) fn exempt_list(self) -> String {
         format!("xtask/lint/exempt/{}.txt", self.name())
     }

@@ -52,7 +52,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         findings.extend(
             commands(root, check, &selection.checked)
                 .into_iter()
-                .filter_map(findings_of),
+                .filter_map(run_for_findings),
         );
 
         let verdict = if findings.is_empty() {
@@ -99,7 +99,7 @@ fn commands(root: &Path, check: Check, files: &[&str]) -> Vec<Command> {
     };
     let mypy = || {
         let mut mypy = Command::new(python_program(root, "lint", "mypy"));
-        // An imported file may be exempt.
+        // Errors in imported files are silenced, because those files may be exempt.
         mypy.args([
             "--strict",
             "--follow-imports=silent",
@@ -138,7 +138,7 @@ fn per_directory(root: &Path, files: &[&str], tool: impl Fn() -> Command) -> Vec
 }
 
 /// Runs a command, and returns its output if it fails.
-fn findings_of(mut command: Command) -> Option<String> {
+fn run_for_findings(mut command: Command) -> Option<String> {
     let printed = match run_quietly(&mut command, &[0, 1, 2]) {
         Ok(finished) if finished.code == 0 => return None,
         Ok(finished) => finished.printed,

@@ -1,12 +1,12 @@
-//! Checks the relative links of Markdown pages: the file exists, and has the heading.
+//! Checks the relative links of Markdown pages: the target file must exist, and so must the heading of an anchor.
 
 use std::fs;
 use std::path::Path;
 
 use super::rules::Violation;
 
-/// The broken links of a page in `directory`.
-pub(super) fn of_page(directory: &Path, text: &str) -> Vec<Violation> {
+/// Returns the broken links of a page in `directory`.
+pub(super) fn check_page(directory: &Path, text: &str) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (number, line) in prose(text) {
         for target in targets(line)
@@ -15,14 +15,14 @@ pub(super) fn of_page(directory: &Path, text: &str) -> Vec<Violation> {
         {
             let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
             let path = directory.join(file);
-            let other = if file.is_empty() {
+            let target_page = if file.is_empty() {
                 Ok(text.to_owned())
             } else {
                 fs::read_to_string(&path)
             };
 
             let lacks_anchor = !anchor.is_empty()
-                && !other.is_ok_and(|page| anchors(&page).any(|one| one == anchor));
+                && !target_page.is_ok_and(|page| anchors(&page).any(|one| one == anchor));
             if !path.exists() || lacks_anchor {
                 violations.push(Violation::new(
                     number,
@@ -64,7 +64,7 @@ fn targets(line: &str) -> Vec<&str> {
     targets
 }
 
-/// The anchors of the headings of a page, as code hosts derive them.
+/// Returns the anchors of a page's headings, as GitHub derives them.
 fn anchors(text: &str) -> impl Iterator<Item = String> {
     let headings = prose(text).filter_map(|(_, line)| line.strip_prefix('#'));
     headings.map(|heading| {
@@ -81,8 +81,8 @@ fn anchors(text: &str) -> impl Iterator<Item = String> {
 mod tests {
     use super::*;
 
-    fn broken(text: &str) -> usize {
-        of_page(&crate::root(), text).len()
+    fn count_broken(text: &str) -> usize {
+        check_page(&crate::root(), text).len()
     }
 
     #[test]
@@ -93,13 +93,13 @@ mod tests {
             "[a](#nowhere)",
             "<img src=\"nowhere.png\">",
         ] {
-            assert_eq!(broken(link), 1, "{link}");
+            assert_eq!(count_broken(link), 1, "{link}");
         }
     }
 
     #[test]
     fn working_links_and_code_pass() {
         let page = "## Why `seq-kv` fails?\n[`a`](#why-seq-kv-fails) [b](README.md#quipu) [c](docs) `x](y)`\n```\nx](y)\n```\n";
-        assert_eq!(broken(page), 0);
+        assert_eq!(count_broken(page), 0);
     }
 }

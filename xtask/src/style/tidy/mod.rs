@@ -1,4 +1,4 @@
-//! Rules about the source tree that no compiler checks: sizes, forbidden words, links, front pages.
+//! Rules about the source tree that no compiler checks: sizes, forbidden words, links, crate docs and lock files.
 //!
 //! `cargo test` runs them as a test; `cargo xtask tidy` runs only them. A violation is reported with file and line.
 //! Rules that rustfmt and clippy check are not repeated here.
@@ -18,7 +18,7 @@ const TEXT: [&str; 13] = [
     "c", "css", "html", "js", "json", "md", "py", "rs", "sh", "toml", "ts", "v", "yml",
 ];
 
-/// The pages that people read first stay short.
+/// The size limits of the pages that people read first.
 const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE.md", 12_000)];
 
 /// Checks the whole tree under `root`. The error lists every violation.
@@ -30,8 +30,8 @@ pub(crate) fn check(root: &Path) -> Result<String> {
     for path in &files {
         violations.extend(check_file(root, path)?);
     }
-    violations.extend(front_pages(root)?);
-    violations.extend(lock_files(root)?);
+    violations.extend(check_crate_docs(root)?);
+    violations.extend(check_lock_files(root)?);
 
     if violations.is_empty() {
         Ok(format!("{} files are tidy", files.len()))
@@ -52,13 +52,13 @@ fn check_file(root: &Path, path: &Path) -> Result<Vec<String>> {
         .to_string();
     let extension = path.extension().unwrap_or_default();
 
-    let mut found = rules::of_text(&text);
+    let mut found = rules::check_text(&text);
     if extension == "rs" {
-        found.extend(rules::of_rust(&text));
+        found.extend(rules::check_length(&text));
     }
     // The pages of third-party data link into the repositories from which they come.
     if extension == "md" && !name.ends_with(".upstream.md") {
-        found.extend(links::of_page(path.parent().unwrap_or(root), &text));
+        found.extend(links::check_page(path.parent().unwrap_or(root), &text));
     }
 
     let mut violations: Vec<String> = found.iter().map(|violation| violation.at(&name)).collect();
@@ -75,8 +75,8 @@ fn is_text(path: &Path) -> bool {
     TEXT.contains(&&*extension) || path.ends_with(".ci/run")
 }
 
-/// Checks that the front page of every crate contains an example.
-fn front_pages(root: &Path) -> Result<Vec<String>> {
+/// Returns a violation for each crate whose crate-level documentation has no example.
+fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     let others = ["xtask", "bench", "npm"].map(|name| root.join(name));
     for directory in entries(&root.join("crates"))?.into_iter().chain(others) {
@@ -88,7 +88,7 @@ fn front_pages(root: &Path) -> Result<Vec<String>> {
         };
 
         let text = fs::read_to_string(&page).unwrap_or_default();
-        if !rules::is_front_page(&text) {
+        if !rules::has_module_doc_example(&text) {
             let name = page.strip_prefix(root).unwrap_or(&page).display();
             violations.push(format!(
                 "{name}: the crate's front page needs an introduction with an example"
@@ -98,8 +98,8 @@ fn front_pages(root: &Path) -> Result<Vec<String>> {
     Ok(violations)
 }
 
-/// Checks that every dependency in each lock file comes from the public index under its usual name.
-fn lock_files(root: &Path) -> Result<Vec<String>> {
+/// Returns a violation for each locked dependency that does not come from the public registry.
+fn check_lock_files(root: &Path) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     for name in [
         "Cargo.lock",
@@ -111,7 +111,7 @@ fn lock_files(root: &Path) -> Result<Vec<String>> {
         let text =
             fs::read_to_string(root.join(name)).with_context(|| format!("cannot read {name}"))?;
         violations.extend(
-            rules::of_lock_file(&text)
+            rules::check_lock_file(&text)
                 .into_iter()
                 .map(|violation| violation.at(name)),
         );

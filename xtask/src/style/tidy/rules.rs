@@ -50,8 +50,8 @@ impl Violation {
     }
 }
 
-/// Rules for every text file.
-pub(crate) fn of_text(text: &str) -> Vec<Violation> {
+/// Returns a violation for each marker of unfinished work, machine-specific path and registry host in a text.
+pub(crate) fn check_text(text: &str) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (index, line) in text.lines().enumerate() {
         let mut report = |text: String| {
@@ -84,8 +84,8 @@ pub(crate) fn of_text(text: &str) -> Vec<Violation> {
     violations
 }
 
-/// Rules for Rust sources.
-pub(crate) fn of_rust(text: &str) -> Option<Violation> {
+/// Returns a violation if a Rust source has more than [`MAX_FILE_LINES`] lines.
+pub(crate) fn check_length(text: &str) -> Option<Violation> {
     let lines = text.lines().count();
     if lines <= MAX_FILE_LINES {
         return None;
@@ -97,13 +97,13 @@ pub(crate) fn of_rust(text: &str) -> Option<Violation> {
 }
 
 /// True if a file begins with module documentation that contains an example.
-pub(crate) fn is_front_page(text: &str) -> bool {
+pub(crate) fn has_module_doc_example(text: &str) -> bool {
     let mut page = text.lines().take_while(|line| line.starts_with("//!"));
     page.any(|line| line.starts_with("//! ```"))
 }
 
-/// Rules for lock files.
-pub(crate) fn of_lock_file(text: &str) -> Vec<Violation> {
+/// Returns a violation for each dependency whose source is not [`PUBLIC_INDEX`].
+pub(crate) fn check_lock_file(text: &str) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (index, line) in text.lines().enumerate() {
         if line
@@ -140,53 +140,61 @@ mod tests {
 
     #[test]
     fn a_file_of_1501_lines_is_too_long_and_one_of_1500_is_not() {
-        assert_eq!(of_rust(&"\n".repeat(1500)), None);
+        assert_eq!(check_length(&"\n".repeat(1500)), None);
         assert_eq!(
-            of_rust(&"\n".repeat(1501)).unwrap().at("a.rs"),
+            check_length(&"\n".repeat(1501)).unwrap().at("a.rs"),
             "a.rs:1501: 1501 lines, at most 1500"
         );
     }
 
     #[test]
     fn unfinished_words_are_found_in_comments_as_whole_words() {
-        assert_eq!(of_text(&format!("// {}: later", UNFINISHED[0]))[0].line, 1);
-        assert_eq!(of_text(&format!("{}S_OF_THE_DAY", UNFINISHED[1])), []);
+        assert_eq!(
+            check_text(&format!("// {}: later", UNFINISHED[0]))[0].line,
+            1
+        );
+        assert_eq!(check_text(&format!("{}S_OF_THE_DAY", UNFINISHED[1])), []);
     }
 
     #[test]
     fn paths_of_one_machine_are_found_where_they_begin() {
         assert_eq!(
-            of_text(&format!("see {}main/README", MACHINE_PATHS[2])).len(),
+            check_text(&format!("see {}main/README", MACHINE_PATHS[2])).len(),
             1
         );
-        assert_eq!(of_text(&format!("see crates{}main", MACHINE_PATHS[2])), []);
+        assert_eq!(
+            check_text(&format!("see crates{}main", MACHINE_PATHS[2])),
+            []
+        );
     }
 
     #[test]
     fn registry_hosts_are_found() {
         assert_eq!(
-            of_text(&format!("url = \"https://static.{}\"", REGISTRY_HOSTS[0])).len(),
+            check_text(&format!("url = \"https://static.{}\"", REGISTRY_HOSTS[0])).len(),
             1
         );
     }
 
     #[test]
-    fn a_front_page_needs_an_example_before_the_code_begins() {
-        assert!(is_front_page(
+    fn crate_docs_need_an_example_before_the_code_begins() {
+        assert!(has_module_doc_example(
             "//! What it is.\n//!\n//! ```\n//! let x = 1;\n//! ```\nmod a;\n"
         ));
-        assert!(!is_front_page("//! What it is.\nmod a;\n//! ```\n"));
-        assert!(!is_front_page(""));
+        assert!(!has_module_doc_example(
+            "//! What it is.\nmod a;\n//! ```\n"
+        ));
+        assert!(!has_module_doc_example(""));
     }
 
     #[test]
     fn a_locked_dependency_from_elsewhere_is_found() {
         assert_eq!(
-            of_lock_file(&format!("name = \"a\"\nsource = {PUBLIC_INDEX}\n")),
+            check_lock_file(&format!("name = \"a\"\nsource = {PUBLIC_INDEX}\n")),
             []
         );
         assert_eq!(
-            of_lock_file("source = \"registry+https://mirror.example/index\"\n")[0].line,
+            check_lock_file("source = \"registry+https://mirror.example/index\"\n")[0].line,
             1
         );
     }

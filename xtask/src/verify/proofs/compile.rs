@@ -1,4 +1,4 @@
-//! Compiles files in the order of their dependencies, in parallel on all cores.
+//! Compiles Coq files in the order of their dependencies, in parallel.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::source::Source;
 use crate::command::run_quietly;
 
 /// Compiles all files. The first error stops the compilation.
-pub(super) fn all(directory: &Path, sources: &[Source], workers: usize) -> Result<()> {
+pub(super) fn compile_all(directory: &Path, sources: &[Source], workers: usize) -> Result<()> {
     let mut coqdep = coq("coqdep", directory);
     coqdep.args(sources.iter().map(Source::file));
     let dependencies = dependencies(&run_quietly(&mut coqdep, &[0])?.printed);
@@ -24,10 +24,10 @@ pub(super) fn all(directory: &Path, sources: &[Source], workers: usize) -> Resul
     );
     thread::scope(|scope| {
         for _ in 0..workers {
-            scope.spawn(|| while queue.work(|name| compile_file(directory, name)) {});
+            scope.spawn(|| while queue.compile_next(|name| compile_file(directory, name)) {});
         }
     });
-    queue.outcome()
+    queue.into_result()
 }
 
 #[expect(
@@ -59,6 +59,7 @@ fn dependencies(printed: &str) -> BTreeMap<String, BTreeSet<String>> {
         let found = sources
             .split(' ')
             .filter_map(|source| source.strip_suffix(".vo"));
+        // Libraries outside this directory are compiled already.
         let local = found
             .filter(|source| !source.contains('/'))
             .map(str::to_owned);
@@ -102,14 +103,16 @@ impl Queue {
         }
     }
 
-    /// Compiles the next file, waiting for its dependencies if necessary. Returns false if none is left.
-    fn work(&self, compile: impl FnOnce(&str) -> Result<()>) -> bool {
+    /// Compiles the next file, waiting for its dependencies if necessary.
+    ///
+    /// Returns false, without compiling, if no file is left, a file has failed, or the remaining files form a cycle.
+    fn compile_next(&self, compile: impl FnOnce(&str) -> Result<()>) -> bool {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let name = loop {
             if state.error.is_some() || state.waiting.is_empty() {
                 return false;
             }
-            if let Some(name) = state.ready() {
+            if let Some(name) = state.next_ready() {
                 break name;
             }
             if state.running == 0 {
@@ -141,7 +144,8 @@ impl Queue {
         true
     }
 
-    fn outcome(self) -> Result<()> {
+    /// Returns the first error, if there was one.
+    fn into_result(self) -> Result<()> {
         self.state
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
@@ -152,7 +156,7 @@ impl Queue {
 
 impl State {
     /// A waiting file whose dependencies are all compiled.
-    fn ready(&self) -> Option<String> {
+    fn next_ready(&self) -> Option<String> {
         let is_ready = |name: &&String| {
             self.dependencies
                 .get(*name)
@@ -181,23 +185,23 @@ mod tests {
         let names = || ["A", "B", "C"].map(str::to_owned).into_iter();
         let queue = Queue::new(names(), dependencies.clone());
         let mut order = Vec::new();
-        while queue.work(|name| {
+        while queue.compile_next(|name| {
             order.push(name.to_owned());
             Ok(())
         }) {}
         assert_eq!(order, ["B", "A", "C"]);
-        queue.outcome().unwrap();
+        queue.into_result().unwrap();
 
         let queue = Queue::new(names(), dependencies);
-        while queue.work(|name| Err(anyhow!("no {name}"))) {}
-        assert_eq!(queue.outcome().unwrap_err().to_string(), "no B");
+        while queue.compile_next(|name| Err(anyhow!("no {name}"))) {}
+        assert_eq!(queue.into_result().unwrap_err().to_string(), "no B");
     }
 
     #[test]
     fn a_cycle_is_an_error_and_not_a_deadlock() {
         let dependencies = BTreeMap::from([("A".to_owned(), BTreeSet::from(["A".to_owned()]))]);
         let queue = Queue::new(["A".to_owned()].into_iter(), dependencies);
-        assert!(!queue.work(|_| Ok(())));
-        assert!(queue.outcome().is_err());
+        assert!(!queue.compile_next(|_| Ok(())));
+        assert!(queue.into_result().is_err());
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use anyhow::{Context, Result, bail};
 
-use super::source::Declared;
+use super::source::TheoremDeclaration;
 
 /// The only permitted axiom: functions that agree everywhere are equal.
 const ALLOWED: &str = "functional_extensionality_dep";
@@ -17,15 +17,15 @@ const MARKER: &str = "theorem:";
 
 /// A theorem and its axioms.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Listed {
+pub(super) struct CheckedTheorem {
     file: String,
     name: String,
     comment: String,
     axioms: Vec<String>,
 }
 
-/// A file that asks Coq for the assumptions of each theorem in turn.
-pub(super) fn queries(declared: &[Declared<'_>]) -> String {
+/// Returns the source of a Coq file that prints the assumptions of each theorem in turn.
+pub(super) fn queries(declared: &[TheoremDeclaration<'_>]) -> String {
     let mut queries = String::new();
     let mut files: Vec<&str> = declared.iter().map(|theorem| theorem.file).collect();
     files.dedup();
@@ -33,7 +33,7 @@ pub(super) fn queries(declared: &[Declared<'_>]) -> String {
         let _ = writeln!(queries, "Require Quipu.{file}.");
     }
 
-    for Declared { file, name, .. } in declared {
+    for TheoremDeclaration { file, name, .. } in declared {
         let _ = writeln!(
             queries,
             "Goal True. idtac \"{MARKER}{file}.{name}\". Abort."
@@ -44,10 +44,13 @@ pub(super) fn queries(declared: &[Declared<'_>]) -> String {
 }
 
 /// Parses Coq's output for the file of [`queries`]. Fails if a theorem is missing.
-pub(super) fn parse_output(declared: &[Declared<'_>], printed: &str) -> Result<Vec<Listed>> {
+pub(super) fn parse_output(
+    declared: &[TheoremDeclaration<'_>],
+    printed: &str,
+) -> Result<Vec<CheckedTheorem>> {
     let mut parts = printed.split(MARKER).skip(1);
     let listed = declared.iter().map(
-        |&Declared {
+        |&TheoremDeclaration {
              file,
              name,
              comment,
@@ -66,7 +69,7 @@ pub(super) fn parse_output(declared: &[Declared<'_>], printed: &str) -> Result<V
             }
 
             let comment = comment.split_whitespace().collect::<Vec<_>>().join(" ");
-            Ok(Listed {
+            Ok(CheckedTheorem {
                 file: file.to_owned(),
                 name: name.to_owned(),
                 comment,
@@ -87,7 +90,7 @@ fn axioms(part: &str) -> Vec<String> {
 }
 
 /// Formats the theorems, grouped by file.
-pub(super) fn format(listed: &[Listed]) -> String {
+pub(super) fn format(listed: &[CheckedTheorem]) -> String {
     let mut text = String::new();
     let mut file = "";
     for theorem in listed {
@@ -112,39 +115,39 @@ pub(super) fn format(listed: &[Listed]) -> String {
 }
 
 /// Returns a message for each theorem that uses an axiom other than the permitted one.
-pub(super) fn forbidden_axioms(listed: &[Listed]) -> Vec<String> {
-    let is_foreign = |axiom: &&String| axiom.rsplit('.').next() != Some(ALLOWED);
+pub(super) fn forbidden_axioms(listed: &[CheckedTheorem]) -> Vec<String> {
+    let is_forbidden = |axiom: &&String| axiom.rsplit('.').next() != Some(ALLOWED);
 
     let mut messages = Vec::new();
     for theorem in listed {
-        let foreign: Vec<&str> = theorem
+        let forbidden: Vec<&str> = theorem
             .axioms
             .iter()
-            .filter(is_foreign)
+            .filter(is_forbidden)
             .map(String::as_str)
             .collect();
-        if !foreign.is_empty() {
+        if !forbidden.is_empty() {
             messages.push(format!(
                 "proofs/{}.v: {} depends on {}",
                 theorem.file,
                 theorem.name,
-                foreign.join(", ")
+                forbidden.join(", ")
             ));
         }
     }
     messages
 }
 
-/// The number of theorems, with and without axioms.
-pub(super) fn summary(listed: &[Listed]) -> String {
-    let with = listed
+/// Formats the numbers of theorems with and without axioms.
+pub(super) fn summary(listed: &[CheckedTheorem]) -> String {
+    let with_axioms = listed
         .iter()
         .filter(|theorem| !theorem.axioms.is_empty())
         .count();
     format!(
-        "{} theorems: {} without any axiom, {with} with functional extensionality",
+        "{} theorems: {} without any axiom, {with_axioms} with functional extensionality",
         listed.len(),
-        listed.len() - with
+        listed.len() - with_axioms
     )
 }
 
@@ -152,13 +155,13 @@ pub(super) fn summary(listed: &[Listed]) -> String {
 mod tests {
     use super::*;
 
-    const DECLARED: [Declared<'_>; 2] = [
-        Declared {
+    const DECLARED: [TheoremDeclaration<'_>; 2] = [
+        TheoremDeclaration {
             file: "A",
             name: "one",
             comment: "It\n   holds.",
         },
-        Declared {
+        TheoremDeclaration {
             file: "B",
             name: "two",
             comment: "It too.",

@@ -21,8 +21,8 @@ use crate::ci::passed::PassRecord;
 use crate::command::{cores, run_quietly};
 use crate::tools::{self, Tool};
 use crate::{dirs, tree};
-use listing::Listed;
-use source::{Declared, Source};
+use listing::CheckedTheorem;
+use source::{Source, TheoremDeclaration};
 
 /// Coq, whose package also has `coqdep` and `coqchk`.
 pub(crate) const COQ: Tool = Tool::Debian("coqc", "coq");
@@ -44,9 +44,9 @@ pub(crate) fn check(root: &Path) -> Result<String> {
 
     let directory = copy_to(&root.join("target/proofs"), &sources)?;
     let workers = cores();
-    compile::all(&directory, &sources, workers)?;
+    compile::compile_all(&directory, &sources, workers)?;
 
-    let listed = list(&directory, &sources)?;
+    let listed = query_assumptions(&directory, &sources)?;
     print!("{}", listing::format(&listed));
     let forbidden = listing::forbidden_axioms(&listed);
     if !forbidden.is_empty() {
@@ -54,7 +54,7 @@ pub(crate) fn check(root: &Path) -> Result<String> {
     }
 
     recheck(&directory, &sources)?;
-    compare(&root.join("proofs"), &directory)?;
+    compare_specifications(&root.join("proofs"), &directory)?;
     Ok(format!(
         "{} files checked by coqc and coqchk, the extracted specification equals the committed one; {}",
         sources.len(),
@@ -84,7 +84,7 @@ pub(crate) fn bless(root: &Path) -> Result<String> {
 
     let directory = copy_to(&root.join("target/proofs"), &sources)?;
     let workers = cores();
-    compile::all(&directory, &sources, workers)?;
+    compile::compile_all(&directory, &sources, workers)?;
 
     let extracted = directory.join(SPECIFICATION);
     let committed = root.join("proofs").join(SPECIFICATION);
@@ -112,7 +112,7 @@ fn read_all(directory: &Path) -> Result<Vec<Source>> {
     paths.iter().map(read).collect()
 }
 
-/// Creates an empty directory with a copy of the sources.
+/// Empties `directory`, writes the sources into it, and returns its path.
 fn copy_to(directory: &Path, sources: &[Source]) -> Result<PathBuf> {
     dirs::remove(directory)?;
     dirs::create(directory)?;
@@ -124,8 +124,8 @@ fn copy_to(directory: &Path, sources: &[Source]) -> Result<PathBuf> {
 }
 
 /// Asks Coq for the assumptions of each theorem.
-fn list(directory: &Path, sources: &[Source]) -> Result<Vec<Listed>> {
-    let declared: Vec<Declared<'_>> = sources.iter().flat_map(Source::theorems).collect();
+fn query_assumptions(directory: &Path, sources: &[Source]) -> Result<Vec<CheckedTheorem>> {
+    let declared: Vec<TheoremDeclaration<'_>> = sources.iter().flat_map(Source::theorems).collect();
     let queries = listing::queries(&declared);
     let path = directory.join("Assumptions.v");
     fs::write(&path, queries).with_context(|| cannot("write", &path))?;
@@ -146,7 +146,7 @@ fn recheck(directory: &Path, sources: &[Source]) -> Result<()> {
 }
 
 /// Checks that the extracted specification equals the committed one, byte for byte.
-fn compare(committed: &Path, directory: &Path) -> Result<()> {
+fn compare_specifications(committed: &Path, directory: &Path) -> Result<()> {
     let read = |directory: &Path| {
         let path = directory.join(SPECIFICATION);
         fs::read_to_string(&path).with_context(|| cannot("read", &path))

@@ -27,9 +27,10 @@ pub(super) struct Source {
     code: String,
 }
 
-/// A declared theorem.
+/// A theorem as its source file declares it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Declared<'a> {
+pub(super) struct TheoremDeclaration<'a> {
+    /// The name of the file, without `.v`.
     pub(super) file: &'a str,
     pub(super) name: &'a str,
     /// The comment above it, which states the theorem in plain words.
@@ -85,7 +86,7 @@ impl Source {
     }
 
     /// The theorems in the order of the file.
-    pub(super) fn theorems(&self) -> impl Iterator<Item = Declared<'_>> {
+    pub(super) fn theorems(&self) -> impl Iterator<Item = TheoremDeclaration<'_>> {
         let starts = self.code.match_indices("Theorem ");
         let declared =
             starts.filter(|(at, _)| self.code[..*at].ends_with(['\n', ' ', '}']) || *at == 0);
@@ -93,7 +94,7 @@ impl Source {
             let from = at + keyword.len();
             let length = self.text[from..].find(|ch: char| !is_part_of_name(ch))?;
             let name = &self.text[from..from + length];
-            Some(Declared {
+            Some(TheoremDeclaration {
                 file: &self.name,
                 name,
                 comment: comment_before(&self.text[..at]),
@@ -123,25 +124,25 @@ fn comment_before(text: &str) -> &str {
 fn without_comments(text: &str) -> String {
     let mut code = String::with_capacity(text.len());
     let mut depth = 0_usize;
-    let mut quoted = false;
+    let mut is_in_string = false;
     let mut chars = text.chars().peekable();
 
     while let Some(ch) = chars.next() {
         let pair = (ch, chars.peek().copied());
         match pair {
-            ('(', Some('*')) if !quoted => {
+            ('(', Some('*')) if !is_in_string => {
                 chars.next();
                 depth += 1;
                 code.push_str("  ");
             }
-            ('*', Some(')')) if !quoted && depth > 0 => {
+            ('*', Some(')')) if !is_in_string && depth > 0 => {
                 chars.next();
                 depth -= 1;
                 code.push_str("  ");
             }
             _ if depth > 0 && ch != '\n' => code.extend((0..ch.len_utf8()).map(|_| ' ')),
             _ => {
-                quoted ^= ch == '"' && depth == 0;
+                is_in_string ^= ch == '"' && depth == 0;
                 code.push(ch);
             }
         }
@@ -163,7 +164,7 @@ mod tests {
                     Lemma helper : True.\n(* Theorem not_one : False. *)\n";
         let text = source(text);
         let theorems: Vec<_> = text.theorems().collect();
-        let expected = Declared {
+        let expected = TheoremDeclaration {
             file: "File",
             name: "add_comm'",
             comment: "Adds (* always *) commute.",

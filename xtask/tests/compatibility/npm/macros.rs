@@ -1,4 +1,6 @@
-//! Macros with one rule and no repetitions, which the classes share. Others are left out.
+//! Expands the `macro_rules!` macros with which the npm package defines methods that its classes share.
+//!
+//! Only macros with one rule and no repetitions are supported. Calls of other macros expand to nothing.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +9,18 @@ use quote::ToTokens;
 use syn::parse::{ParseStream, Parser};
 use syn::{Expr, Item, Lit, Token, Type, braced, parenthesized};
 
-/// A rule: the names and kinds of its arguments, and its result.
+/// The only rule of a macro.
 struct Rule {
+    /// The name and the fragment specifier of each metavariable, such as `class` and `ident`.
     arguments: Vec<(Ident, Ident)>,
     result: TokenStream,
 }
 
+/// The supported macros, by name.
 pub(super) struct Macros(BTreeMap<String, Rule>);
 
 impl Macros {
-    pub(super) fn among<'a>(items: impl Iterator<Item = &'a Item>) -> Self {
+    pub(super) fn from_items<'a>(items: impl Iterator<Item = &'a Item>) -> Self {
         let rules = items.filter_map(|item| {
             let Item::Macro(item) = item else { return None };
             Some((
@@ -28,8 +32,8 @@ impl Macros {
     }
 
     /// Returns the items, with each macro call replaced by its expansion.
-    pub(super) fn expanded(&self, items: &[Item]) -> Vec<Item> {
-        let expand = |item: &Item| {
+    pub(super) fn expand(&self, items: &[Item]) -> Vec<Item> {
+        let expand_item = |item: &Item| {
             let Item::Macro(call) = item else {
                 return vec![item.clone()];
             };
@@ -40,10 +44,10 @@ impl Macros {
                 .and_then(|name| self.0.get(&name.to_string()));
             let file =
                 rule.and_then(|rule| syn::parse2::<syn::File>(rule.apply(&call.mac.tokens)?).ok());
-            file.map(|file| self.expanded(&file.items))
+            file.map(|file| self.expand(&file.items))
                 .unwrap_or_default()
         };
-        items.iter().flat_map(expand).collect()
+        items.iter().flat_map(expand_item).collect()
     }
 }
 
@@ -70,7 +74,7 @@ impl Rule {
         })
     }
 
-    /// The result for these arguments, unless they do not fit.
+    /// Returns the expansion for these arguments, or `None` if they do not match the rule.
     fn apply(&self, tokens: &TokenStream) -> Option<TokenStream> {
         let parse = |input: ParseStream<'_>| {
             let mut values = BTreeMap::new();
@@ -91,7 +95,7 @@ impl Rule {
     }
 }
 
-/// The tokens with the values in place of `$name`.
+/// Replaces each `$name` in `tokens` by its value.
 fn substitute(tokens: TokenStream, values: &BTreeMap<String, TokenStream>) -> TokenStream {
     let mut result = TokenStream::new();
     let mut tokens = tokens.into_iter().peekable();

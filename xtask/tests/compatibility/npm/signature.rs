@@ -1,4 +1,4 @@
-//! Signatures of methods, as TypeScript shows them.
+//! Translates the Rust signatures of exported functions into API lines with TypeScript types.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use crate::compare::requirement;
 pub(super) struct Options(BTreeMap<String, String>);
 
 impl Options {
-    pub(super) fn of(attributes: &[Attribute]) -> Self {
+    pub(super) fn from_attributes(attributes: &[Attribute]) -> Self {
         let mut options = BTreeMap::new();
         for attribute in attributes
             .iter()
             .filter(|attribute| attribute.path().is_ident("wasm_bindgen"))
         {
-            // Without options there are no parentheses, which is an error to this method.
+            // `parse_nested_meta` fails for a bare `#[wasm_bindgen]`, which has no options.
             let _ = attribute.parse_nested_meta(|option| {
                 let value = match option.value() {
                     Ok(value) => value
@@ -30,7 +30,7 @@ impl Options {
                         .to_owned(),
                     Err(_) => String::new(),
                 };
-                options.insert(text(&option.path), value);
+                options.insert(token_text(&option.path), value);
                 Ok(())
             });
         }
@@ -46,11 +46,11 @@ impl Options {
     }
 }
 
-/// Names for types, such as `type Change = Result<Vec<u8>, JsError>`.
+/// The type aliases by name, such as `type Change = Result<Vec<u8>, JsError>`.
 pub(super) struct Aliases(BTreeMap<String, Type>);
 
 impl Aliases {
-    pub(super) fn among<'a>(items: impl Iterator<Item = &'a Item>) -> Self {
+    pub(super) fn from_items<'a>(items: impl Iterator<Item = &'a Item>) -> Self {
         let aliases = items.filter_map(|item| match item {
             Item::Type(alias) => Some((alias.ident.to_string(), (*alias.ty).clone())),
             _ => None,
@@ -58,13 +58,13 @@ impl Aliases {
         Self(aliases.collect())
     }
 
-    /// The type in TypeScript, and whether it can be missing.
+    /// Returns the TypeScript type for a Rust type, and whether it is optional.
     fn typescript(&self, kind: &Type) -> (String, bool) {
-        let name = text(kind);
+        let name = token_text(kind);
         if let Some(target) = self.0.get(&name) {
             return self.typescript(target);
         }
-        match (name.split('<').next(), parameter(kind)) {
+        match (name.split('<').next(), first_type_argument(kind)) {
             (Some("Result"), Some(inner)) => return self.typescript(inner),
             (Some("Option"), Some(inner)) => return (self.typescript(inner).0, true),
             _ => {}
@@ -86,8 +86,8 @@ impl Aliases {
     }
 }
 
-/// The first type in the angle brackets of a type.
-fn parameter(kind: &Type) -> Option<&Type> {
+/// Returns `T` for a type such as `Result<T, E>`.
+fn first_type_argument(kind: &Type) -> Option<&Type> {
     let Type::Path(kind) = kind else { return None };
     let PathArguments::AngleBracketed(arguments) = &kind.path.segments.last()?.arguments else {
         return None;
@@ -98,7 +98,8 @@ fn parameter(kind: &Type) -> Option<&Type> {
     })
 }
 
-pub(super) fn text(tokens: &impl ToTokens) -> String {
+/// Formats tokens without spaces, except after `&mut`.
+pub(super) fn token_text(tokens: &impl ToTokens) -> String {
     tokens
         .to_token_stream()
         .to_string()
@@ -106,20 +107,22 @@ pub(super) fn text(tokens: &impl ToTokens) -> String {
         .replace("&mut", "&mut ")
 }
 
-pub(super) fn of_method(class: &str, method: &ImplItemFn, aliases: &Aliases) -> Vec<String> {
+pub(super) fn method_lines(class: &str, method: &ImplItemFn, aliases: &Aliases) -> Vec<String> {
     let is_static = method.sig.receiver().is_none();
     let class = format!("{}{class}.", if is_static { "static " } else { "" });
-    of_function(&class, &method.attrs, &method.sig, aliases)
+    function_lines(&class, &method.attrs, &method.sig, aliases)
 }
 
-/// The lines of a function whose name has this prefix.
-pub(super) fn of_function(
+/// Returns the API lines of a function: its argument types, its required arguments, and its return type.
+///
+/// `prefix` is empty for a free function, and `Class.` or `static Class.` for a method.
+pub(super) fn function_lines(
     prefix: &str,
     attributes: &[Attribute],
     signature: &Signature,
     aliases: &Aliases,
 ) -> Vec<String> {
-    let options = Options::of(attributes);
+    let options = Options::from_attributes(attributes);
     let is_constructor = options.has("constructor");
 
     let result = match &signature.output {
@@ -157,7 +160,7 @@ pub(super) fn of_function(
         });
     for (position, argument) in (1..).zip(arguments) {
         let (kind, is_optional) = aliases.typescript(&argument.ty);
-        let kind = Options::of(&argument.attrs)
+        let kind = Options::from_attributes(&argument.attrs)
             .get("unchecked_param_type")
             .unwrap_or(kind);
         lines.push(format!("{name}, argument {position}: {kind}"));

@@ -78,7 +78,7 @@ fn percentile(sorted: &[Duration], permille: usize) -> Duration {
 }
 
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
-    let is_selected = |phase: &str| options.has_row(&phase.replace('`', ""));
+    let is_selected = |phase: &str| options.is_selected(&phase.replace('`', ""));
     ensure!(PHASES.into_iter().any(is_selected), NO_ROW);
 
     let directory = options.clean_directory()?;
