@@ -5,6 +5,7 @@
 //! Many users add to counters, read them and take from them, at nodes that are a round trip apart. A [`Mechanism`]
 //! keeps the counters consistent: replicated data types, optimistic concurrency, locks, a leader, or a majority quorum.
 //! Each mechanism is a built-in node of `quipu-node`. Users, network, faults and checker are those of `quipu-harness`.
+//! An *add* changes a counter by 1 or -1. Node `n0` is the *home*: the store, the leader or the hub of the gossip.
 //!
 //! ```
 //! use quipu_study::{Load, Mechanism, Pace, Plan, Setup};
@@ -25,12 +26,12 @@
 //! # Code map
 //! - `load.rs`, `setup.rs`, `mechanism.rs`: the definition of an experiment. `run.rs` turns it into a run of the harness,
 //!   and `watch.rs` counts the messages.
-//! - `sweep/`: the measurements of the report, one file per section. `law/`: cost formulas, compared with the
-//!   measurements.
-//! - `report/`, `plot.rs`, `table.rs`: the report as HTML, Markdown, CSV and SVG. `advise/`: advice for given numbers.
+//! - `sweep/`: the measurements of the report, one file per section. `law/`: the cost model, which predicts
+//!   them.
+//! - `report/`, `plot.rs`, `table.rs`: the report as HTML, Markdown, CSV and SVG. `advise/`: `quipu compare advise`.
 //!
 //! # Limits
-//! Nodes compute in no time, so the results show waiting for messages, disks and other users. The leader never changes.
+//! Nodes use no CPU time, so the results show waiting for messages, disks and other users. The leader never changes.
 //! `quipu-engines` measures real engines.
 
 pub mod advise;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quipu_harness::history::TimedFault;
 
-/// Users, their operations, and the duration.
+/// The workload of a run: the users, their operations, and the faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Load {
     /// The number of users. Each stays at one node, unless `roaming`.
@@ -21,24 +21,24 @@ pub struct Load {
     pub pace: Pace,
     /// True if users go to a random node for each operation. Needs an open pace.
     pub roaming: bool,
-    /// The initial value of each counter, placed in equal parts at all user nodes. Needs an open pace.
+    /// The initial value of counter 0, which is added in equal parts at all user nodes. Needs an open pace.
     pub stock: i64,
-    /// Users start no operation after this span.
+    /// The time after which users start no more operations.
     pub duration: Duration,
     /// The number of operations after which users stop.
     pub operations: usize,
     /// The faults, in order of time.
     pub faults: Vec<TimedFault>,
-    /// The quiet time before the final reads. Zero: no final reads.
+    /// The time without requests before the final reads. With zero, the run has no final reads.
     pub quiet: Duration,
 }
 
-/// The pace of the users.
+/// The timing of the users' requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// Each user asks again as soon as the answer arrives.
+    /// Closed loop: each user sends the next request as soon as the last one is answered.
     Closed,
-    /// Each user asks at this interval, with or without an answer.
+    /// Open loop: each user sends a request at this interval, without waiting for answers.
     Open(Duration),
 }
 

@@ -1,4 +1,4 @@
-//! The mechanisms by name.
+//! The mechanisms that the study compares, and the built-in node that implements each.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,23 +15,23 @@ use crate::unknown_name::UnknownName;
 /// The mechanism that keeps the counters of many nodes consistent. It is the only variable of the study.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mechanism {
-    /// Replicated, joined, spread by gossip of full states.
+    /// A PN-Counter, replicated by gossip of full states.
     CrdtFull,
-    /// Replicated, joined, spread as deltas.
+    /// A PN-Counter, replicated by gossip of deltas.
     CrdtDelta,
-    /// Replicated, with rights to take: never below zero.
+    /// A bounded counter, which escrow keeps at or above zero.
     Escrow,
     /// Read, compute, compare-and-swap at a store, with capped exponential back-off and jitter.
     Optimistic,
-    /// A lease lock at a store. The write of a late holder is refused.
+    /// A lock with a lease and a fencing token. The store refuses a write after the lease has expired.
     LockFenced,
     /// A lease lock at a store, without fencing token.
     LockUnfenced,
-    /// One operation, carried out at the leader.
+    /// An atomic add at the leader, without replication.
     Leader,
     /// The leader acknowledges a change once a majority has it.
     Quorum,
-    /// Read, compute, write at a store. This is the control, which must lose updates.
+    /// Read, compute and write at a store, without concurrency control. This is the study's control: it must lose updates.
     Blind,
 }
 
@@ -49,7 +49,7 @@ impl Mechanism {
         Self::Blind,
     ];
 
-    /// The mechanisms drawn in pictures. The others differ only in what they send or omit.
+    /// The mechanisms that appear in charts and in the summary. The others are variants of these, or the control.
     pub const DRAWN: [Self; 6] = [
         Self::CrdtDelta,
         Self::Escrow,
@@ -96,24 +96,25 @@ impl Mechanism {
 
     /// Builds a node of this mechanism.
     pub(crate) fn node(self, setup: &Setup) -> Box<dyn Node> {
-        let at_home =
-            |conversation, fencing| Box::new(Leader::new(setup.leader(conversation, fencing)));
+        let client_of_home = |conversation, fencing| {
+            Box::new(Leader::new(setup.leader_settings(conversation, fencing)))
+        };
         match self {
             Self::CrdtFull => Box::new(FullState::new(setup.gossip_interval, setup.fanout)),
             Self::CrdtDelta => {
                 let settings = GossipCounterSettings {
-                    gossip: setup.gossip(),
+                    gossip: setup.gossip_settings(),
                     durable: false,
                 };
                 Box::new(GossipCounter::new(settings))
             }
             Self::Escrow => Box::new(BoundedCounterNode::new(&setup.settings())),
-            Self::Optimistic => at_home(Conversation::Swap, true),
-            Self::LockFenced => at_home(Conversation::Lock, true),
-            Self::LockUnfenced => at_home(Conversation::Lock, false),
-            Self::Leader => at_home(Conversation::Add, true),
+            Self::Optimistic => client_of_home(Conversation::Swap, true),
+            Self::LockFenced => client_of_home(Conversation::Lock, true),
+            Self::LockUnfenced => client_of_home(Conversation::Lock, false),
+            Self::Leader => client_of_home(Conversation::Add, true),
             Self::Quorum => Box::new(Quorum::new(&setup.settings())),
-            Self::Blind => at_home(Conversation::Write, true),
+            Self::Blind => client_of_home(Conversation::Write, true),
         }
     }
 }

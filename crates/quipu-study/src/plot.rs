@@ -26,7 +26,7 @@ pub struct Picture {
 pub struct Line {
     /// The text in the legend.
     pub name: String,
-    /// The number of the colour.
+    /// The index of a colour in the style sheet.
     pub colour: usize,
     /// Draws rings instead of a line, for a prediction.
     pub predicted: bool,
@@ -81,7 +81,7 @@ const TOP: f64 = 62.0;
 const BOTTOM: f64 = 290.0;
 const LEGEND_ROW: f64 = 21.0;
 
-/// Draws a line chart. The caption describes it.
+/// Draws a line chart. A predicted line appears as rings, and only if a measured curve has the same colour.
 pub fn lines(
     name: &'static str,
     caption: impl Into<String>,
@@ -95,7 +95,7 @@ pub fn lines(
     let x = Scale::over(&xs, axes.log_x, (LEFT, RIGHT));
     let y = Scale::over(&ys, axes.log_y, (BOTTOM, TOP)).with_margin();
     let mut svg = Svg::default();
-    svg.frame(axes, &x, &y);
+    svg.axes(axes, &x, &y);
 
     let to_pixels = |&(at, value): &(f64, f64)| (x.pixel(at), y.pixel(value));
     let measured = lines
@@ -106,7 +106,7 @@ pub fn lines(
             colour: line.colour % COLOURS,
             points: line.points.iter().map(to_pixels).collect(),
         });
-    let mut curves = curves::merged(measured.collect());
+    let mut curves = curves::merge_coinciding(measured.collect());
     let is_moved = curves::separate(&mut curves);
 
     let mut row = BOTTOM + 46.0;
@@ -117,7 +117,7 @@ pub fn lines(
             .iter()
             .filter(|line| line.predicted && line.colour % COLOURS == curve.colour);
         for (x, y) in predictions.flat_map(|line| &line.points).map(to_pixels) {
-            svg.put(format_args!(
+            svg.push(format_args!(
                 "<circle class='ring c{}' cx='{x:.1}' cy='{y:.1}' r='5.5'/>",
                 curve.colour
             ));
@@ -139,7 +139,7 @@ pub fn lines(
     }
 }
 
-/// Draws a map: for each pair of values on the two axes, a short text on a colour.
+/// Draws a heat map. `x` and `y` label the axes. `cells` has one list per row, with a text and a colour for each column.
 pub fn map(
     name: &'static str,
     caption: impl Into<String>,
@@ -160,7 +160,7 @@ pub fn map(
     for (row, cells) in rows.iter().zip(cells) {
         svg.text("soft end", (left - 8.0, top + 24.0), row);
         for (column, (text, colour)) in cells.iter().enumerate() {
-            svg.put(format_args!(
+            svg.push(format_args!(
                 "<rect class='cell c{}' x='{:.1}' y='{top}' width='{}' height='{}' rx='4'/>",
                 colour % COLOURS,
                 middle(column) - cell_width / 2.0 + 1.0,
@@ -190,39 +190,39 @@ pub fn map(
 struct Svg(String);
 
 impl Svg {
-    fn put(&mut self, element: std::fmt::Arguments<'_>) {
+    fn push(&mut self, element: std::fmt::Arguments<'_>) {
         let _ = writeln!(self.0, "{element}");
     }
 
     fn text(&mut self, class: &str, (x, y): (f64, f64), text: &str) {
-        self.put(format_args!(
+        self.push(format_args!(
             "<text class='{class}' x='{x:.1}' y='{y:.1}'>{}</text>",
             escaped(text)
         ));
     }
 
     /// Draws the marked range, the grid, and the labels of both axes.
-    fn frame(&mut self, axes: &Axes, x: &Scale, y: &Scale) {
+    fn axes(&mut self, axes: &Axes, x: &Scale, y: &Scale) {
         if let Some((from, to, label)) = axes.marked {
             let from = x.pixel(from);
             let to = x.pixel(to);
             let height = BOTTOM - TOP;
             let width = to - from;
-            self.put(format_args!(
+            self.push(format_args!(
                 "<rect class='marked' x='{from:.1}' y='{TOP}' width='{width:.1}' height='{height}'/>"
             ));
             self.text("soft middle", (f64::midpoint(from, to), TOP - 5.0), label);
         }
 
         for (at, label) in x.ticks() {
-            self.put(format_args!(
+            self.push(format_args!(
                 "<path class='grid' d='M{at:.1} {TOP}V{BOTTOM}'/>"
             ));
 
             self.text("soft middle", (at, BOTTOM + 20.0), &label);
         }
         for (at, label) in y.ticks() {
-            self.put(format_args!(
+            self.push(format_args!(
                 "<path class='grid' d='M{LEFT} {at:.1}H{RIGHT}'/>"
             ));
             self.text("soft end", (LEFT - 8.0, at + 4.5), &label);
@@ -249,13 +249,13 @@ impl Svg {
             .iter()
             .map(|(x, y)| format!("{x:.1} {y:.1}"))
             .collect();
-        self.put(format_args!(
+        self.push(format_args!(
             "<path class='line c{colour}' d='M{}M14 {}h22'/>",
             path.join("L"),
             row - 4.5
         ));
         if points.len() <= 12 {
-            self.put(format_args!(
+            self.push(format_args!(
                 "<path class='dots c{colour}' d='M{}h0'/>",
                 path.join("h0M")
             ));
@@ -263,6 +263,7 @@ impl Svg {
         self.text("", (44.0, row), name);
     }
 
+    /// Wraps the elements in a complete SVG document.
     fn finish(self, title: &str, width: f64, height: f64) -> String {
         let title = escaped(title);
         let elements = self.0;

@@ -18,7 +18,7 @@ use quipu_node::{Rng, Time};
 use crate::load::{Load, Pace};
 use crate::mechanism::Mechanism;
 use crate::setup::Setup;
-use crate::watch::{Extras, Shared, Tally, Watched};
+use crate::watch::{Extras, SharedTally, Tally, WatchedNode};
 
 /// The complete input of a run.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,22 +35,22 @@ pub struct Plan {
     pub count_bytes: bool,
 }
 
-/// The result of a run.
+/// The result of a run. The load phase is the time from `began` to `stopped`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History {
-    /// All operations of users that ended, in the order in which they began.
+    /// The users' operations in the order of their start, without the initial stocking and the final reads.
     pub operations: Vec<Operation>,
-    /// The time at which users began.
+    /// The start of the load phase, after the initial stocking.
     pub began: Time,
-    /// The time at which the last user stopped starting operations.
+    /// The end of the load phase.
     pub stopped: Time,
-    /// The outcomes of the operations.
+    /// The outcomes and anomalies that the checker counted.
     pub counted: Counted,
-    /// The counts of the nodes.
+    /// The messages, attempts and lock waits of the whole run.
     pub tally: Tally,
-    /// Messages between nodes until the users stopped.
+    /// The messages between nodes until the end of the load phase.
     pub messages: u64,
-    /// Bytes that arrived at nodes until the users stopped; 0 unless asked for.
+    /// The bytes of these messages that have arrived; 0 without [`Plan::count_bytes`].
     pub bytes: u64,
 }
 
@@ -64,22 +64,22 @@ impl Plan {
             seed,
             ..
         } = self;
-        let shared = Shared::default();
+        let shared = SharedTally::default();
         let users = Users::new(setup, load);
         let mut world = VirtualWorld::with_config(
-            setup.world(),
+            setup.sim_config(),
             world_seed(*seed),
             &self.node_factory(&shared),
         );
 
         // The counts are those at the end of the load phase, without the quiet time and the final reads.
-        let mut span = Duration::ZERO;
+        let mut load_time = Duration::ZERO;
         let mut messages = 0;
         let mut bytes = 0;
         let mut watch = |progress: Progress<'_>| {
             if progress.phase == Phase::Load {
                 let tally = shared.tally();
-                span = progress.elapsed;
+                load_time = progress.elapsed;
                 messages = tally.messages;
                 bytes = tally.bytes;
             }
@@ -106,7 +106,7 @@ impl Plan {
         let counted = Counted::of(&operations, load.stock, |op| users.user_of(op.worker));
         operations.retain(|op| !op.is_final);
 
-        let stopped = run.began + span;
+        let stopped = run.began + load_time;
         let tally = shared.tally().clone();
         History {
             operations,
@@ -119,23 +119,30 @@ impl Plan {
         }
     }
 
-    fn node_factory(&self, shared: &Shared) -> MakeNode {
+    /// Returns a constructor of the mechanism's nodes, which all count into `shared`.
+    fn node_factory(&self, shared: &SharedTally) -> MakeNode {
         let mechanism = self.mechanism;
         let setup = self.setup.clone();
         let shared = shared.clone();
-        let spreads = matches!(mechanism, Mechanism::CrdtFull | Mechanism::CrdtDelta);
+        let is_gossiped = matches!(mechanism, Mechanism::CrdtFull | Mechanism::CrdtDelta);
         let extras = Extras {
             bytes: self.count_bytes,
-            observations: spreads && self.load.keys == 1,
+            observations: is_gossiped && self.load.keys == 1,
         };
-        Arc::new(move || Box::new(Watched::new(mechanism.node(&setup), shared.clone(), extras)))
+        Arc::new(move || {
+            Box::new(WatchedNode::new(
+                mechanism.node(&setup),
+                shared.clone(),
+                extras,
+            ))
+        })
     }
 }
 
 /// The users as workers of the harness.
 ///
-/// A worker waits for its answer before it asks again. With an open pace, users do not wait, so each of them has several
-/// workers at each node.
+/// A worker has one request in flight at a time. With an open pace, users do not wait for answers, so each user has
+/// several workers at each node.
 struct Users<'a> {
     load: &'a Load,
     replicas: u16,
@@ -168,6 +175,7 @@ impl<'a> Users<'a> {
         }
     }
 
+    /// The user to whom a worker belongs. This inverts the numbering of workers in [`Self::script`].
     fn user_of(&self, worker: u32) -> u32 {
         if self.load.pace == Pace::Closed {
             worker
@@ -227,23 +235,23 @@ impl<'a> Users<'a> {
         }
     }
 
-    /// The operations of users who do not wait for answers.
+    /// The script of an open-loop load: the initial stocking, then one operation per user at each interval `every`.
     fn script(&self, every: Duration, rng: &mut Rng) -> Script {
         let load = self.load;
-        let begin = self.stocking_time();
+        let start = self.stocking_time();
         let mut operations = Vec::new();
 
         let share = load.stock / i64::from(self.nodes);
         let stocked_nodes = if load.stock > 0 { self.nodes } else { 0 };
         for worker in 0..stocked_nodes {
-            let rest = if worker == 0 {
+            let remainder = if worker == 0 {
                 load.stock % i64::from(self.nodes)
             } else {
                 0
             };
             let action = Action::Count {
                 key: 0,
-                delta: share + rest,
+                delta: share + remainder,
             };
             operations.push(ScriptedOperation {
                 at: STOCKING_INTERVAL * worker,
@@ -252,6 +260,7 @@ impl<'a> Users<'a> {
             });
         }
 
+        // Each user has a fixed random offset within a round, so that users do not all send at the same moment.
         let zipf = Zipf::new(load.keys, load.zipf);
         let offsets: Vec<_> = (0..load.clients).map(|_| rng.uniform(every / 2)).collect();
         let mut order: Vec<u32> = (0..load.clients).collect();
@@ -266,6 +275,7 @@ impl<'a> Users<'a> {
                 (user % self.nodes).into()
             };
             let key = zipf.draw(rng);
+            // A delta of zero is a read.
             let delta = if rng.chance(load.reads) {
                 0
             } else {
@@ -275,7 +285,7 @@ impl<'a> Users<'a> {
             let worker = (user * self.workers_per_user + round % self.workers_per_user)
                 * self.nodes
                 + u32::try_from(node).unwrap_or(0);
-            let at = begin + offsets[user as usize] + every * round;
+            let at = start + offsets[user as usize] + every * round;
             operations.push(ScriptedOperation {
                 at,
                 worker,
@@ -283,11 +293,11 @@ impl<'a> Users<'a> {
             });
         }
 
-        let later = |timed: &TimedFault| TimedFault {
-            at: begin + timed.at,
+        let after_stocking = |timed: &TimedFault| TimedFault {
+            at: start + timed.at,
             fault: timed.fault.clone(),
         };
-        let faults = load.faults.iter().map(later).collect();
+        let faults = load.faults.iter().map(after_stocking).collect();
         Script {
             operations,
             faults,
@@ -296,23 +306,23 @@ impl<'a> Users<'a> {
     }
 }
 
-/// The speed of a history, without its first tenth as a warm-up.
+/// The goodput and the latencies of a run. The first tenth of the load phase is left out as a warm-up.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Speed {
-    /// Operations done per second.
+    /// Successful operations per second.
     pub goodput: f64,
-    /// The duration of each completed operation, sorted.
+    /// The latency of each successful operation, sorted.
     pub latencies: Vec<Duration>,
 }
 
 impl Speed {
-    /// The speed of a history.
+    /// Measures the operations that succeeded during the load phase.
     pub fn of(history: &History) -> Self {
-        let span = history.stopped.since(history.began);
-        let from = history.began + span / 10;
-        let counted =
+        let load_time = history.stopped.since(history.began);
+        let from = history.began + load_time / 10;
+        let is_measured =
             |op: &&Operation| op.is_ok() && op.completed >= from && op.completed <= history.stopped;
-        let done = history.operations.iter().filter(counted);
+        let done = history.operations.iter().filter(is_measured);
         let mut latencies: Vec<Duration> = done.map(|op| op.completed.since(op.invoked)).collect();
         latencies.sort_unstable();
 
@@ -325,7 +335,7 @@ impl Speed {
         Self { goodput, latencies }
     }
 
-    /// The latency below which this share of operations lies, in milliseconds.
+    /// A quantile of the latency in milliseconds, such as the median for a `share` of 0.5.
     pub fn latency_ms(&self, share: f64) -> f64 {
         quantile_ms(&self.latencies, share)
     }
@@ -337,7 +347,7 @@ impl Speed {
     }
 }
 
-/// The value in milliseconds below which this share of the sorted spans lies; zero if there are none.
+/// A quantile of sorted durations, in milliseconds; zero if there are none.
 pub(crate) fn quantile_ms(sorted: &[Duration], share: f64) -> f64 {
     1e3 * quantile(sorted, share).unwrap_or_default().as_secs_f64()
 }

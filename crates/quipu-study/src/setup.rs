@@ -14,23 +14,23 @@ use quipu_sim::{Distribution, Latency, NetworkConfig, SimConfig};
 pub struct Setup {
     /// The number of nodes, including the home.
     pub replicas: u16,
-    /// The round trip between two nodes, without the hops.
+    /// The round-trip time between two nodes, without the hops.
     pub round_trip: Duration,
-    /// The additional mean time of one delivery. A user's request and its answer are two deliveries.
+    /// The mean overhead of each message, on top of the latency. A user's request and its answer are two hops.
     pub hop: Duration,
-    /// The computing time of a mechanism that reads, computes and writes.
+    /// The delay between read and write, in the mechanisms that fetch the value to compute with it.
     pub compute: Duration,
     /// The time until a record is durable before an acknowledgement. Zero: nothing is made durable.
     pub fsync: Duration,
     /// The longest time for which a lock may be held.
     pub lease: Duration,
-    /// Optimistic: the first span that back-off draws from; it doubles with every failed attempt.
+    /// The upper bound of the random back-off after a first failed compare-and-swap. It doubles with every failure.
     pub backoff: Duration,
-    /// Optimistic: the longest span that back-off draws from.
+    /// The cap on that upper bound.
     pub max_backoff: Duration,
     /// The time after which an operation is abandoned.
     pub timeout: Duration,
-    /// Mean time between two rounds of gossip of one node.
+    /// The mean time between two rounds of full-state gossip at one node. With deltas, anti-entropy is ten times rarer.
     pub gossip_interval: Duration,
     /// The number of peers in a round of gossip.
     pub fanout: usize,
@@ -59,8 +59,9 @@ impl Default for Setup {
 }
 
 impl Setup {
-    /// Changes the round trip, and the back-off with it: from half a round trip to eight.
-    pub fn apart(mut self, round_trip: Duration) -> Self {
+    /// Sets the round-trip time and scales the back-off with it: the first bound is half a round trip, at least 1 ms, and
+    /// the cap is 16 times that.
+    pub fn with_round_trip(mut self, round_trip: Duration) -> Self {
         self.round_trip = round_trip;
         self.backoff = (round_trip / 2).max(Duration::from_millis(1));
         self.max_backoff = self.backoff * 16;
@@ -76,8 +77,8 @@ impl Setup {
         }
     }
 
-    /// The settings of gossip: collection time before a push, retry time, and interval of comparisons.
-    pub(crate) fn gossip(&self) -> GossipSettings {
+    /// The settings of delta gossip, scaled to this setup's interval and round trip.
+    pub(crate) fn gossip_settings(&self) -> GossipSettings {
         let defaults = GossipSettings::default();
         GossipSettings {
             flush: defaults.flush.min(self.gossip_interval),
@@ -91,15 +92,19 @@ impl Setup {
     /// The settings that all nodes have.
     pub(crate) fn settings(&self) -> Settings {
         Settings {
-            gossip: self.gossip(),
+            gossip: self.gossip_settings(),
             answer_within: self.timeout,
             lease: self.lease,
             ..Settings::default()
         }
     }
 
-    /// The settings of a mechanism that asks the home.
-    pub(crate) fn leader(&self, conversation: Conversation, fencing: bool) -> LeaderSettings {
+    /// The settings of a mechanism that sends its operations to the home. `fencing` matters only for a lock.
+    pub(crate) fn leader_settings(
+        &self,
+        conversation: Conversation,
+        fencing: bool,
+    ) -> LeaderSettings {
         let mut settings = LeaderSettings::new(conversation, &self.settings());
         settings.fencing = fencing;
         settings.compute = self.compute;
@@ -108,8 +113,8 @@ impl Setup {
         settings
     }
 
-    /// The simulated world of this setup.
-    pub(crate) fn world(&self) -> SimConfig {
+    /// The configuration of the simulator.
+    pub(crate) fn sim_config(&self) -> SimConfig {
         let latency = Latency {
             mean: self.round_trip / 2,
             distribution: Distribution::Exact,

@@ -57,13 +57,13 @@ impl From<u64> for Cell {
     }
 }
 
-/// A measure with one decimal.
-pub(crate) const fn one(number: f64) -> Cell {
+/// A number that is printed with one decimal.
+pub(crate) const fn one_decimal(number: f64) -> Cell {
     Cell::Number(number, 1)
 }
 
-/// A measure with three decimals.
-pub(crate) const fn three(number: f64) -> Cell {
+/// A number that is printed with three decimals.
+pub(crate) const fn three_decimals(number: f64) -> Cell {
     Cell::Number(number, 3)
 }
 
@@ -101,11 +101,11 @@ impl Table {
     }
 
     /// Adds a row.
-    pub fn row(&mut self, cells: Vec<Cell>) {
+    pub fn push_row(&mut self, cells: Vec<Cell>) {
         self.rows.push(cells);
     }
 
-    /// As comma-separated values.
+    /// Formats the table as comma-separated values.
     pub fn to_csv(&self) -> String {
         let mut csv = String::new();
         let quote = |text: &str| {
@@ -126,7 +126,7 @@ impl Table {
         csv
     }
 
-    /// As Markdown.
+    /// Formats the table as Markdown. A column is aligned to the right if its first cell is a number.
     pub fn to_markdown(&self) -> String {
         let mut text = format!("| {} |\n", self.columns.join(" | "));
         let first = self.rows.first();
@@ -145,7 +145,7 @@ impl Table {
         text
     }
 
-    /// As HTML.
+    /// Formats the table as HTML.
     pub fn to_html(&self) -> String {
         let class = |cell: &Cell| if cell.is_number() { " class=\"n\"" } else { "" };
         let mut html = String::from("<div class=\"wide\" tabindex=\"0\"><table><thead><tr>");
@@ -167,7 +167,12 @@ impl Table {
         for row in &self.rows {
             html.push_str("<tr>");
             for cell in row {
-                let _ = write!(html, "<td{}>{}</td>", class(cell), inline(&cell.text()));
+                let _ = write!(
+                    html,
+                    "<td{}>{}</td>",
+                    class(cell),
+                    inline_html(&cell.text())
+                );
             }
             html.push_str("</tr>\n");
         }
@@ -177,7 +182,7 @@ impl Table {
 }
 
 /// Converts text to HTML, with the two forms of Markdown that the report uses: `` `code` `` and `**bold**`.
-pub(crate) fn inline(text: &str) -> String {
+pub(crate) fn inline_html(text: &str) -> String {
     let wrapped = |text: &str, mark: &str, tag: &str| -> String {
         let parts = text.split(mark).enumerate();
         parts

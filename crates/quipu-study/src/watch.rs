@@ -1,7 +1,7 @@
-//! Counts of a mechanism's messages: attempts, rejections, waits for locks, bytes.
+//! Instrumentation of a run: counts messages, bytes, attempts, rejections and waits for locks.
 //!
-//! Each node runs inside a [`Watched`] one, which sees everything that the node receives and sends. The nodes themselves
-//! are those of `quipu-node`, without additions.
+//! A [`WatchedNode`] wraps each node of `quipu-node` and sees everything that it receives and sends. The nodes
+//! themselves therefore need no instrumentation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,7 +18,7 @@ use quipu_node::{
 pub struct Tally {
     /// Messages between nodes.
     pub messages: u64,
-    /// Bytes that nodes received from nodes. Counted only on request.
+    /// The encoded size of the messages that nodes received from nodes. Counted only with [`crate::Plan::count_bytes`].
     pub bytes: u64,
     /// Attempts to change a value: swaps sent, locks requested, changes sent to the leader.
     pub attempts: u64,
@@ -27,57 +27,57 @@ pub struct Tally {
     /// The largest number of rejections of one operation.
     pub max_rejections: u64,
     /// The waiting time of each granted lock, at the home.
-    pub waits: Vec<Duration>,
+    pub lock_waits: Vec<Duration>,
     /// Leases that ended before the holder wrote.
     pub expiries: u64,
-    /// Writes by a holder whose lease had ended: refused.
-    pub fenced: u64,
-    /// Writes by a holder whose lease had ended: accepted, so that writes in between are overwritten.
+    /// Writes after an expired lease that the store refused.
+    pub fenced_writes: u64,
+    /// Writes after an expired lease that the store accepted. They overwrite any adds made in the meantime.
     pub overwrites: u64,
-    /// Requests of one node to another for rights.
-    pub rights_wanted: u64,
-    /// The times at which a peer's message changed the first counter at a node, with the new value. Recorded only on
-    /// request.
+    /// Requests for escrow rights from one node to another.
+    pub rights_requests: u64,
+    /// The time, the node and the new value whenever a node's counter 0 has changed after a peer's message. Recorded only
+    /// for a gossiped PN-Counter under a load with a single counter.
     pub observations: Vec<(Time, NodeId, i64)>,
 }
 
 /// The tally, shared by the nodes of one run and the caller.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shared(Arc<Mutex<Tally>>);
+pub(crate) struct SharedTally(Arc<Mutex<Tally>>);
 
-impl Shared {
+impl SharedTally {
     pub(crate) fn tally(&self) -> MutexGuard<'_, Tally> {
         // One thread runs all nodes. The lock exists because nodes must be `Send`.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The costly parts of a tally.
+/// Selects the parts of a [`Tally`] that are expensive to record: the fields of the same names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Extras {
     pub(crate) bytes: bool,
     pub(crate) observations: bool,
 }
 
-/// A node with a tally of its messages.
-pub(crate) struct Watched {
-    /// The node until it starts. Then `host` has it.
+/// A wrapper that passes all events and effects of a node through, and counts them.
+pub(crate) struct WatchedNode {
+    /// The wrapped node, until the first event moves it into `host`.
     node: Option<Box<dyn Node>>,
     host: Option<NodeHost>,
-    shared: Shared,
+    shared: SharedTally,
     extras: Extras,
-    /// The rejections of each operation of this node.
+    /// The number of rejections of each of this node's operations, by operation id.
     rejections: BTreeMap<u64, u64>,
-    /// At the home: the time of each request for a lock.
+    /// At the home: the arrival time of each waiting lock request, by node and operation id.
     lock_requests: BTreeMap<(NodeId, u64), Time>,
-    /// At the home: the tokens that may still write, with the holder.
+    /// At the home: the fencing tokens of unexpired leases, with the holder's node and operation id.
     valid_tokens: BTreeMap<u64, (NodeId, u64)>,
-    /// The last known value of the first counter.
-    seen: i64,
+    /// The last sampled value of counter 0.
+    last_value: i64,
 }
 
-impl Watched {
-    pub(crate) fn new(node: Box<dyn Node>, shared: Shared, extras: Extras) -> Self {
+impl WatchedNode {
+    pub(crate) fn new(node: Box<dyn Node>, shared: SharedTally, extras: Extras) -> Self {
         Self {
             node: Some(node),
             host: None,
@@ -86,12 +86,12 @@ impl Watched {
             rejections: BTreeMap::new(),
             lock_requests: BTreeMap::new(),
             valid_tokens: BTreeMap::new(),
-            seen: 0,
+            last_value: 0,
         }
     }
 
     /// Lets the node process an event, and returns its effects.
-    fn run(&mut self, cx: &mut Cx<'_>, event: Event) -> Vec<Effect> {
+    fn step_inner(&mut self, cx: &mut Cx<'_>, event: Event) -> Vec<Effect> {
         if let Some(node) = self.node.take() {
             let identity = Identity {
                 me: cx.me().clone(),
@@ -134,7 +134,7 @@ impl Watched {
                     }
                     Some(Message::Leave { op, .. }) => {
                         self.valid_tokens
-                            .retain(|_, (holder, held)| (&*holder, *held) != (from, op));
+                            .retain(|_, (holder, holder_op)| (&*holder, *holder_op) != (from, op));
                     }
                     Some(Message::Commit { token, .. }) => {
                         return self.valid_tokens.remove(&token).is_none();
@@ -151,7 +151,7 @@ impl Watched {
         let mut tally = self.shared.tally();
         tally.messages += 1;
         if matches!(message, PeerMessage::RightsWanted { .. }) {
-            tally.rights_wanted += 1;
+            tally.rights_requests += 1;
         }
 
         match Message::of_message(message) {
@@ -160,7 +160,7 @@ impl Watched {
             }
             Some(Message::Granted { op, token, .. }) => {
                 let holder = (to.clone(), op);
-                tally.waits.extend(
+                tally.lock_waits.extend(
                     self.lock_requests
                         .remove(&holder)
                         .map(|since| now.since(since)),
@@ -171,7 +171,7 @@ impl Watched {
         }
     }
 
-    /// Reads the first counter of the node, without the network, and records a change.
+    /// Reads counter 0 with a local request, and records an observation if its value has changed.
     fn sample_counter(&mut self, cx: &mut Cx<'_>) {
         let from = ReplyTo {
             client: "watch".into(),
@@ -180,15 +180,15 @@ impl Watched {
         };
         let request = Count { key: 0, delta: 0 }.to_request();
 
-        for effect in self.run(cx, Event::Request { from, request }) {
+        for effect in self.step_inner(cx, Event::Request { from, request }) {
             match effect {
                 Effect::Reply {
                     reply: Reply::Counter(value),
                     ..
                 } => {
                     let value = i64::try_from(value).unwrap_or(i64::MAX);
-                    if value != self.seen {
-                        self.seen = value;
+                    if value != self.last_value {
+                        self.last_value = value;
                         self.shared
                             .tally()
                             .observations
@@ -200,6 +200,7 @@ impl Watched {
         }
     }
 
+    /// Emits an effect of the wrapped node as this node's own, and counts it if it is a message.
     fn forward_effect(&mut self, cx: &mut Cx<'_>, effect: Effect) {
         match effect {
             Effect::Persist(record) => cx.persist(record),
@@ -222,22 +223,22 @@ impl Watched {
     }
 }
 
-impl Node for Watched {
+impl Node for WatchedNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        let is_late = self.record_event(cx.now(), &event);
+        let is_expired_write = self.record_event(cx.now(), &event);
         let should_sample = self.extras.observations && matches!(event, Event::Peer { .. });
-        let effects = self.run(cx, event);
+        let effects = self.step_inner(cx, event);
 
-        if is_late {
-            let refuses = |effect: &Effect| match effect {
+        if is_expired_write {
+            let is_refusal = |effect: &Effect| match effect {
                 Effect::Send { message, .. } => {
                     matches!(Message::of_message(message), Some(Message::Refused { .. }))
                 }
                 _ => false,
             };
             let mut tally = self.shared.tally();
-            if effects.iter().any(refuses) {
-                tally.fenced += 1;
+            if effects.iter().any(is_refusal) {
+                tally.fenced_writes += 1;
             } else {
                 tally.overwrites += 1;
             }

@@ -1,5 +1,5 @@
-//! Advice: selects a mechanism for an application's numbers and invariant, and predicts its cost. If the cheapest
-//! mechanism breaks the invariant, a search finds the shortest counterexample.
+//! The logic of `quipu compare advise`: selects a mechanism for an application's load and invariant, and predicts its
+//! cost with [`crate::law`]. If a plain CRDT can break the invariant, a search finds the shortest counterexample.
 
 mod search;
 
@@ -7,7 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-pub use search::{Search, look_for};
+pub use search::{Search, find_counterexample};
 
 use quipu_harness::zipf::Zipf;
 
@@ -57,7 +57,7 @@ impl Invariant {
     pub const fn is_kept_by(self, mechanism: Mechanism) -> bool {
         match (mechanism, self) {
             (Mechanism::Blind | Mechanism::LockUnfenced, _) => false,
-            // Only if users stay at their node; the advice says so.
+            // Read-your-writes holds only with sticky sessions, which the printed advice points out.
             (Mechanism::CrdtFull | Mechanism::CrdtDelta, _) => {
                 matches!(self, Self::None | Self::ReadYourWrites)
             }
@@ -88,7 +88,7 @@ impl FromStr for Invariant {
     }
 }
 
-/// An application's numbers.
+/// The load, the network and the requirements of an application.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Application {
     /// The number of nodes.
@@ -118,26 +118,26 @@ pub struct Candidate {
     pub keeps_invariant: bool,
     /// True if it serves both sides of a partition.
     pub serves_both_sides: bool,
-    /// The predicted cost of changes.
+    /// The predicted cost of writes.
     pub changes: Prediction,
-    /// Mean time of a read.
+    /// The mean latency of a read, in milliseconds.
     pub read_ms: f64,
-    /// Changes and reads done per second.
+    /// The predicted throughput: writes and reads per second.
     pub operations: f64,
 }
 
-/// The advice.
+/// The recommended mechanism, its alternatives, and the evidence for it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Advice {
     /// All mechanisms, in the order of [`Mechanism::ALL`].
     pub candidates: Vec<Candidate>,
-    /// The cheapest mechanism that meets all requirements, if there is one.
+    /// The mechanism with the highest throughput that meets all requirements, if there is one.
     pub choice: Option<Candidate>,
     /// If `choice` is `None`: the best mechanism that serves only one side of a partition.
     pub next_best: Option<Candidate>,
-    /// If the cheapest mechanism breaks the invariant: the search that shows why.
+    /// A counterexample for a plain CRDT. `None` if a CRDT always keeps the invariant.
     pub refutation: Option<Search>,
-    /// The same search for the chosen mechanism, if it can be searched.
+    /// The same search for `choice` or `next_best`, which finds no counterexample. `None` without a `refutation`.
     pub confirmation: Option<Search>,
 }
 
@@ -149,6 +149,7 @@ impl Application {
             .map(|mechanism| self.candidate(mechanism))
             .collect();
 
+        // Of two candidates with equal throughput, the earlier one in `Mechanism::ALL` wins.
         let best = |fits: &dyn Fn(&Candidate) -> bool| {
             let safe = candidates
                 .iter()
@@ -170,14 +171,14 @@ impl Application {
         };
 
         let recommended = choice.or(next_best).map(|candidate| candidate.mechanism);
-        let cheap_is_forbidden = !self.invariant.is_kept_by(Mechanism::CrdtDelta)
+        let crdt_can_fail = !self.invariant.is_kept_by(Mechanism::CrdtDelta)
             || self.invariant == Invariant::ReadYourWrites;
         let mut refutation = None;
         let mut confirmation = None;
-        if cheap_is_forbidden {
-            refutation = Some(look_for(self.invariant, None));
-            confirmation =
-                recommended.map(|recommended| look_for(self.invariant, Some(recommended)));
+        if crdt_can_fail {
+            refutation = Some(find_counterexample(self.invariant, None));
+            confirmation = recommended
+                .map(|recommended| find_counterexample(self.invariant, Some(recommended)));
         }
 
         Advice {
@@ -189,13 +190,14 @@ impl Application {
         }
     }
 
+    /// Predicts the behaviour of one mechanism under this application's load.
     fn candidate(&self, mechanism: Mechanism) -> Candidate {
         let setup = Setup {
             replicas: self.replicas,
             fsync: self.fsync,
             ..Setup::default()
         }
-        .apart(self.round_trip);
+        .with_round_trip(self.round_trip);
         let keys = 1024;
         let load = Load {
             keys,
@@ -204,21 +206,22 @@ impl Application {
             ..Load::default()
         };
 
-        let hops = 2e3 * setup.hop.as_secs_f64();
-        let remote = !mechanism.is_local() && self.replicas > 1;
-        let read_ms = hops
-            + if remote {
-                1e3 * self.round_trip.as_secs_f64() + hops
+        let local_ms = 2e3 * setup.hop.as_secs_f64();
+        let is_remote = !mechanism.is_local() && self.replicas > 1;
+        let read_ms = local_ms
+            + if is_remote {
+                1e3 * self.round_trip.as_secs_f64() + local_ms
             } else {
                 0.0
             };
 
-        // Readers do not delay writers. The number of writers depends on the duration of both operations.
+        // Readers do not delay writers, so only the users who are writing at a given moment contend. Their number
+        // depends on the latency of a write, which depends on their number. Iterate towards the fixed point.
         let writes = 1.0 - self.reads;
         let mut changes = predict(mechanism, &setup, &load);
         for _ in 0..20 {
-            let changing = writes * changes.latency_ms;
-            let share = changing / (changing + self.reads * read_ms).max(1e-9);
+            let write_ms = writes * changes.latency_ms;
+            let share = write_ms / (write_ms + self.reads * read_ms).max(1e-9);
             let writer_count = (f64::from(self.clients) * share).round().max(1.0);
             #[expect(
                 clippy::cast_possible_truncation,
@@ -236,14 +239,14 @@ impl Application {
             );
         }
 
-        let cycle = writes * changes.latency_ms + self.reads * read_ms;
+        let mean_latency_ms = writes * changes.latency_ms + self.reads * read_ms;
         Candidate {
             mechanism,
             keeps_invariant: self.invariant.is_kept_by(mechanism),
             serves_both_sides: mechanism.is_local(),
             changes,
             read_ms,
-            operations: 1e3 * f64::from(self.clients) / cycle.max(1e-9),
+            operations: 1e3 * f64::from(self.clients) / mean_latency_ms.max(1e-9),
         }
     }
 }

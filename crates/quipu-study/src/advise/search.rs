@@ -1,7 +1,8 @@
-//! A search over all schedules of two nodes, shortest first, for one that breaks an invariant.
+//! A small model checker: searches all schedules of two nodes for one that breaks an invariant.
 //!
-//! Nodes hold the data types of `quipu-crdt`. In each step, a user sends a request to a node, or a node sends
-//! its state to the other. The first result is therefore the shortest.
+//! Nodes hold the data types of `quipu-crdt`. In each step, a user sends a request to a node, or a node sends its state
+//! to the other. The search is breadth first, so its counterexample is a shortest one. A coordinated mechanism is
+//! modelled as a single node that serves both users.
 
 use quipu_crdt::{BoundedCounter, GSet, Lattice, NodeName, PnCounter, ReplicaId};
 
@@ -14,39 +15,44 @@ const MAX_STEPS: usize = 6;
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
-    /// The mechanism that was searched.
+    /// A description of the model that was searched.
     pub subject: &'static str,
     /// The steps that break the invariant, then a description of the violation. Empty if no schedule breaks it.
     pub story: Vec<String>,
     /// The number of schedules tried.
     pub schedules: u64,
-    /// The largest number of steps in each.
+    /// The limit on the number of steps in a schedule.
     pub steps: usize,
 }
 
 /// One step of a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// The user at this node acts.
-    Act(usize),
+    /// The user with this index sends a request to the node with the same index, or to the only node.
+    Request(usize),
     /// This node sends its state to the other.
     Sync(usize),
 }
 
-const ALL: [Step; 4] = [Step::Act(0), Step::Act(1), Step::Sync(0), Step::Sync(1)];
+const ALL_STEPS: [Step; 4] = [
+    Step::Request(0),
+    Step::Request(1),
+    Step::Sync(0),
+    Step::Sync(1),
+];
 
 /// A model of the nodes, in one state of the search.
 trait Nodes: Clone {
-    /// Takes a step and describes it. None if there was nothing to do.
+    /// Takes a step and describes it. Returns `None` if the step is impossible in this model.
     fn step(&mut self, step: Step) -> Option<String>;
 
     /// Describes the violation of the invariant in this state, if there is one.
     fn violation(&self) -> Option<String>;
 }
 
-/// Looks for a schedule that breaks an invariant, with replicated types that check before they act, or with the given
-/// mechanism.
-pub fn look_for(invariant: Invariant, mechanism: Option<Mechanism>) -> Search {
+/// Searches for a schedule that breaks `invariant` under a model of `mechanism`. With `None`, the model is a plain CRDT
+/// whose nodes check their local state before they act.
+pub fn find_counterexample(invariant: Invariant, mechanism: Option<Mechanism>) -> Search {
     match (invariant, mechanism) {
         (Invariant::NonNegative, None) => search(
             "a PN-Counter that is checked before each decrement",
@@ -84,7 +90,7 @@ fn search<N: Nodes>(subject: &'static str, start: N) -> Search {
     for _ in 0..MAX_STEPS {
         let mut next = Vec::new();
         for (nodes, story) in &level {
-            for step in ALL {
+            for step in ALL_STEPS {
                 let mut nodes = nodes.clone();
                 let Some(description) = nodes.step(step) else {
                     continue;
@@ -106,7 +112,7 @@ fn search<N: Nodes>(subject: &'static str, start: N) -> Search {
     found
 }
 
-fn id(node: usize) -> ReplicaId {
+fn replica_id(node: usize) -> ReplicaId {
     ReplicaId::new(NodeName::new(if node == 0 { "n0" } else { "n1" }), 1)
 }
 
@@ -116,7 +122,7 @@ struct Stock(Vec<PnCounter>);
 
 impl Stock {
     fn new(nodes: usize) -> Self {
-        Self(vec![PnCounter::of_slot(id(0), 1, 0); nodes])
+        Self(vec![PnCounter::of_slot(replica_id(0), 1, 0); nodes])
     }
 }
 
@@ -124,17 +130,17 @@ impl Nodes for Stock {
     fn step(&mut self, step: Step) -> Option<String> {
         let last = self.0.len() - 1;
         match step {
-            Step::Act(user) => {
+            Step::Request(user) => {
                 let node = user.min(last);
-                let left = self.0[node].value();
-                if left < 1 {
+                let in_stock = self.0[node].value();
+                if in_stock < 1 {
                     return Some(format!(
-                        "a user asks n{node} for a unit; it sees {left} left and refuses"
+                        "a user asks n{node} for a unit; it sees {in_stock} left and refuses"
                     ));
                 }
-                self.0[node].decrement(id(node), 1).ok()?;
+                self.0[node].decrement(replica_id(node), 1).ok()?;
                 Some(format!(
-                    "a user asks n{node} for a unit; it sees {left} left and sells it"
+                    "a user asks n{node} for a unit; it sees {in_stock} left and sells it"
                 ))
             }
             Step::Sync(node) if last > 0 => {
@@ -164,7 +170,7 @@ impl Rights {
     fn new() -> Self {
         let mut stock = BoundedCounter::default();
         // An increment of 1 cannot overflow.
-        let _ = stock.increment(id(0), 1);
+        let _ = stock.increment(replica_id(0), 1);
         Self {
             states: [stock.clone(), stock],
             sold: [0; 2],
@@ -175,13 +181,13 @@ impl Rights {
 impl Nodes for Rights {
     fn step(&mut self, step: Step) -> Option<String> {
         match step {
-            Step::Act(node) => {
-                if self.states[node].decrement(id(node), 1).is_err() {
+            Step::Request(node) => {
+                if self.states[node].decrement(replica_id(node), 1).is_err() {
                     // The holder of the right transfers it to the node that asked.
-                    let given = self.states[1 - node]
-                        .transfer(id(1 - node), id(node), 1)
+                    let is_transferred = self.states[1 - node]
+                        .transfer(replica_id(1 - node), replica_id(node), 1)
                         .is_ok();
-                    let outcome = if given {
+                    let outcome = if is_transferred {
                         "asks the other for its right"
                     } else {
                         "refuses"
@@ -237,7 +243,7 @@ impl Nodes for Claims {
         let last = self.states.len() - 1;
         let item = self.item();
         match step {
-            Step::Act(user) => {
+            Step::Request(user) => {
                 let node = user.min(last);
                 if self.states[node].iter().next().is_some() {
                     return Some(format!(
@@ -271,13 +277,15 @@ impl Nodes for Claims {
     }
 }
 
-/// A user who adds and reads, at one node or at both.
+/// One user's session. `Request(0)` adds at n0, and `Request(1)` reads.
 #[derive(Clone)]
 struct Session {
     states: [PnCounter; 2],
+    /// True if the user reads at n1 instead of n0.
     roams: bool,
-    added: i128,
-    missed: Option<i128>,
+    acknowledged_adds: i128,
+    /// The result of the last read, if it lacked one of the user's adds.
+    stale_read: Option<i128>,
 }
 
 impl Session {
@@ -285,8 +293,8 @@ impl Session {
         Self {
             states: [PnCounter::default(), PnCounter::default()],
             roams,
-            added: 0,
-            missed: None,
+            acknowledged_adds: 0,
+            stale_read: None,
         }
     }
 }
@@ -294,15 +302,15 @@ impl Session {
 impl Nodes for Session {
     fn step(&mut self, step: Step) -> Option<String> {
         match step {
-            Step::Act(0) => {
-                self.states[0].increment(id(0), 1).ok()?;
-                self.added += 1;
+            Step::Request(0) => {
+                self.states[0].increment(replica_id(0), 1).ok()?;
+                self.acknowledged_adds += 1;
                 Some("the user adds 1 at n0; acknowledged".into())
             }
-            Step::Act(_) => {
+            Step::Request(_) => {
                 let node = usize::from(self.roams);
                 let value = self.states[node].value();
-                self.missed = (value < self.added).then_some(value);
+                self.stale_read = (value < self.acknowledged_adds).then_some(value);
                 Some(format!("the user reads at n{node}: {value}"))
             }
             Step::Sync(node) => {
@@ -314,7 +322,11 @@ impl Nodes for Session {
     }
 
     fn violation(&self) -> Option<String> {
-        self.missed
-            .map(|value| format!("the user added {} and reads {value}", self.added))
+        self.stale_read.map(|value| {
+            format!(
+                "the user added {} and reads {value}",
+                self.acknowledged_adds
+            )
+        })
     }
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use crate::setup::Setup;
 
-/// The mean time until all nodes have a change of one node. Each node sends its full state at random times, on
-/// average once in an interval, to `fanout` random others.
+/// The mean time in milliseconds until a change at one node has reached all nodes. Each node sends its full state to
+/// `fanout` random peers, at random times that are on average one interval apart.
 ///
 /// With i of n nodes informed, the next round of one of them comes after interval / i on average. The number of newly
-/// informed peers is hypergeometric, and each message may be lost. This Markov chain is solved exactly. The travel
-/// time of messages is added once per generation of the last node: one more than the mean generation of the nodes
-/// that could have informed it.
+/// informed peers is hypergeometric, and each message may be lost. This Markov chain is solved exactly. The latency of
+/// a message is added once per *generation* of the last node, which is the number of messages on the path by which
+/// the change reached it.
 pub fn spread_ms(setup: &Setup) -> f64 {
     let ms = |span: Duration| 1e3 * span.as_secs_f64();
     let nodes = usize::from(setup.replicas);
@@ -19,7 +19,8 @@ pub fn spread_ms(setup: &Setup) -> f64 {
     }
 
     let fanout = setup.fanout.min(nodes - 1);
-    // The probability that this many nodes are ever informed at once, and their mean generation then.
+    // Both are indexed by the number of informed nodes: the probability that the chain visits that state, and the mean
+    // generation of its nodes, weighted by that probability.
     let mut probability = vec![0.0; nodes + 1];
     let mut generation = vec![0.0; nodes + 1];
     probability[1] = 1.0;
@@ -27,22 +28,22 @@ pub fn spread_ms(setup: &Setup) -> f64 {
     let mut last_generation = 0.0;
 
     for informed in 1..nodes {
-        let here: f64 = probability[informed];
-        if here <= 0.0 {
+        let reached_probability: f64 = probability[informed];
+        if reached_probability <= 0.0 {
             continue;
         }
 
-        let mean = generation[informed] / here;
-        let gains = newly_informed(nodes, informed, fanout, setup.loss);
-        let progress = 1.0 - gains[0];
-        waiting += here * ms(setup.gossip_interval) / informed as f64 / progress;
-        for (gain, chance) in gains
+        let mean = generation[informed] / reached_probability;
+        let gain_chances = newly_informed(nodes, informed, fanout, setup.loss);
+        let progress = 1.0 - gain_chances[0];
+        waiting += reached_probability * ms(setup.gossip_interval) / informed as f64 / progress;
+        for (gain, chance) in gain_chances
             .iter()
             .enumerate()
             .skip(1)
             .filter(|(gain, _)| informed + gain <= nodes)
         {
-            let next = here * chance / progress;
+            let next = reached_probability * chance / progress;
             probability[informed + gain] += next;
             generation[informed + gain] += next * (mean + gain as f64 / (informed + gain) as f64);
             if informed + gain == nodes {
@@ -54,7 +55,7 @@ pub fn spread_ms(setup: &Setup) -> f64 {
     waiting + last_generation * (ms(setup.round_trip) / 2.0 + ms(setup.hop))
 }
 
-/// The probability that a round of one informed node informs this many more.
+/// The distribution of the number of nodes that one round of one informed node informs, indexed by that number.
 #[expect(
     clippy::needless_range_loop,
     reason = "the number that arrived is what the formula is about"

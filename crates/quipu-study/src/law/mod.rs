@@ -1,8 +1,8 @@
-//! Cost laws: formulas that predict the measurements.
+//! The cost model: one formula, or *law*, per mechanism, which predicts the measurements.
 //!
-//! Times are in milliseconds. Every law adds the steps on the critical path of an operation: deliveries (`hop`),
-//! one-way trips (half a round trip), computing, the disk, and waiting for other operations. No parameter is fitted to
-//! a measurement.
+//! Times are in milliseconds, and rates are per second. Every law sums the steps on the critical path of an operation:
+//! the network latency, a fixed overhead for each message (a *hop*), computing, the disk, and queueing behind other
+//! operations. No parameter is fitted to a measurement.
 //!
 //! | mechanism | an add costs | limit of one counter |
 //! |---|---|---|
@@ -26,27 +26,28 @@ use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::setup::Setup;
 
-/// The prediction for adds by users who ask again as soon as they get an answer.
+/// The predicted cost of adds in a closed loop: each user sends the next add as soon as the last one is answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Prediction {
-    /// Mean time of an operation.
+    /// The mean latency of an operation, in milliseconds.
     pub latency_ms: f64,
-    /// Operations done per second.
+    /// Successful operations per second.
     pub goodput: f64,
-    /// Attempts per operation done.
+    /// Attempts per successful operation.
     pub attempts: f64,
 }
 
-/// The times of a setup in milliseconds, and the sharing of counters.
+/// The inputs of the laws: the times of a [`Setup`] in milliseconds, and the shape of a [`Load`].
 #[derive(Clone, Debug)]
 struct Times {
     /// The one-way latency between two nodes; 0 with a single node.
-    trip: f64,
+    one_way: f64,
     hop: f64,
     compute: f64,
     fsync: f64,
     clients: f64,
     user_nodes: f64,
+    /// Each counter's share of all operations.
     shares: Vec<f64>,
 }
 
@@ -55,32 +56,37 @@ pub fn predict(mechanism: Mechanism, setup: &Setup, load: &Load) -> Prediction {
     let times = Times::of(setup, load);
     match mechanism {
         Mechanism::CrdtFull | Mechanism::CrdtDelta | Mechanism::Escrow => {
-            closed_loop(&times, |rate| times.to_node(rate) + times.hop + times.fsync)
+            closed_loop(&times, |rate| {
+                times.hop_to_node(rate) + times.hop + times.fsync
+            })
         }
         Mechanism::Leader => closed_loop(&times, |rate| {
-            times.request_path(rate) + times.at_home(rate) + times.fsync
+            times.request_path(rate) + times.hop_at_home(rate) + times.fsync
         }),
         Mechanism::Quorum => closed_loop(&times, |rate| {
             let followers = f64::from(setup.replicas) - 1.0;
             let at_leader = times.ordered_hop(rate * (1.0 + followers));
             let to_follower = times.ordered_hop(rate * (1.0 + 2.0 / times.user_nodes));
-            let confirmed =
-                2.0 * times.trip + (to_follower + at_leader) * times.remote() + times.fsync;
+            let confirmed = 2.0 * times.one_way
+                + (to_follower + at_leader) * times.remote_factor()
+                + times.fsync;
             // Every message of a node waits for the records before it: the request, the entry, and both answers.
-            let waits = 4.0 * times.sync_wait(rate) * times.remote();
-            times.request_path(rate) + at_leader * times.remote() + confirmed + waits
+            let waits = 4.0 * times.sync_wait(rate) * times.remote_factor();
+            times.request_path(rate) + at_leader * times.remote_factor() + confirmed + waits
         }),
         Mechanism::Optimistic => optimistic::predict(&times, setup),
         Mechanism::LockFenced | Mechanism::LockUnfenced => {
-            let conversation =
-                |rate| 2.0 * times.trip + times.at_home(2.0 * rate) + times.answered(rate);
-            let hold = |rate| conversation(rate) + times.compute + times.fsync;
-            let rest = |rate| times.to_node(rate) + times.hop + conversation(rate);
-            queue::predict(&times, hold, rest)
+            let rpc = |rate| {
+                2.0 * times.one_way + times.hop_at_home(2.0 * rate) + times.hop_of_answer(rate)
+            };
+            let hold_time = |rate| rpc(rate) + times.compute + times.fsync;
+            let think_time = |rate| times.hop_to_node(rate) + times.hop + rpc(rate);
+            queue::predict(&times, hold_time, think_time)
         }
         Mechanism::Blind => closed_loop(&times, |rate| {
-            let conversation = 2.0 * times.trip + times.at_home(2.0 * rate) + times.answered(rate);
-            times.to_node(rate) + times.hop + 2.0 * conversation + times.compute + times.fsync
+            let rpc =
+                2.0 * times.one_way + times.hop_at_home(2.0 * rate) + times.hop_of_answer(rate);
+            times.hop_to_node(rate) + times.hop + 2.0 * rpc + times.compute + times.fsync
         }),
     }
 }
@@ -89,7 +95,7 @@ impl Times {
     fn of(setup: &Setup, load: &Load) -> Self {
         let ms = |span: Duration| 1e3 * span.as_secs_f64();
         Self {
-            trip: if setup.replicas > 1 {
+            one_way: if setup.replicas > 1 {
                 ms(setup.round_trip) / 2.0
             } else {
                 0.0
@@ -103,16 +109,16 @@ impl Times {
         }
     }
 
-    /// 1 if the home is another node than the users', otherwise 0.
-    fn remote(&self) -> f64 {
-        f64::from(u8::from(self.trip > 0.0))
+    /// The factor for costs that arise only between nodes: 0 if the latency between nodes is zero, otherwise 1.
+    fn remote_factor(&self) -> f64 {
+        f64::from(u8::from(self.one_way > 0.0))
     }
 
-    /// The mean time of a delivery to a node at which `rate` messages a second arrive.
+    /// The mean time of a hop to a node at which `rate` messages per second arrive.
     ///
-    /// A delivery takes between half a hop and one and a half, uniformly distributed, but none arrives before one that
-    /// was sent earlier. So it arrives within x if its own time is below x and no earlier message of the Poisson stream
-    /// is late.
+    /// A hop is uniformly distributed between 0.5 and 1.5 times `self.hop`, but no message overtakes an earlier one. A
+    /// message therefore arrives within a time x if its own hop is shorter than x, and no earlier message of the Poisson
+    /// stream is still in flight. This function integrates that probability numerically.
     fn ordered_hop(&self, rate: f64) -> f64 {
         const STEPS: u32 = 200;
 
@@ -120,25 +126,25 @@ impl Times {
         let width = self.hop / f64::from(STEPS);
         let within = |step: u32| {
             let above = (f64::from(step) + 0.5) * width;
-            let left = self.hop - above;
-            above / self.hop * libm::exp(-per_ms * left * left / (2.0 * self.hop))
+            let remaining = self.hop - above;
+            above / self.hop * libm::exp(-per_ms * remaining * remaining / (2.0 * self.hop))
         };
         1.5 * self.hop - (0..STEPS).map(within).sum::<f64>() * width
     }
 
-    /// The time of a delivery from a user to the node, if all nodes together do `rate` operations a second.
-    fn to_node(&self, rate: f64) -> f64 {
+    /// The hop from a user to its node, if all nodes together serve `rate` operations per second.
+    fn hop_to_node(&self, rate: f64) -> f64 {
         self.ordered_hop(rate / self.user_nodes)
     }
 
-    /// The time of a delivery at the home, where `rate` messages a second arrive.
-    fn at_home(&self, rate: f64) -> f64 {
-        self.ordered_hop(rate) * self.remote()
+    /// The hop from a node to the home, at which `rate` messages per second arrive.
+    fn hop_at_home(&self, rate: f64) -> f64 {
+        self.ordered_hop(rate) * self.remote_factor()
     }
 
-    /// The time of a delivery of the home's answer.
-    fn answered(&self, rate: f64) -> f64 {
-        self.to_node(rate) * self.remote()
+    /// The hop from the home back to the user's node.
+    fn hop_of_answer(&self, rate: f64) -> f64 {
+        self.hop_to_node(rate) * self.remote_factor()
     }
 
     /// The time for which a node's messages wait until earlier records are durable, if it writes `rate` records a
@@ -153,11 +159,11 @@ impl Times {
 
     /// The time from the user to the node, to the home, and back to the user, without the delivery at the home.
     fn request_path(&self, rate: f64) -> f64 {
-        self.to_node(rate) + 2.0 * self.trip + self.answered(rate) + self.hop
+        self.hop_to_node(rate) + 2.0 * self.one_way + self.hop_of_answer(rate) + self.hop
     }
 }
 
-/// The prediction for users who start the next operation as soon as the last one ends.
+/// Predicts a closed loop by Little's law. `latency_ms` maps a rate of operations to their mean latency.
 fn closed_loop(times: &Times, latency_ms: impl Fn(f64) -> f64) -> Prediction {
     let goodput = fixed_point(|goodput| 1e3 * times.clients / latency_ms(goodput));
     Prediction {
@@ -167,7 +173,7 @@ fn closed_loop(times: &Times, latency_ms: impl Fn(f64) -> f64) -> Prediction {
     }
 }
 
-/// The fixed point of a rate: more traffic means longer hops, and longer hops mean less traffic.
+/// Solves `rate = next(rate)` by damped iteration. More traffic means longer hops, and longer hops mean less traffic.
 fn fixed_point(next: impl Fn(f64) -> f64) -> f64 {
     let mut rate = next(0.0);
     for _ in 0..30 {

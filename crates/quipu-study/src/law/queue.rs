@@ -7,13 +7,15 @@
 
 use super::{Prediction, Times};
 
-/// The prediction. `hold` and `rest` are in milliseconds, at a rate of operations a second.
+/// Predicts the cost of an add. Both closures map a rate of operations per second to milliseconds: `hold_time` is the
+/// time for which the lock is held, and `think_time` is the part of an operation outside the lock and its queue.
 pub(super) fn predict(
     times: &Times,
-    hold: impl Fn(f64) -> f64,
-    rest: impl Fn(f64) -> f64,
+    hold_time: impl Fn(f64) -> f64,
+    think_time: impl Fn(f64) -> f64,
 ) -> Prediction {
-    let goodput = super::fixed_point(|rate| 1e3 * throughput(times, hold(rate), rest(rate)));
+    let goodput =
+        super::fixed_point(|rate| 1e3 * throughput(times, hold_time(rate), think_time(rate)));
     let latency_ms = 1e3 * times.clients / goodput;
     Prediction {
         latency_ms,
@@ -22,22 +24,21 @@ pub(super) fn predict(
     }
 }
 
-/// Operations a millisecond. Users wait in the queue of their counter, hold the lock, and then spend `rest`
-/// elsewhere.
-fn throughput(times: &Times, hold: f64, rest: f64) -> f64 {
+/// The operations per millisecond. Each iteration of the analysis adds one user to the network.
+fn throughput(times: &Times, hold_time: f64, think_time: f64) -> f64 {
     let shares = &times.shares;
-    let mut lengths = vec![0.0; shares.len()];
-    let mut busy = vec![0.0; shares.len()];
+    let mut queue_lengths = vec![0.0; shares.len()];
+    let mut utilization = vec![0.0; shares.len()];
     let mut throughput = 0.0;
 
     let mut users = 1.0;
     while users <= times.clients {
-        let residence_times: Vec<f64> = lengths
+        let residence_times: Vec<f64> = queue_lengths
             .iter()
-            .zip(&busy)
-            .map(|(length, busy)| hold * (1.0 + length - busy / 2.0))
+            .zip(&utilization)
+            .map(|(queue_length, utilization)| hold_time * (1.0 + queue_length - utilization / 2.0))
             .collect();
-        let cycle: f64 = rest
+        let cycle: f64 = think_time
             + shares
                 .iter()
                 .zip(&residence_times)
@@ -46,14 +47,14 @@ fn throughput(times: &Times, hold: f64, rest: f64) -> f64 {
         throughput = users / cycle;
 
         for (key, share) in shares.iter().enumerate() {
-            lengths[key] = throughput * share * residence_times[key];
-            busy[key] = (throughput * share * hold).min(1.0);
+            queue_lengths[key] = throughput * share * residence_times[key];
+            utilization[key] = (throughput * share * hold_time).min(1.0);
         }
         users += 1.0;
     }
 
     // The correction may predict slightly more than the busiest queue can serve.
-    let bottleneck = shares.iter().copied().fold(0.0, f64::max) * hold;
+    let bottleneck = shares.iter().copied().fold(0.0, f64::max) * hold_time;
     if bottleneck > 0.0 {
         throughput.min(1.0 / bottleneck)
     } else {

@@ -28,7 +28,7 @@ impl Curve {
 }
 
 /// Merges the curves that coincide, and orders all from top to bottom.
-pub(super) fn merged(curves: Vec<Curve>) -> Vec<Curve> {
+pub(super) fn merge_coinciding(curves: Vec<Curve>) -> Vec<Curve> {
     let mut distinct: Vec<Curve> = Vec::new();
     for curve in curves {
         match distinct
@@ -45,11 +45,11 @@ pub(super) fn merged(curves: Vec<Curve>) -> Vec<Curve> {
 
 /// Moves each point that is too close to a point of an earlier curve downwards. Returns true if any has moved.
 pub(super) fn separate(curves: &mut [Curve]) -> bool {
-    let mut taken: Vec<(f64, f64)> = Vec::new();
+    let mut occupied: Vec<(f64, f64)> = Vec::new();
     let mut is_moved = false;
     for curve in curves {
         for (x, y) in &mut curve.points {
-            while let Some(other) = taken
+            while let Some(other) = occupied
                 .iter()
                 .find(|other| (other.0 - *x).abs() < 0.1 && (other.1 - *y).abs() < GAP - 0.1)
             {
@@ -57,7 +57,7 @@ pub(super) fn separate(curves: &mut [Curve]) -> bool {
                 is_moved = true;
             }
         }
-        taken.extend(&curve.points);
+        occupied.extend(&curve.points);
     }
     is_moved
 }

@@ -60,19 +60,19 @@ impl Scale {
         self.pixels.0 + share.clamp(0.0, 1.0) * (self.pixels.1 - self.pixels.0)
     }
 
-    /// The positions and labels of the ticks: powers of ten on a logarithmic axis, and otherwise at most seven steps of
-    /// 1, 2 or 5 times a power of ten.
+    /// The pixel positions and labels of the ticks. A logarithmic axis has one at each power of ten. A linear axis has at
+    /// most seven intervals, each 1, 2 or 5 times a power of ten.
     pub(super) fn ticks(&self) -> Vec<(f64, String)> {
         let (low, high) = self.range;
         let power = libm::exp10(libm::log10((high - low) / 7.0).floor());
-        let round = [1.0, 2.0, 5.0]
+        let round_step = [1.0, 2.0, 5.0]
             .into_iter()
             .map(|factor| factor * power)
             .find(|step| (high - low) / step < 7.1);
         let step = if self.is_logarithmic {
             1.0
         } else {
-            round.unwrap_or(10.0 * power)
+            round_step.unwrap_or(10.0 * power)
         };
 
         let multiples = (0..10).map(|index| ((low / step).ceil() + f64::from(index)) * step);
@@ -82,7 +82,7 @@ impl Scale {
             } else {
                 at
             };
-            (self.pixel(value), short(value))
+            (self.pixel(value), short_label(value))
         };
         multiples
             .filter(|at| *at <= high + 1e-9)
@@ -92,10 +92,11 @@ impl Scale {
 }
 
 /// A number in short form: 0.5, 20, 3k.
-fn short(value: f64) -> String {
+fn short_label(value: f64) -> String {
     let (value, unit) = match value.abs() {
         1e6.. => (value / 1e6, "M"),
         1e3.. => (value / 1e3, "k"),
+        // Adding zero turns -0.0 into 0.0.
         _ => (value + 0.0, ""),
     };
     format!(

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use super::Report;
 use crate::plot::Picture;
 use crate::sweep::Section;
-use crate::table::{Table, escaped, inline};
+use crate::table::{Table, escaped, inline_html};
 
 /// The pictures that are also shown below the answer.
 const HEADLINE_PICTURES: [&str; 2] = ["latency", "goodput-hot-key"];
@@ -61,7 +61,7 @@ pub(super) fn page(report: &Report) -> String {
     html
 }
 
-/// The id is inside the fold, because browsers then open it for a link.
+/// Appends a collapsed section. Its id is inside the `<details>`, so that a browser expands it when a link points there.
 fn add_folded(html: &mut String, section: &Section) {
     let title = escaped(section.title);
     let id = section.id;
@@ -76,7 +76,7 @@ fn add_folded(html: &mut String, section: &Section) {
 
     for table in &section.tables {
         if table.shown {
-            let summary = inline(&table.caption);
+            let summary = inline_html(&table.caption);
             let rows = table.to_html();
             let link = link(table);
             let _ = writeln!(
@@ -93,7 +93,7 @@ fn add_folded(html: &mut String, section: &Section) {
 
 fn add_paragraphs(html: &mut String, paragraphs: &[String]) {
     for paragraph in paragraphs {
-        let _ = writeln!(html, "<p>{}</p>", inline(paragraph));
+        let _ = writeln!(html, "<p>{}</p>", inline_html(paragraph));
     }
 }
 
@@ -103,14 +103,14 @@ fn add_pictures(html: &mut String, pictures: &mut dyn Iterator<Item = &Picture>)
         let _ = writeln!(
             html,
             "<figure>\n{svg}<figcaption>{}</figcaption>\n</figure>",
-            inline(caption)
+            inline_html(caption)
         );
     }
     html.push_str("</div>\n");
 }
 
 fn caption(table: &Table) -> String {
-    format!("{} {}", inline(&table.caption), link(table))
+    format!("{} {}", inline_html(&table.caption), link(table))
 }
 
 fn link(table: &Table) -> String {

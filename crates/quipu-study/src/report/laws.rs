@@ -1,10 +1,10 @@
-//! The cost laws beside the measurements, with their errors and the reasons for errors above ten percent.
+//! The report's section on the cost model: the errors of its predictions, and the reasons for those above ten percent.
 
 use std::collections::BTreeMap;
 
 use crate::mechanism::Mechanism;
 use crate::sweep::{Check, Section, TOLERANCE};
-use crate::table::{Cell, Table, one};
+use crate::table::{Cell, Table, one_decimal};
 
 pub(super) fn section(checks: &[Check]) -> Section {
     let mut all = Table::new(
@@ -32,23 +32,23 @@ pub(super) fn section(checks: &[Check]) -> Section {
             check.section.into(),
             check.mechanism.name().into(),
             check.setting.clone().into(),
-            one(check.error_percent),
+            one_decimal(check.error_percent),
         ];
         by_kind
             .entry((check.mechanism, check.section))
             .or_default()
             .push(check.error_percent.abs());
         if check.error_percent.abs() > TOLERANCE {
-            let why = why_off(check).unwrap_or("not explained");
-            let without_timeouts = check.error_without_timeouts.map_or(Cell::None, one);
-            outliers.row(
+            let why = reason_for_error(check).unwrap_or("not explained");
+            let without_timeouts = check.error_without_timeouts.map_or(Cell::None, one_decimal);
+            outliers.push_row(
                 row.iter()
                     .cloned()
                     .chain([without_timeouts, why.into()])
                     .collect(),
             );
         }
-        all.row(row);
+        all.push_row(row);
     }
 
     let mut summary = Table::new(
@@ -66,15 +66,15 @@ pub(super) fn section(checks: &[Check]) -> Section {
     let mut within = 0;
     for ((mechanism, section), mut errors) in by_kind {
         errors.sort_by(f64::total_cmp);
-        let good = errors.partition_point(|error| *error <= TOLERANCE);
-        within += good;
-        summary.row(vec![
+        let within_tolerance = errors.partition_point(|error| *error <= TOLERANCE);
+        within += within_tolerance;
+        summary.push_row(vec![
             mechanism.name().into(),
             section.into(),
             (errors.len() as u64).into(),
-            (good as u64).into(),
-            one(errors[errors.len() / 2]),
-            one(errors.last().copied().unwrap_or(0.0)),
+            (within_tolerance as u64).into(),
+            one_decimal(errors[errors.len() / 2]),
+            one_decimal(errors.last().copied().unwrap_or(0.0)),
         ]);
     }
 
@@ -103,7 +103,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
 }
 
 /// The reason why a law is off by more than the tolerance, if it is known.
-pub(super) fn why_off(check: &Check) -> Option<&'static str> {
+pub(super) fn reason_for_error(check: &Check) -> Option<&'static str> {
     use Mechanism::{CrdtFull, LockFenced, LockUnfenced, Optimistic, Quorum};
 
     Some(match (check.mechanism, check.section) {

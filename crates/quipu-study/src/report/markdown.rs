@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::Report;
 use crate::sweep::Section;
 
-/// The report as Markdown text. Without files beside it, it has neither pictures nor links to them.
+/// The report as Markdown. Without `has_files`, it has no pictures and no links to files.
 pub(super) fn page(report: &Report, has_files: bool) -> String {
     let mut text = format!("# {}\n\n", super::TITLE);
     for section in &report.conclusions {
@@ -61,7 +61,7 @@ fn add_section(text: &mut String, section: &Section, has_files: bool) {
     }
 }
 
-/// The link target that a title gets.
+/// The anchor that GitHub gives to a heading.
 fn anchor(title: &str) -> String {
     let kept = title
         .chars()

@@ -42,7 +42,7 @@ pub fn text(study: &Study, quick: bool) -> String {
 
 /// The content of the report, in its order.
 struct Report {
-    /// The answer first. Empty after an interruption, because they need the results of all sections.
+    /// The conclusions, beginning with the answer. Empty after an interruption, because they need all measurements.
     conclusions: Vec<Section>,
     /// Paragraphs on how the measurements were made.
     method: Vec<String>,

@@ -186,7 +186,7 @@ pub(super) fn answer(study: &Study) -> Section {
 
     for mechanism in Mechanism::DRAWN {
         let name = mechanism.name();
-        table.row(vec![
+        table.push_row(vec![
             mechanism.title().into(),
             evidence.p50(name).into(),
             evidence.hot_key(name).into(),
@@ -255,7 +255,7 @@ pub(super) fn decisions(study: &Study) -> Section {
     ];
 
     for (invariant, mechanism, evidence) in rows {
-        table.row(vec![invariant.into(), mechanism.into(), evidence.into()]);
+        table.push_row(vec![invariant.into(), mechanism.into(), evidence.into()]);
     }
     Section {
         id: "decisions",

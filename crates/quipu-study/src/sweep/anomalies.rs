@@ -1,15 +1,15 @@
-//! Anomalies that users see.
+//! The section on anomalies: lost updates, stale reads, and violations of session guarantees.
 
 use std::time::Duration;
 
-use super::{Section, Sweeps};
+use super::{Section, Sweep};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::setup::Setup;
-use crate::table::{Table, one};
+use crate::table::{Table, one_decimal};
 
-pub(super) fn per_million(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("anomalies");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("anomalies");
     let mut table = Table::new(
         "anomalies",
         "Per million operations done: 16 users, 64 counters (Zipf 1), half of the operations reads, 20 ms apart.",
@@ -28,7 +28,7 @@ pub(super) fn per_million(sweeps: &mut Sweeps<'_>) -> Section {
 
     for roaming in [false, true] {
         for mechanism in Mechanism::ALL {
-            let operations = sweeps.operations(40_000);
+            let operations = sweep.operations(40_000);
             // Local operations take half a millisecond; a think time makes the runs long enough for gossip to matter.
             let load = Load {
                 reads: 0.5,
@@ -40,11 +40,12 @@ pub(super) fn per_million(sweeps: &mut Sweeps<'_>) -> Section {
                 quiet: Duration::from_secs(20),
                 ..Load::default()
             };
-            let sample = sweeps.sample(mechanism, &Setup::default(), &load, false);
+            let sample = sweep.sample(mechanism, &Setup::default(), &load, false);
 
             let counts = &sample.history.counted;
-            let per_million = |count: u64| one(1e6 * count as f64 / counts.accepted.max(1) as f64);
-            table.row(vec![
+            let per_million =
+                |count: u64| one_decimal(1e6 * count as f64 / counts.accepted.max(1) as f64);
+            table.push_row(vec![
                 mechanism.name().into(),
                 if roaming { "roam" } else { "stay" }.into(),
                 counts.accepted.into(),
@@ -53,7 +54,7 @@ pub(super) fn per_million(sweeps: &mut Sweeps<'_>) -> Section {
                 per_million(counts.backwards),
                 per_million(counts.own_adds_missed),
                 counts.lost.into(),
-                one(sample.speed.latency_ms(0.99)),
+                one_decimal(sample.speed.latency_ms(0.99)),
             ]);
         }
     }

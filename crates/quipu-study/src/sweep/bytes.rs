@@ -1,13 +1,13 @@
-//! Messages and bytes for each operation.
+//! The section on network traffic: messages and bytes per add.
 
 use std::time::Duration;
 
-use super::{Section, Sweeps, colour};
+use super::{Section, Sweep, colour};
 use crate::load::{Load, Pace};
 use crate::mechanism::Mechanism;
 use crate::plot::{Axes, Line, lines};
 use crate::setup::Setup;
-use crate::table::{Table, one};
+use crate::table::{Table, one_decimal};
 
 fn table() -> Table {
     Table::new(
@@ -24,43 +24,44 @@ fn table() -> Table {
     )
 }
 
-pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("bytes");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("bytes");
     let mut table = table();
     let mut chart_lines = Vec::new();
 
-    for (every, name) in [(50, "320"), (1000, "16")] {
-        for mechanism in super::offered() {
+    for (interval_ms, adds_per_second) in [(50, "320"), (1000, "16")] {
+        for mechanism in super::without_control() {
             let mut points = Vec::new();
-            for replicas in sweeps.grid(&[2, 3, 5, 7, 9]) {
+            for replicas in sweep.grid(&[2, 3, 5, 7, 9]) {
                 let setup = Setup {
                     replicas,
                     ..Setup::default()
                 };
                 let load = Load {
-                    pace: Pace::Open(Duration::from_millis(every)),
+                    pace: Pace::Open(Duration::from_millis(interval_ms)),
                     operations: usize::MAX,
-                    duration: Duration::from_secs(if sweeps.quick { 5 } else { 20 }),
+                    duration: Duration::from_secs(if sweep.quick { 5 } else { 20 }),
                     quiet: Duration::ZERO,
                     ..Load::default()
                 };
-                let sample = sweeps.sample(mechanism, &setup, &load, true);
+                let sample = sweep.sample(mechanism, &setup, &load, true);
                 let adds = sample.history.counted.accepted.max(1) as f64;
                 let messages = sample.history.messages as f64 / adds;
                 let bytes = sample.history.bytes as f64 / adds;
 
-                table.row(vec![
+                table.push_row(vec![
                     mechanism.name().into(),
-                    name.into(),
+                    adds_per_second.into(),
                     u64::from(replicas).into(),
-                    one(messages),
-                    one(bytes),
-                    one(bytes / 16.0),
+                    one_decimal(messages),
+                    one_decimal(bytes),
+                    one_decimal(bytes / 16.0),
                 ]);
                 points.push((f64::from(replicas), bytes));
             }
-            let drawn = Mechanism::DRAWN.contains(&mechanism) || mechanism == Mechanism::CrdtFull;
-            if every == 50 && drawn {
+            let is_drawn =
+                Mechanism::DRAWN.contains(&mechanism) || mechanism == Mechanism::CrdtFull;
+            if interval_ms == 50 && is_drawn {
                 chart_lines.push(Line::new(mechanism.title(), colour(mechanism), points));
             }
         }

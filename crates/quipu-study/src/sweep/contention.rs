@@ -1,18 +1,18 @@
-//! The cost of an operation when others use the same counter.
+//! The sections on contention: the cost of an add when other users change the same counter.
 
 use std::time::Duration;
 
 use quipu_harness::zipf::Zipf;
 
-use super::{Sample, Section, Sweeps, colour};
+use super::{Sample, Section, Sweep, colour};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::plot::{Axes, Line, Picture, lines, map};
 use crate::run::quantile_ms;
 use crate::setup::Setup;
-use crate::table::{Cell, Table, one, three};
+use crate::table::{Cell, Table, one_decimal, three_decimals};
 
-const TRIP: Duration = Duration::from_millis(10);
+const ROUND_TRIP: Duration = Duration::from_millis(10);
 
 const COLUMNS: [&str; 10] = [
     "mechanism",
@@ -27,10 +27,10 @@ const COLUMNS: [&str; 10] = [
     "lock wait p99 ms",
 ];
 
-fn load(sweeps: &Sweeps<'_>, clients: u32, keys: u64, zipf: f64) -> Load {
+fn load(sweep: &Sweep<'_>, clients: u32, keys: u64, zipf: f64) -> Load {
     // Enough operations for each user to reach a steady state.
-    let operations = sweeps.operations(12_000).max(10 * clients as usize);
-    let duration = Duration::from_secs(if sweeps.quick { 15 } else { 60 });
+    let operations = sweep.operations(12_000).max(10 * clients as usize);
+    let duration = Duration::from_secs(if sweep.quick { 15 } else { 60 });
     Load {
         clients,
         keys,
@@ -42,8 +42,8 @@ fn load(sweeps: &Sweeps<'_>, clients: u32, keys: u64, zipf: f64) -> Load {
     }
 }
 
-/// Attempts for each completed add. The refused ones were wasted work.
-fn attempts(sample: &Sample) -> f64 {
+/// The attempts per successful add. It is 1 for mechanisms that send no attempts to the home.
+fn attempts_per_add(sample: &Sample) -> f64 {
     let tally = &sample.history.tally;
     if tally.attempts == 0 {
         1.0
@@ -52,31 +52,32 @@ fn attempts(sample: &Sample) -> f64 {
     }
 }
 
+/// One row of a table with [`COLUMNS`].
 fn cells(mechanism: Mechanism, zipf: f64, clients: u32, sample: &Sample) -> Vec<Cell> {
-    let mut waits = sample.history.tally.waits.clone();
-    waits.sort_unstable();
-    let wait = quantile_ms(&waits, 0.99);
+    let mut lock_waits = sample.history.tally.lock_waits.clone();
+    lock_waits.sort_unstable();
+    let wait = quantile_ms(&lock_waits, 0.99);
     vec![
         mechanism.name().into(),
-        one(zipf),
+        one_decimal(zipf),
         u64::from(clients).into(),
-        one(sample.speed.goodput),
-        one(sample.law.goodput),
-        one(sample.error),
-        three(sample.speed.latency_ms(0.99)),
-        three(attempts(sample)),
+        one_decimal(sample.speed.goodput),
+        one_decimal(sample.law.goodput),
+        one_decimal(sample.error),
+        three_decimals(sample.speed.latency_ms(0.99)),
+        three_decimals(attempts_per_add(sample)),
         sample.history.tally.max_rejections.into(),
-        if waits.is_empty() {
+        if lock_waits.is_empty() {
             Cell::None
         } else {
-            three(wait)
+            three_decimals(wait)
         },
     ]
 }
 
-pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("contention");
-    let setup = Setup::default().apart(TRIP);
+pub(super) fn goodput_section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("contention");
+    let setup = Setup::default().with_round_trip(ROUND_TRIP);
     let mut by_zipf = Table::new(
         "goodput-by-zipf",
         "64 users on 64 counters, 10 ms apart, against the skew.",
@@ -89,7 +90,7 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
         &COLUMNS,
     )
     .in_file_only();
-    let mut hot = Table::new(
+    let mut hot_key = Table::new(
         "goodput-hot-key",
         "One counter, 10 ms apart, against the users.",
         &COLUMNS,
@@ -97,43 +98,48 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
 
     let mut zipf_lines = Vec::new();
     let mut hot_lines = Vec::new();
-    for mechanism in super::offered() {
+    for mechanism in super::without_control() {
         let mut points = Vec::new();
         let mut law = Vec::new();
-        for zipf in sweeps.grid(&[0.0, 0.2, 0.4, 0.6, 0.8, 1.0, 1.2, 1.4]) {
-            let load = load(sweeps, 64, 64, zipf);
-            let sample = sweeps.measure(mechanism, &setup, &load, format!("Zipf {zipf}, 64 users"));
-            by_zipf.row(cells(mechanism, zipf, 64, &sample));
+        for zipf in sweep.grid(&[0.0, 0.2, 0.4, 0.6, 0.8, 1.0, 1.2, 1.4]) {
+            let load = load(sweep, 64, 64, zipf);
+            let sample =
+                sweep.sample_and_check(mechanism, &setup, &load, format!("Zipf {zipf}, 64 users"));
+            by_zipf.push_row(cells(mechanism, zipf, 64, &sample));
             points.push((zipf, sample.speed.goodput));
             law.push((zipf, sample.law.goodput));
         }
         add_lines(&mut zipf_lines, mechanism, points, law);
 
-        for clients in sweeps.grid(&[1, 4, 16, 64, 256]) {
-            let load = load(sweeps, clients, 64, 1.0);
-            let sample =
-                sweeps.measure(mechanism, &setup, &load, format!("Zipf 1, {clients} users"));
-            by_users.row(cells(mechanism, 1.0, clients, &sample));
+        for clients in sweep.grid(&[1, 4, 16, 64, 256]) {
+            let load = load(sweep, clients, 64, 1.0);
+            let sample = sweep.sample_and_check(
+                mechanism,
+                &setup,
+                &load,
+                format!("Zipf 1, {clients} users"),
+            );
+            by_users.push_row(cells(mechanism, 1.0, clients, &sample));
         }
 
         let mut points = Vec::new();
         let mut law = Vec::new();
-        for clients in sweeps.grid(&[1, 2, 4, 8, 16, 32, 64, 128, 256]) {
-            let load = load(sweeps, clients, 1, 0.0);
-            let sample = sweeps.measure(
+        for clients in sweep.grid(&[1, 2, 4, 8, 16, 32, 64, 128, 256]) {
+            let load = load(sweep, clients, 1, 0.0);
+            let sample = sweep.sample_and_check(
                 mechanism,
                 &setup,
                 &load,
                 format!("one counter, {clients} users"),
             );
-            hot.row(cells(mechanism, 0.0, clients, &sample));
+            hot_key.push_row(cells(mechanism, 0.0, clients, &sample));
             points.push((f64::from(clients), sample.speed.goodput));
             law.push((f64::from(clients), sample.law.goodput));
         }
         add_lines(&mut hot_lines, mechanism, points, law);
     }
 
-    let (policies, policy_text) = retry_policies(sweeps);
+    let (policies, policy_text) = retry_policies(sweep);
     let pictures = goodput_pictures(&zipf_lines, &hot_lines);
     Section {
         id: "contention",
@@ -149,7 +155,7 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
             policy_text,
         ],
         pictures,
-        tables: vec![hot, by_zipf, by_users, policies],
+        tables: vec![hot_key, by_zipf, by_users, policies],
     }
 }
 
@@ -191,8 +197,8 @@ fn add_lines(
     }
 }
 
-/// The benefit of back-off, and the cost of computing within the window.
-fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
+/// Measures compare-and-swap with and without back-off, at several computing times. Returns a table and a paragraph.
+fn retry_policies(sweep: &mut Sweep<'_>) -> (Table, String) {
     let mut table = Table::new(
         "optimistic-retry",
         "Optimistic adds to one counter, 10 ms apart: computing time and back-off.",
@@ -213,15 +219,15 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
     let mut with_backoff = 0.0;
     let mut without_backoff = 0.0;
     for clients in [16, 64] {
-        for compute in sweeps.grid(&[0, 5, 20]) {
+        for compute in sweep.grid(&[0, 5, 20]) {
             for backoff in [true, false] {
-                let mut setup = Setup::default().apart(TRIP);
+                let mut setup = Setup::default().with_round_trip(ROUND_TRIP);
                 setup.compute = Duration::from_millis(compute);
                 if !backoff {
                     setup.backoff = Duration::ZERO;
                 }
-                let load = load(sweeps, clients, 1, 0.0);
-                let sample = sweeps.sample(Mechanism::Optimistic, &setup, &load, false);
+                let load = load(sweep, clients, 1, 0.0);
+                let sample = sweep.sample(Mechanism::Optimistic, &setup, &load, false);
 
                 let tally = &sample.history.tally;
                 let refused = 100.0 * tally.rejections as f64 / tally.attempts.max(1) as f64;
@@ -235,14 +241,14 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
                     }
                 }
 
-                table.row(vec![
+                table.push_row(vec![
                     u64::from(clients).into(),
                     compute.into(),
                     if backoff { "capped, jitter" } else { "none" }.into(),
-                    one(sample.speed.goodput),
-                    three(attempts(&sample)),
-                    one(refused),
-                    one(messages),
+                    one_decimal(sample.speed.goodput),
+                    three_decimals(attempts_per_add(&sample)),
+                    one_decimal(refused),
+                    one_decimal(messages),
                     tally.max_rejections.into(),
                     (sample.history.counted.failed + sample.history.counted.unknown).into(),
                 ]);
@@ -258,7 +264,7 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
     (table, text)
 }
 
-/// The better mechanism, its factor, and its colour.
+/// A cell of the crossover map: a label with the mechanism of higher goodput and its factor, and its colour.
 fn winner(optimistic: f64, lock: f64) -> (String, usize) {
     let ratio = optimistic.max(lock) / optimistic.min(lock).max(1e-9);
     let (label, winner) = if optimistic >= lock {
@@ -269,8 +275,8 @@ fn winner(optimistic: f64, lock: f64) -> (String, usize) {
     (format!("{label} ×{ratio:.2}"), colour(winner))
 }
 
-pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("crossover");
+pub(super) fn crossover_section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("crossover");
     let mut table = Table::new(
         "crossover",
         "Goodput of 32 users on 64 counters, by skew and round trip.",
@@ -290,30 +296,30 @@ pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
         Mechanism::Leader,
         Mechanism::Escrow,
     ];
-    let skews = sweeps.grid(&[0.0, 0.4, 0.8, 1.1, 1.4]);
-    let trips = sweeps.grid(&[1, 5, 20, 80, 200]);
+    let skews = sweep.grid(&[0.0, 0.4, 0.8, 1.1, 1.4]);
+    let trips = sweep.grid(&[1, 5, 20, 80, 200]);
 
     let mut cells = Vec::new();
     for zipf in &skews {
         let mut row = Vec::new();
         for ms in &trips {
-            let setup = Setup::default().apart(Duration::from_millis(*ms));
-            let load = load(sweeps, 32, 64, *zipf);
-            let mut found = Vec::new();
+            let setup = Setup::default().with_round_trip(Duration::from_millis(*ms));
+            let load = load(sweep, 32, 64, *zipf);
+            let mut goodputs = Vec::new();
             for mechanism in candidates {
                 let setting = format!("Zipf {zipf}, {ms} ms, 32 users");
-                let sample = sweeps.measure(mechanism, &setup, &load, setting);
-                table.row(vec![
-                    one(*zipf),
+                let sample = sweep.sample_and_check(mechanism, &setup, &load, setting);
+                table.push_row(vec![
+                    one_decimal(*zipf),
                     (*ms).into(),
                     mechanism.name().into(),
-                    one(sample.speed.goodput),
-                    one(sample.law.goodput),
-                    one(sample.error),
+                    one_decimal(sample.speed.goodput),
+                    one_decimal(sample.law.goodput),
+                    one_decimal(sample.error),
                 ]);
-                found.push(sample.speed.goodput);
+                goodputs.push(sample.speed.goodput);
             }
-            row.push(winner(found[0], found[1]));
+            row.push(winner(goodputs[0], goodputs[1]));
         }
         cells.push(row);
     }

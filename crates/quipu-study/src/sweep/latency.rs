@@ -1,13 +1,13 @@
-//! The cost of an operation without contention, against the round trip, the replicas and the disk.
+//! The sections on latency and durability: the cost of an add by round trip, number of replicas and fsync time.
 
 use std::time::Duration;
 
-use super::{Section, Sweeps, colour};
+use super::{Section, Sweep, colour};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::plot::{Axes, Line, lines};
 use crate::setup::Setup;
-use crate::table::{Table, one, three};
+use crate::table::{Table, one_decimal, three_decimals};
 
 const COLUMNS: [&str; 8] = [
     "mechanism",
@@ -21,18 +21,18 @@ const COLUMNS: [&str; 8] = [
 ];
 
 /// Few users on many counters.
-fn uncontended_load(sweeps: &Sweeps<'_>) -> Load {
+fn uncontended_load(sweep: &Sweep<'_>) -> Load {
     Load {
         clients: 8,
         keys: 1024,
-        operations: sweeps.operations(2400),
+        operations: sweep.operations(2400),
         quiet: Duration::ZERO,
         ..Load::default()
     }
 }
 
-pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("latency");
+pub(super) fn round_trip_section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("latency");
     let mut by_trip = Table::new(
         "latency-by-round-trip",
         "Latency of an add against the round trip, five replicas.",
@@ -46,24 +46,24 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
     .in_file_only();
 
     let mut chart_lines: Vec<Line> = Vec::new();
-    for mechanism in super::offered() {
+    for mechanism in super::without_control() {
         let mut points = Vec::new();
-        for ms in sweeps.grid(&[1, 20, 80, 200]) {
-            let setup = Setup::default().apart(Duration::from_millis(ms));
-            let p99 = add_row(sweeps, &mut by_trip, mechanism, &setup);
+        for ms in sweep.grid(&[1, 20, 80, 200]) {
+            let setup = Setup::default().with_round_trip(Duration::from_millis(ms));
+            let p99 = measure_into(sweep, &mut by_trip, mechanism, &setup);
             points.push((ms as f64, p99));
         }
         if Mechanism::DRAWN.contains(&mechanism) {
             chart_lines.push(Line::new(mechanism.title(), colour(mechanism), points));
         }
 
-        for replicas in sweeps.grid(&[1, 2, 3, 5, 7, 9]) {
+        for replicas in sweep.grid(&[1, 2, 3, 5, 7, 9]) {
             let setup = Setup {
                 replicas,
                 ..Setup::default()
             }
-            .apart(Duration::from_millis(80));
-            add_row(sweeps, &mut by_replicas, mechanism, &setup);
+            .with_round_trip(Duration::from_millis(80));
+            measure_into(sweep, &mut by_replicas, mechanism, &setup);
         }
     }
 
@@ -96,29 +96,34 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
 }
 
 /// Measures one setup and adds its row. Returns the p99 latency in milliseconds.
-fn add_row(sweeps: &mut Sweeps<'_>, table: &mut Table, mechanism: Mechanism, setup: &Setup) -> f64 {
-    let load = uncontended_load(sweeps);
+fn measure_into(
+    sweep: &mut Sweep<'_>,
+    table: &mut Table,
+    mechanism: Mechanism,
+    setup: &Setup,
+) -> f64 {
+    let load = uncontended_load(sweep);
     let trip = 1e3 * setup.round_trip.as_secs_f64();
     let setting = format!("{trip} ms, {} replicas", setup.replicas);
-    let sample = sweeps.measure(mechanism, setup, &load, setting);
+    let sample = sweep.sample_and_check(mechanism, setup, &load, setting);
 
     let speed = &sample.speed;
     let law = sample.law;
-    table.row(vec![
+    table.push_row(vec![
         mechanism.name().into(),
-        one(trip),
+        one_decimal(trip),
         u64::from(setup.replicas).into(),
-        three(speed.latency_ms(0.5)),
-        three(speed.latency_ms(0.99)),
-        three(speed.mean_ms()),
-        three(law.latency_ms),
-        one(sample.error),
+        three_decimals(speed.latency_ms(0.5)),
+        three_decimals(speed.latency_ms(0.99)),
+        three_decimals(speed.mean_ms()),
+        three_decimals(law.latency_ms),
+        one_decimal(sample.error),
     ]);
     speed.latency_ms(0.99)
 }
 
-pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("durability");
+pub(super) fn durability_section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("durability");
     let mut table = Table::new(
         "durability",
         "Adds by 32 users on 64 counters (Zipf 0.8), 10 ms apart, against the time of an fsync.",
@@ -134,16 +139,16 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
     );
 
     let mut chart_lines = Vec::new();
-    for mechanism in super::offered() {
+    for mechanism in super::without_control() {
         let mut points = Vec::new();
-        for ms in sweeps.grid(&[0, 1, 5, 20]) {
+        for ms in sweep.grid(&[0, 1, 5, 20]) {
             let fsync = Duration::from_millis(ms);
             let setup = Setup {
                 fsync,
                 ..Setup::default()
             }
-            .apart(Duration::from_millis(10));
-            let operations = sweeps.operations(6000);
+            .with_round_trip(Duration::from_millis(10));
+            let operations = sweep.operations(6000);
             let load = Load {
                 clients: 32,
                 zipf: 0.8,
@@ -151,16 +156,16 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
                 quiet: Duration::ZERO,
                 ..Load::default()
             };
-            let sample = sweeps.measure(mechanism, &setup, &load, format!("fsync {ms} ms"));
+            let sample = sweep.sample_and_check(mechanism, &setup, &load, format!("fsync {ms} ms"));
 
-            table.row(vec![
+            table.push_row(vec![
                 mechanism.name().into(),
                 ms.into(),
-                one(sample.speed.goodput),
-                three(sample.speed.latency_ms(0.5)),
-                three(sample.speed.latency_ms(0.99)),
-                one(sample.law.goodput),
-                one(sample.error),
+                one_decimal(sample.speed.goodput),
+                three_decimals(sample.speed.latency_ms(0.5)),
+                three_decimals(sample.speed.latency_ms(0.99)),
+                one_decimal(sample.law.goodput),
+                one_decimal(sample.error),
             ]);
             points.push((ms as f64, sample.speed.goodput));
         }

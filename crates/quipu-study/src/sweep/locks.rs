@@ -1,19 +1,19 @@
-//! Locks with leases: the effect of a paused holder on others.
+//! The section on leases: the effect of a paused lock holder, with and without a fencing token.
 
 use std::time::Duration;
 
 use quipu_harness::history::TimedFault;
 use quipu_sim::Fault;
 
-use super::{Section, Sweeps};
+use super::{Section, Sweep};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::run::quantile_ms;
 use crate::setup::Setup;
-use crate::table::{Table, one, three};
+use crate::table::{Table, one_decimal, three_decimals};
 
-/// One node is paused for `pause`, every two seconds.
-fn pausing(pause: Duration, seconds: u64) -> Load {
+/// A load of `seconds` seconds on one counter, during which n1 is paused for `pause` every two seconds.
+fn load_with_pauses(pause: Duration, seconds: u64) -> Load {
     let mut faults = Vec::new();
     for begin in (0..seconds / 2).map(|number| Duration::from_millis(2000 * number + 503)) {
         faults.push(TimedFault {
@@ -37,8 +37,8 @@ fn pausing(pause: Duration, seconds: u64) -> Load {
     }
 }
 
-pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("locks");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("locks");
     let mut table = Table::new(
         "lock-expiry",
         "Eight users on one counter, 20 ms apart, lease 200 ms; one node of four is paused every 2 s.",
@@ -56,38 +56,39 @@ pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
         ],
     );
 
-    let seconds = if sweeps.quick { 20 } else { 120 };
+    let seconds = if sweep.quick { 20 } else { 120 };
+    // The acknowledged adds that were lost with a fencing token, and without one.
     let mut lost = [0, 0];
     for (number, mechanism) in [Mechanism::LockFenced, Mechanism::LockUnfenced]
         .into_iter()
         .enumerate()
     {
         for compute in [1, 20] {
-            for pause in sweeps.grid(&[0, 100, 300, 500, 1000]) {
+            for pause in sweep.grid(&[0, 100, 300, 500, 1000]) {
                 let lease = Duration::from_millis(200);
                 let setup = Setup {
                     lease,
                     compute: Duration::from_millis(compute),
                     ..Setup::default()
                 };
-                let load = pausing(Duration::from_millis(pause), seconds);
-                let sample = sweeps.sample(mechanism, &setup, &load, false);
+                let load = load_with_pauses(Duration::from_millis(pause), seconds);
+                let sample = sweep.sample(mechanism, &setup, &load, false);
 
                 let tally = &sample.history.tally;
-                let mut waits = tally.waits.clone();
-                waits.sort_unstable();
+                let mut lock_waits = tally.lock_waits.clone();
+                lock_waits.sort_unstable();
                 lost[number] += sample.history.counted.lost;
-                table.row(vec![
+                table.push_row(vec![
                     mechanism.name().into(),
                     pause.into(),
                     compute.into(),
                     sample.history.counted.accepted.into(),
                     tally.expiries.into(),
-                    tally.fenced.into(),
+                    tally.fenced_writes.into(),
                     tally.overwrites.into(),
                     sample.history.counted.lost.into(),
-                    one(quantile_ms(&waits, 0.5)),
-                    three(quantile_ms(&waits, 0.99)),
+                    one_decimal(quantile_ms(&lock_waits, 0.5)),
+                    three_decimals(quantile_ms(&lock_waits, 0.99)),
                 ]);
             }
         }

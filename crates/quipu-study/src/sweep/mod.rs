@@ -1,4 +1,5 @@
-//! The sweeps: each varies parameters, measures, predicts and describes one section of the report.
+//! The experiments. Each *sweep* varies some parameters, runs the mechanisms at every setting, and returns one section
+//! of the report. [`run_all`] runs them all.
 
 mod anomalies;
 mod bytes;
@@ -24,7 +25,7 @@ use crate::run::{History, Plan, Speed};
 use crate::setup::Setup;
 use crate::table::Table;
 
-/// The tolerance of a law, in percent.
+/// The largest error of a prediction, in percent, that the report does not have to explain.
 pub(crate) const TOLERANCE: f64 = 10.0;
 
 /// A section of the report.
@@ -43,22 +44,23 @@ pub struct Section {
 }
 
 /// The state of one sweep.
-pub(crate) struct Sweeps<'a> {
+pub(crate) struct Sweep<'a> {
     quick: bool,
-    /// Receives each measurement, and may stop the study.
+    /// Called before each run with its label. `Break` interrupts the study.
     on_run: &'a (dyn Fn(&str) -> ControlFlow<()> + Sync),
     /// After an interruption, this sample replaces further runs, so that the section ends at once. The section is
     /// then discarded.
     placeholder: Option<Sample>,
+    /// The id of the section that this sweep produces.
     section: &'static str,
     /// The comparisons with the cost laws so far.
     checks: Vec<Check>,
 }
 
-/// A prediction with its measurement.
+/// The comparison of one prediction with its measurement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Check {
-    /// The section.
+    /// The id of the section.
     pub section: &'static str,
     /// The mechanism.
     pub mechanism: Mechanism,
@@ -78,6 +80,7 @@ pub(crate) struct Sample {
     pub(crate) history: History,
     pub(crate) speed: Speed,
     pub(crate) law: Prediction,
+    /// The error of the predicted goodput, in percent of the measured one.
     pub(crate) error: f64,
 }
 
@@ -95,22 +98,24 @@ pub struct Study {
 }
 
 /// All sweeps, in the order of the report.
-const ALL: [fn(&mut Sweeps<'_>) -> Section; 11] = [
-    latency::round_trips,
-    latency::durability,
-    contention::goodput,
-    contention::crossover,
-    locks::expiry,
-    partition::accepted,
-    stock::sale,
-    anomalies::per_million,
-    spread::convergence,
-    bytes::on_the_wire,
-    space::and_registers,
+const ALL: [fn(&mut Sweep<'_>) -> Section; 11] = [
+    latency::round_trip_section,
+    latency::durability_section,
+    contention::goodput_section,
+    contention::crossover_section,
+    locks::section,
+    partition::section,
+    stock::section,
+    anomalies::section,
+    spread::section,
+    bytes::section,
+    space::section,
 ];
 
-/// Runs all sweeps on `jobs` threads, whose number does not change the results. `progress` receives the number of runs
-/// and the current measurement, and may stop the study. Quick sweeps are a fixed subset with shorter runs.
+/// Runs all sweeps on `jobs` threads, whose number does not change the results. With `quick`, each sweep has fewer
+/// settings and shorter runs.
+///
+/// `progress` is called before each run, with the number of runs so far and a label. `Break` interrupts the study.
 pub fn run_all(
     quick: bool,
     jobs: usize,
@@ -127,22 +132,22 @@ pub fn run_all(
     let finished = Mutex::new(Vec::new());
     let work = || {
         while let number = next.fetch_add(1, Ordering::Relaxed)
-            && let Some(sweep) = ALL.get(number)
+            && let Some(run_sweep) = ALL.get(number)
         {
-            let mut sweeps = Sweeps {
+            let mut sweep = Sweep {
                 quick,
                 on_run: &on_run,
                 placeholder: None,
                 section: "",
                 checks: Vec::new(),
             };
-            let section = sweep(&mut sweeps);
-            if sweeps.placeholder.is_some() {
+            let section = run_sweep(&mut sweep);
+            if sweep.placeholder.is_some() {
                 next.store(ALL.len(), Ordering::Relaxed);
                 return;
             }
             let mut finished = finished.lock().unwrap_or_else(PoisonError::into_inner);
-            finished.push((number, (section, sweeps.checks)));
+            finished.push((number, (section, sweep.checks)));
         }
     };
 
@@ -166,8 +171,8 @@ pub fn run_all(
     }
 }
 
-impl Sweeps<'_> {
-    /// The whole grid, or its quick subset: the first, the middle and the last.
+impl Sweep<'_> {
+    /// Returns all settings or, in a quick study, only the first, the middle and the last.
     pub(crate) fn grid<T: Clone>(&self, all: &[T]) -> Vec<T> {
         if !self.quick || all.len() <= 3 {
             return all.to_vec();
@@ -178,12 +183,12 @@ impl Sweeps<'_> {
             .collect()
     }
 
-    /// This many operations, or a quarter in a quick study.
+    /// Returns `full`, or a quarter of it in a quick study.
     pub(crate) const fn operations(&self, full: usize) -> usize {
         if self.quick { full / 4 } else { full }
     }
 
-    /// Runs one plan without comparing it with a law.
+    /// Runs one plan. The report's check of the cost model does not include this run.
     pub(crate) fn sample(
         &mut self,
         mechanism: Mechanism,
@@ -222,8 +227,8 @@ impl Sweeps<'_> {
         sample
     }
 
-    /// Runs one plan of adds and compares it with its law.
-    pub(crate) fn measure(
+    /// Runs one plan of adds, and records a [`Check`] of its predicted goodput under the description `setting`.
+    pub(crate) fn sample_and_check(
         &mut self,
         mechanism: Mechanism,
         setup: &Setup,
@@ -236,8 +241,8 @@ impl Sweeps<'_> {
         );
         let sample = self.sample(mechanism, setup, load, false);
 
-        // The law has no timeouts. If it predicts less than was measured, the run is repeated without them, for long
-        // enough that the hottest counter has its queue.
+        // The law ignores timeouts. If it predicts too little, repeat the run without them to see whether they are the
+        // reason. That run is ten times as long, so that the backlog at the hottest counter can build up.
         let may_be_timeouts = mechanism == Mechanism::Optimistic && sample.error < -TOLERANCE;
         let error_without_timeouts = may_be_timeouts.then(|| {
             let setup = Setup {
@@ -262,12 +267,13 @@ impl Sweeps<'_> {
         sample
     }
 
-    pub(crate) fn begin(&mut self, section: &'static str) {
+    /// Sets the section id for progress labels and checks. Each sweep calls this first.
+    pub(crate) fn set_section(&mut self, section: &'static str) {
         self.section = section;
     }
 
-    /// Records a comparison with a law other than the cost of an add.
-    pub(crate) fn check(
+    /// Records a [`Check`] of a prediction other than goodput, and returns its error in percent.
+    pub(crate) fn record_check(
         &mut self,
         mechanism: Mechanism,
         setting: String,
@@ -296,7 +302,7 @@ pub(crate) fn colour(mechanism: Mechanism) -> usize {
 }
 
 /// All mechanisms except the control.
-pub(crate) fn offered() -> impl Iterator<Item = Mechanism> {
+pub(crate) fn without_control() -> impl Iterator<Item = Mechanism> {
     Mechanism::ALL
         .into_iter()
         .filter(|mechanism| *mechanism != Mechanism::Blind)

@@ -1,16 +1,16 @@
-//! Service on both sides of a partition.
+//! The section on partitions: the availability on each side.
 
 use std::time::Duration;
 
 use quipu_harness::history::{Operation, TimedFault};
 use quipu_sim::{Fault, Partition};
 
-use super::{Section, Sweeps, colour};
+use super::{Section, Sweep, colour};
 use crate::load::{Load, Pace};
 use crate::mechanism::Mechanism;
 use crate::plot::{Axes, Line, Picture, lines};
 use crate::setup::Setup;
-use crate::table::{Table, one};
+use crate::table::{Table, one_decimal};
 
 /// The seconds at which the partition begins, at which it heals, and at which the load ends.
 const CUT: u64 = 10;
@@ -39,16 +39,17 @@ fn load(cut_off: &[u16]) -> Load {
     }
 }
 
-/// The share, in percent, of operations begun in a span at some nodes that were completed.
-fn share(
-    done: &[Operation],
+/// The percentage of successful operations, among those that started at the included nodes between `from` and `to`
+/// seconds after `began`.
+fn served_percent(
+    operations: &[Operation],
     began: quipu_node::Time,
     (from, to): (f64, f64),
-    at: impl Fn(u16) -> bool,
+    includes_node: impl Fn(u16) -> bool,
 ) -> f64 {
     let mut started = 0;
     let mut accepted = 0;
-    for operation in done.iter().filter(|done| at(done.node)) {
+    for operation in operations.iter().filter(|op| includes_node(op.node)) {
         let second = operation.invoked.since(began).as_secs_f64();
         if second >= from && second < to {
             started += 1;
@@ -58,8 +59,8 @@ fn share(
     100.0 * f64::from(accepted) / f64::from(started.max(1))
 }
 
-pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("partition");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("partition");
     let setup = Setup {
         timeout: Duration::from_secs(1),
         ..Setup::default()
@@ -91,25 +92,28 @@ pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
     )
     .in_file_only();
 
-    let mut chart_lines = Vec::new();
+    let mut histories = Vec::new();
     for (cut_off, name) in [(&[3_u16, 4][..], "2 of 5"), (&[2, 3, 4][..], "3 of 5")] {
         let is_cut_off = |node: u16| cut_off.contains(&node);
-        for mechanism in super::offered() {
-            let sample = sweeps.sample(mechanism, &setup, &load(cut_off), false);
-            let done = &sample.history.operations;
+        for mechanism in super::without_control() {
+            let sample = sweep.sample(mechanism, &setup, &load(cut_off), false);
+            let operations = &sample.history.operations;
             let began = sample.history.began;
+            // An add from the last second of the partition has not timed out when it heals, so leave that second out.
             let during = (CUT as f64, HEALED as f64 - 1.0);
 
             let mut points = Vec::new();
             for half in 0..2 * END {
                 let span = (half as f64 / 2.0, half as f64 / 2.0 + 0.5);
-                points.push((span.0, share(done, began, span, is_cut_off)));
-                series.row(vec![
+                points.push((span.0, served_percent(operations, began, span, is_cut_off)));
+                series.push_row(vec![
                     mechanism.name().into(),
                     name.into(),
-                    one(span.0),
-                    one(share(done, began, span, |node| !is_cut_off(node))),
-                    one(share(done, began, span, is_cut_off)),
+                    one_decimal(span.0),
+                    one_decimal(served_percent(operations, began, span, |node| {
+                        !is_cut_off(node)
+                    })),
+                    one_decimal(served_percent(operations, began, span, is_cut_off)),
                 ]);
             }
 
@@ -118,20 +122,22 @@ pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
             let last_degraded = points
                 .iter()
                 .rposition(|(second, share)| *second >= cut && *second < end && *share < 99.0);
-            let healed =
+            let recovery_seconds =
                 last_degraded.map_or(0.0, |at| (points[at].0 + 0.5 - HEALED as f64).max(0.0));
-            table.row(vec![
+            table.push_row(vec![
                 mechanism.name().into(),
                 name.into(),
-                one(share(done, began, during, |node| !is_cut_off(node))),
-                one(share(done, began, during, is_cut_off)),
-                one(share(done, began, during, |_| true)),
+                one_decimal(served_percent(operations, began, during, |node| {
+                    !is_cut_off(node)
+                })),
+                one_decimal(served_percent(operations, began, during, is_cut_off)),
+                one_decimal(served_percent(operations, began, during, |_| true)),
                 sample.history.counted.unknown.into(),
                 sample.history.counted.lost.into(),
-                one(healed),
+                one_decimal(recovery_seconds),
             ]);
             if Mechanism::DRAWN.contains(&mechanism) && cut_off.len() == 3 {
-                chart_lines.push((mechanism, done.clone(), began));
+                histories.push((mechanism, operations.clone(), began));
             }
         }
     }
@@ -140,18 +146,18 @@ pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
         id: "partition",
         title: "Partition: availability and lost adds",
         text: text(),
-        pictures: vec![picture(&chart_lines)],
+        pictures: vec![picture(&histories)],
         tables: vec![table, series],
     }
 }
 
-fn picture(chart_lines: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Picture {
-    let all = chart_lines.iter().map(|(mechanism, done, began)| {
+fn picture(histories: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Picture {
+    let all = histories.iter().map(|(mechanism, operations, began)| {
         let points = (0..2 * END).map(|half| {
             let second = half as f64 / 2.0;
             (
                 second,
-                share(done, *began, (second, second + 0.5), |_| true),
+                served_percent(operations, *began, (second, second + 0.5), |_| true),
             )
         });
         Line::new(mechanism.title(), colour(*mechanism), points.collect())

@@ -1,5 +1,5 @@
-//! The size of a state against the number of replicas, and against replicas that come and go. Also the table of two
-//! counters and a register.
+//! The section on space: the encoded size of counters and sets as replicas and elements come and go. It also compares
+//! the two replicated counters with a shared register.
 
 use std::time::Duration;
 
@@ -7,34 +7,35 @@ use quipu_crdt::{
     BoundedCounter, Causal, GCounter, Lattice, NodeName, OrSet, PnCounter, ReplicaId, wire,
 };
 
-use super::{Section, Sweeps};
+use super::{Section, Sweep};
 use crate::load::Load;
 use crate::mechanism::Mechanism;
 use crate::plot::{Axes, Line, lines};
 use crate::setup::Setup;
-use crate::table::{Table, one};
+use crate::table::{Table, one_decimal};
 
-/// The number of adds of each replica in the measured states.
+/// The amount by which each replica increments the measured counters.
 const ADDS: u64 = 1000;
 
 fn replica(number: u64, incarnation: u64) -> ReplicaId {
-    // In a real node, incarnations are random numbers of 63 bits, which take as much space.
+    // Real incarnations are random numbers of 63 bits. A hash of that width gives the same encoded size.
     let random = (number * 1_000_003 + incarnation + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 1;
     ReplicaId::new(NodeName::new(&format!("n{number}")), random)
 }
 
-/// The sizes of the three counters, each changed by `replicas` replicas in `incarnations` incarnations each.
-fn counters(replicas: u64, incarnations: u64) -> [u64; 3] {
-    let mut grow = GCounter::default();
-    let mut both = PnCounter::default();
+/// The encoded sizes in bytes of a G-Counter, a PN-Counter and a bounded counter, after `incarnations` incarnations of
+/// each of `replicas` replicas have changed them.
+fn counter_sizes(replicas: u64, incarnations: u64) -> [u64; 3] {
+    let mut g_counter = GCounter::default();
+    let mut pn_counter = PnCounter::default();
     let mut bounded = BoundedCounter::default();
     for number in 0..replicas {
         for incarnation in 0..incarnations {
             let id = replica(number, incarnation);
             // These sums are far below 2^64, so none of these calls fails.
-            let _ = grow.increment(id, ADDS);
-            let _ = both.increment(id, ADDS);
-            let _ = both.decrement(id, ADDS / 2);
+            let _ = g_counter.increment(id, ADDS);
+            let _ = pn_counter.increment(id, ADDS);
+            let _ = pn_counter.decrement(id, ADDS / 2);
             let _ = bounded.increment(id, ADDS);
             let _ = bounded.transfer(
                 id,
@@ -45,15 +46,16 @@ fn counters(replicas: u64, incarnations: u64) -> [u64; 3] {
     }
 
     [
-        wire::encode(&grow).len(),
-        wire::encode(&both).len(),
+        wire::encode(&g_counter).len(),
+        wire::encode(&pn_counter).len(),
         wire::encode(&bounded).len(),
     ]
     .map(|len| len as u64)
 }
 
-/// The size of a set from which all but ten elements were removed, and of a naive set that keeps a tombstone for each.
-fn sets(changes: u64) -> [u64; 2] {
+/// The encoded sizes in bytes of an OR-Set and of a two-phase set with tombstones, after `changes` elements were added
+/// and all but the last ten were removed.
+fn set_sizes(changes: u64) -> [u64; 2] {
     let mut set: Causal<OrSet<u64>> = Causal::default();
     for element in 0..changes {
         let id = replica(element % 3, 0);
@@ -70,8 +72,8 @@ fn sets(changes: u64) -> [u64; 2] {
     [wire::encode(&set).len() as u64, naive as u64]
 }
 
-pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("space");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("space");
     let mut table = Table::new(
         "space-counters",
         "Bytes of one counter on the wire, by the number of replicas and of incarnations (lives) of each. Every incarnation uses a new identity.",
@@ -97,11 +99,11 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
         (5, 50),
         (5, 200),
     ] {
-        let bytes = counters(replicas, incarnations);
+        let bytes = counter_sizes(replicas, incarnations);
         let mut row = vec![replicas.into(), incarnations.into()];
         row.extend(bytes.map(Into::into));
         row.push(8.into());
-        table.row(row);
+        table.push_row(row);
         if replicas == 5 {
             for (line, bytes) in churn.iter_mut().zip(bytes) {
                 line.push(((replicas * incarnations) as f64, bytes as f64));
@@ -119,8 +121,8 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
         ],
     );
     for changes in [10, 100, 1000, 10_000] {
-        let [causal, naive] = sets(changes);
-        set_table.row(vec![changes.into(), causal.into(), naive.into()]);
+        let [causal, naive] = set_sizes(changes);
+        set_table.push_row(vec![changes.into(), causal.into(), naive.into()]);
     }
 
     let names = ["G-Counter", "PN-Counter", "bounded counter"];
@@ -154,13 +156,13 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
             &axes,
             &drawn,
         )],
-        tables: vec![registers(sweeps), table, set_table],
+        tables: vec![counters_and_register(sweep), table, set_table],
     }
 }
 
-/// G-Counter, PN-Counter and shared register by measured dimensions. The register is a number at the home, written by
-/// read, compute, write, and by compare-and-swap.
-fn registers(sweeps: &mut Sweeps<'_>) -> Table {
+/// Measures a G-Counter, a PN-Counter and a shared register side by side. The register is a number at the home, which is
+/// updated either by a read and a plain write, or by compare-and-swap.
+fn counters_and_register(sweep: &mut Sweep<'_>) -> Table {
     let mut table = Table::new(
         "counters-and-register",
         "The same counter as G-Counter, PN-Counter and shared register, measured: five replicas, 20 ms apart, 16 users on one \
@@ -175,20 +177,20 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
     );
 
     let setup = Setup::default();
-    let operations = sweeps.operations(4000);
+    let operations = sweep.operations(4000);
     let contended = Load {
         keys: 1,
         operations,
         ..Load::default()
     };
     let mut measured = Vec::new();
-    // If nothing is taken, a G-Counter's node behaves like a PN-Counter's with one half of the slots empty.
+    // Without decrements, a G-Counter behaves like a PN-Counter, so one run serves for both.
     for mechanism in [
         Mechanism::CrdtDelta,
         Mechanism::Blind,
         Mechanism::Optimistic,
     ] {
-        measured.push(sweeps.sample(mechanism, &setup, &contended, true));
+        measured.push(sweep.sample(mechanism, &setup, &contended, true));
     }
     let [replicated, blind, swapped] = &measured[..] else {
         return table;
@@ -197,8 +199,8 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
     let samples = [replicated, replicated, blind, swapped];
     let mut add = |name: &str, of: &dyn Fn(&super::Sample) -> f64| {
         let mut row = vec![name.into()];
-        row.extend(samples.iter().map(|sample| one(of(sample))));
-        table.row(row);
+        row.extend(samples.iter().map(|sample| one_decimal(of(sample))));
+        table.push_row(row);
     };
     add("adds per second", &|sample| sample.speed.goodput);
     add("p50 ms", &|sample| sample.speed.latency_ms(0.5));
@@ -218,16 +220,16 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
         sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64
     });
 
-    let [grow, both, _] = counters(5, 1);
-    table.row(vec![
+    let [g_counter, pn_counter, _] = counter_sizes(5, 1);
+    table.push_row(vec![
         "bytes of the state".into(),
-        grow.into(),
-        both.into(),
+        g_counter.into(),
+        pn_counter.into(),
         8.into(),
         8.into(),
     ]);
     let (grow_decreases, both_decreases) = can_decrease();
-    table.row(vec![
+    table.push_row(vec![
         "can be decreased".into(),
         grow_decreases.into(),
         both_decreases.into(),
@@ -235,42 +237,44 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
         "yes".into(),
     ]);
 
-    let served = served_in_partition(sweeps, &setup);
+    let served = served_in_partition(sweep, &setup);
     let mut row = vec![
         "adds served at a node cut off from the home, %".into(),
-        one(served[0]),
+        one_decimal(served[0]),
     ];
-    row.extend(served.map(one));
-    table.row(row);
+    row.extend(served.map(one_decimal));
+    table.push_row(row);
     table
 }
 
-/// Tests whether each counter can be decreased.
+/// Tries to decrease a G-Counter and a PN-Counter, and returns the table's cell for each.
 fn can_decrease() -> (&'static str, &'static str) {
     let id = replica(0, 0);
-    let mut both = PnCounter::default();
-    let shrunk =
-        both.increment(id, 2).is_ok() && both.decrement(id, 1).is_ok() && both.value() == 1;
+    let mut pn_counter = PnCounter::default();
+    let has_decreased = pn_counter.increment(id, 2).is_ok()
+        && pn_counter.decrement(id, 1).is_ok()
+        && pn_counter.value() == 1;
 
-    let mut grow = GCounter::default();
+    let mut g_counter = GCounter::default();
     let mut other = GCounter::default();
-    let _ = grow.increment(id, 2);
+    let _ = g_counter.increment(id, 2);
     let _ = other.increment(id, 1);
     // The next join undoes a smaller number in the slot.
-    other.join(&grow);
-    let undone = other.value() == grow.value();
+    other.join(&g_counter);
+    let is_undone = other.value() == g_counter.value();
 
     (
-        if undone {
+        if is_undone {
             "no: a join undoes it"
         } else {
             "yes"
         },
-        if shrunk { "yes" } else { "no" },
+        if has_decreased { "yes" } else { "no" },
     )
 }
 
-fn served_in_partition(sweeps: &mut Sweeps<'_>, setup: &Setup) -> [f64; 3] {
+/// The percentage of adds that succeed at a node that is cut off: for the CRDT, the plain write and compare-and-swap.
+fn served_in_partition(sweep: &mut Sweep<'_>, setup: &Setup) -> [f64; 3] {
     use quipu_harness::history::TimedFault;
     use quipu_sim::{Fault, Partition};
 
@@ -292,17 +296,12 @@ fn served_in_partition(sweeps: &mut Sweeps<'_>, setup: &Setup) -> [f64; 3] {
         Mechanism::Optimistic,
     ]
     .map(|mechanism| {
-        let sample = sweeps.sample(mechanism, setup, &load, false);
+        let sample = sweep.sample(mechanism, setup, &load, false);
         let mut begun = 0.0;
         let mut served = 0.0;
-        for done in sample
-            .history
-            .operations
-            .iter()
-            .filter(|done| done.node == 4)
-        {
+        for op in sample.history.operations.iter().filter(|op| op.node == 4) {
             begun += 1.0;
-            served += f64::from(u8::from(done.is_ok()));
+            served += f64::from(u8::from(op.is_ok()));
         }
         100.0 * served / f64::max(begun, 1.0)
     })

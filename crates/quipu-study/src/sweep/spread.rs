@@ -1,23 +1,23 @@
-//! The time until a change reaches all nodes, and the age of the values that users read.
+//! The section on convergence: the time until an add reaches all nodes, and the staleness of reads.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_node::NodeId;
 
-use super::{Sample, Section, Sweeps, colour};
+use super::{Sample, Section, Sweep, colour};
 use crate::law::spread_ms;
 use crate::load::{Load, Pace};
 use crate::mechanism::Mechanism;
 use crate::plot::{Axes, Line, lines};
 use crate::run::quantile_ms;
 use crate::setup::Setup;
-use crate::table::{Cell, Table, one};
+use crate::table::{Cell, Table, one_decimal};
 
-const SPREADING: [Mechanism; 2] = [Mechanism::CrdtFull, Mechanism::CrdtDelta];
+const GOSSIPED: [Mechanism; 2] = [Mechanism::CrdtFull, Mechanism::CrdtDelta];
 
-pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("convergence");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("convergence");
     let columns = [
         "mechanism",
         "replicas",
@@ -42,36 +42,31 @@ pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
     };
     let mut setups = Vec::new();
     setups.extend(
-        sweeps
+        sweep
             .grid(&[50, 100, 200, 500, 1000])
             .into_iter()
             .map(interval),
     );
-    setups.extend(sweeps.grid(&[2, 3, 4]).into_iter().map(|fanout| Setup {
+    setups.extend(sweep.grid(&[2, 3, 4]).into_iter().map(|fanout| Setup {
         fanout,
         ..Setup::default()
     }));
-    setups.extend(sweeps.grid(&[0.1, 0.3, 0.5]).into_iter().map(|loss| Setup {
+    setups.extend(sweep.grid(&[0.1, 0.3, 0.5]).into_iter().map(|loss| Setup {
         loss,
         ..Setup::default()
     }));
-    setups.extend(
-        sweeps
-            .grid(&[2, 3, 7, 9])
-            .into_iter()
-            .map(|replicas| Setup {
-                replicas,
-                ..Setup::default()
-            }),
-    );
+    setups.extend(sweep.grid(&[2, 3, 7, 9]).into_iter().map(|replicas| Setup {
+        replicas,
+        ..Setup::default()
+    }));
 
-    for mechanism in SPREADING {
+    for mechanism in GOSSIPED {
         for setup in &setups {
-            table.row(row(sweeps, mechanism, setup));
+            table.push_row(convergence_row(sweep, mechanism, setup));
         }
     }
 
-    let (staleness, picture_lines) = staleness(sweeps);
+    let (staleness, picture_lines) = staleness(sweep);
     let axes = Axes {
         title: "Age of reads: 5 replicas, 20 ms apart, 64 counters",
         x: "age of the oldest add that the read lacks (ms)",
@@ -103,9 +98,10 @@ pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
     }
 }
 
-fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell> {
+/// Measures the convergence time of one setup, and compares it with its prediction if there is one.
+fn convergence_row(sweep: &mut Sweep<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell> {
     let every = Duration::from_millis(400).max(setup.gossip_interval * 4);
-    let adds = if sweeps.quick { 60 } else { 400 };
+    let adds = if sweep.quick { 60 } else { 400 };
     let load = Load {
         clients: 1,
         keys: 1,
@@ -115,9 +111,9 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
         quiet: Duration::ZERO,
         ..Load::default()
     };
-    let sample = sweeps.sample(mechanism, setup, &load, false);
+    let sample = sweep.sample(mechanism, setup, &load, false);
 
-    let spans = spread(&sample, usize::from(setup.replicas));
+    let spans = convergence_times(&sample, usize::from(setup.replicas));
     let mean = 1e3 * spans.iter().sum::<Duration>().as_secs_f64() / spans.len().max(1) as f64;
 
     let law = match mechanism {
@@ -137,31 +133,31 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
     );
     // The law starts when the node has the add, half a local operation before the acknowledgement.
     let law = law.map(|law| law - 1e3 * setup.hop.as_secs_f64());
-    let error = law.map(|law| sweeps.check(mechanism, setting, law, mean));
+    let error = law.map(|law| sweep.record_check(mechanism, setting, law, mean));
 
     vec![
         mechanism.name().into(),
         u64::from(setup.replicas).into(),
-        one(interval),
+        one_decimal(interval),
         (setup.fanout as u64).into(),
-        one(100.0 * setup.loss),
-        one(mean),
-        one(quantile_ms(&spans, 0.5)),
-        one(quantile_ms(&spans, 0.99)),
-        law.map_or(Cell::None, one),
-        error.map_or(Cell::None, one),
+        one_decimal(100.0 * setup.loss),
+        one_decimal(mean),
+        one_decimal(quantile_ms(&spans, 0.5)),
+        one_decimal(quantile_ms(&spans, 0.99)),
+        law.map_or(Cell::None, one_decimal),
+        error.map_or(Cell::None, one_decimal),
     ]
 }
 
 /// For each add, the time from its acknowledgement until the last node had it, sorted.
-fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
+fn convergence_times(sample: &Sample, replicas: usize) -> Vec<Duration> {
     let mut by_node: BTreeMap<&NodeId, Vec<_>> = BTreeMap::new();
     // The node that adds receives no changes from the others, so leave it out.
     let adder = sample
         .history
         .operations
         .first()
-        .map(|done| format!("n{}", done.node))
+        .map(|op| format!("n{}", op.node))
         .unwrap_or_default();
     let others = sample
         .history
@@ -174,13 +170,15 @@ fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
     }
 
     let mut spans = Vec::new();
-    for done in &sample.history.operations {
-        let Some(value) = done.counter() else {
+    for op in &sample.history.operations {
+        let Some(value) = op.counter() else {
             continue;
         };
-        let arrivals = by_node.values().filter_map(|seen| {
-            let first = seen.partition_point(|(have, _)| i128::from(*have) < value);
-            seen.get(first).map(|(_, at)| at.since(done.completed))
+        let arrivals = by_node.values().filter_map(|observations| {
+            let first = observations.partition_point(|(observed, _)| i128::from(*observed) < value);
+            observations
+                .get(first)
+                .map(|(_, at)| at.since(op.completed))
         });
         let arrivals: Vec<Duration> = arrivals.collect();
         // The last adds may not have arrived everywhere before the run ended.
@@ -192,7 +190,8 @@ fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
     spans
 }
 
-fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
+/// Measures the age of reads. Returns a table, and the cumulative distribution of each case as a line.
+fn staleness(sweep: &mut Sweep<'_>) -> (Table, Vec<Line>) {
     let mut table = Table::new(
         "staleness",
         "Age of reads: 16 users, each 20 operations a second, half of them reads, Zipf 1.",
@@ -208,6 +207,7 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
     );
 
     let mut chart_lines = Vec::new();
+    // The mechanism, the gossip interval in milliseconds, and the colour of the line.
     let cases = [
         (Mechanism::CrdtDelta, 100, 1),
         (Mechanism::CrdtFull, 50, 0),
@@ -225,11 +225,11 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
             zipf: 1.0,
             pace: Pace::Open(Duration::from_millis(50)),
             operations: usize::MAX,
-            duration: Duration::from_secs(if sweeps.quick { 15 } else { 60 }),
+            duration: Duration::from_secs(if sweep.quick { 15 } else { 60 }),
             quiet: Duration::ZERO,
             ..Load::default()
         };
-        let sample = sweeps.sample(mechanism, &setup, &load, false);
+        let sample = sweep.sample(mechanism, &setup, &load, false);
 
         let ages = &sample.history.counted.staleness;
         let ms = |share: f64| quantile_ms(ages, share);
@@ -237,10 +237,10 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
             * (1.0
                 - sample.history.counted.stale as f64 / sample.history.counted.reads.max(1) as f64);
         let oldest = ms(1.0);
-        let cells = [fresh, ms(0.5), ms(0.9), ms(0.99), oldest].map(one);
+        let cells = [fresh, ms(0.5), ms(0.9), ms(0.99), oldest].map(one_decimal);
         let mut row = vec![mechanism.name().into(), interval.into()];
         row.extend(cells);
-        table.row(row);
+        table.push_row(row);
 
         let points = (0..=50).map(|step| {
             let age = Duration::from_millis(20 * step);

@@ -1,16 +1,17 @@
-//! A stock that must not be oversold, while the network is cut in two.
+//! The section on overselling: users buy from a limited stock, with and without a partition.
 
 use std::time::Duration;
 
 use quipu_harness::history::TimedFault;
 use quipu_sim::{Fault, Partition};
 
-use super::{Section, Sweeps};
+use super::{Section, Sweep};
 use crate::load::{Load, Pace};
 use crate::mechanism::Mechanism;
 use crate::setup::Setup;
-use crate::table::{Table, one};
+use crate::table::{Table, one_decimal};
 
+/// A sale of `stock` units at about 32 requests per second. With `skewed`, all requests go to one node.
 fn load(stock: i64, partition: bool, skewed: bool) -> Load {
     let mut faults = Vec::new();
     if partition {
@@ -39,8 +40,8 @@ fn load(stock: i64, partition: bool, skewed: bool) -> Load {
     }
 }
 
-pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
-    sweeps.begin("stock");
+pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
+    sweep.set_section("stock");
     let setup = Setup {
         timeout: Duration::from_secs(1),
         ..Setup::default()
@@ -66,8 +67,8 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
     let mut oversold = 0;
     for skewed in [false, true] {
         for partition in [false, true] {
-            for mechanism in super::offered() {
-                let sample = sweeps.sample(mechanism, &setup, &load(200, partition, skewed), false);
+            for mechanism in super::without_control() {
+                let sample = sweep.sample(mechanism, &setup, &load(200, partition, skewed), false);
                 let counts = &sample.history.counted;
                 let sold = sample.history.operations.iter().filter(|op| op.is_ok());
                 let mut sales: Vec<f64> = sold
@@ -78,7 +79,7 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
                     oversold = oversold.max(counts.oversold);
                 }
 
-                table.row(vec![
+                table.push_row(vec![
                     mechanism.name().into(),
                     if partition { "yes" } else { "no" }.into(),
                     if skewed { "at one node" } else { "even" }.into(),
@@ -87,10 +88,10 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
                     counts.left.into(),
                     counts.failed.into(),
                     counts.unknown.into(),
-                    sample.history.tally.rights_wanted.into(),
+                    sample.history.tally.rights_requests.into(),
                     sales
                         .get(99)
-                        .map_or(crate::table::Cell::None, |second| one(*second)),
+                        .map_or(crate::table::Cell::None, |second| one_decimal(*second)),
                 ]);
             }
         }

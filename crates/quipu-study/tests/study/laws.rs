@@ -6,7 +6,7 @@ use quipu_study::Setup;
 use quipu_study::law::spread_ms;
 
 #[test]
-fn the_time_of_gossip_is_the_known_one() {
+fn the_predicted_convergence_time_matches_closed_forms() {
     let one_peer_a_round: f64 = (1..5).map(|i| 100.0 * 4.0 / f64::from(i * (5 - i))).sum();
     for (replicas, fanout, loss, expected) in [
         (2, 1, 0.0, 100.0),

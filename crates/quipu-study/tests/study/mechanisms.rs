@@ -43,7 +43,7 @@ const LINEARIZABLE: [Mechanism; 4] = [
 
 #[test]
 fn without_faults_all_but_the_control_keep_every_add() {
-    let one = Setup {
+    let single_node = Setup {
         replicas: 1,
         fsync: Duration::from_millis(2),
         ..Setup::default()
@@ -51,7 +51,7 @@ fn without_faults_all_but_the_control_keep_every_add() {
     for (setup, load) in [
         (Setup::default(), contended()),
         (
-            one,
+            single_node,
             Load {
                 clients: 64,
                 ..contended()
@@ -73,7 +73,7 @@ fn without_faults_all_but_the_control_keep_every_add() {
 }
 
 #[test]
-fn reads_of_the_linearizable_are_fresh_wherever_the_user_goes_and_those_of_the_crdt_are_not() {
+fn linearizable_reads_are_fresh_and_crdts_need_sticky_sessions() {
     let sticky = Load {
         pace: Pace::Open(Duration::from_millis(50)),
         ..contended()
@@ -106,7 +106,7 @@ fn reads_of_the_linearizable_are_fresh_wherever_the_user_goes_and_those_of_the_c
 }
 
 #[test]
-fn a_lost_message_costs_gossip_time_and_nothing_else() {
+fn crdts_converge_and_fail_no_operation_despite_message_loss() {
     let setup = Setup {
         loss: 0.3,
         ..Setup::default()
@@ -127,7 +127,7 @@ fn a_lost_message_costs_gossip_time_and_nothing_else() {
 }
 
 #[test]
-fn a_lost_message_makes_the_others_say_unknown_and_never_counts_twice() {
+fn message_loss_makes_linearizable_adds_indeterminate_but_never_duplicates_them() {
     let setup = Setup {
         loss: 0.02,
         timeout: Duration::from_secs(1),
@@ -151,7 +151,7 @@ fn a_lost_message_makes_the_others_say_unknown_and_never_counts_twice() {
     }
 }
 
-/// The holder of a lock is repeatedly paused for longer than its lease.
+/// A load during which n1 is repeatedly paused for longer than a lease.
 fn pauses() -> Load {
     let pause = |number: u64| {
         let at = Duration::from_millis(2000 * number + 500);
@@ -181,7 +181,7 @@ fn pauses() -> Load {
 }
 
 #[test]
-fn a_holder_that_slept_through_its_lease_overwrites_others_unless_there_is_a_fence() {
+fn a_holder_with_an_expired_lease_overwrites_adds_unless_it_is_fenced() {
     let setup = Setup {
         lease: Duration::from_millis(200),
         ..Setup::default()
@@ -197,7 +197,7 @@ fn a_holder_that_slept_through_its_lease_overwrites_others_unless_there_is_a_fen
 
     let history = plan(Mechanism::LockFenced, setup, pauses()).run();
     assert!(
-        history.tally.expiries > 0 && history.tally.fenced > 0,
+        history.tally.expiries > 0 && history.tally.fenced_writes > 0,
         "{:?}",
         history.tally
     );
@@ -231,7 +231,7 @@ fn sale() -> Load {
 }
 
 #[test]
-fn a_stock_is_oversold_in_a_partition_by_those_alone_that_only_look() {
+fn only_plain_crdts_oversell_in_a_partition() {
     let setup = Setup {
         timeout: Duration::from_secs(1),
         ..Setup::default()
@@ -252,7 +252,7 @@ fn a_stock_is_oversold_in_a_partition_by_those_alone_that_only_look() {
 }
 
 #[test]
-fn the_side_without_the_home_is_served_by_replicated_counters_alone() {
+fn only_crdts_serve_the_side_without_the_home() {
     let load = Load {
         change: 1,
         stock: 0,

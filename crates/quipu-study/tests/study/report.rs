@@ -1,4 +1,4 @@
-//! The quick report.
+//! The report: its committed files, an interrupted study, tables and charts.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -11,7 +11,7 @@ use quipu_study::table::{Cell, Table};
 
 /// `cargo xtask test study` checks that the committed report is the one that `quipu compare` writes.
 #[test]
-fn the_report_is_complete_and_without_scripts_or_links_to_elsewhere() {
+fn the_committed_report_is_complete_and_self_contained() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/compare");
     let html = fs::read_to_string(directory.join("index.html")).unwrap();
     assert!(!html.contains("<script") && !html.contains("src=\"http") && !html.contains("NaN"));
@@ -63,7 +63,7 @@ fn an_interrupted_study_reports_the_sections_that_were_finished() {
 #[test]
 fn cells_with_commas_are_quoted_and_html_is_escaped() {
     let mut table = Table::new("t", "", &["a", "b"]);
-    table.row(vec!["x, \"y\" <z>".into(), Cell::Number(-0.04, 1)]);
+    table.push_row(vec!["x, \"y\" <z>".into(), Cell::Number(-0.04, 1)]);
     assert_eq!(table.to_csv(), "a,b\n\"x, \"\"y\"\" <z>\",0.0\n");
     assert!(
         table.to_html().contains("x, &quot;y&quot; &lt;z&gt;"),
