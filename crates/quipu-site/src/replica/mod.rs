@@ -48,7 +48,7 @@ pub(crate) struct Replica {
     holdback: Holdback,
     buffer: CausalBuffer,
     uses_shared_log: bool,
-    is_read_replica: bool,
+    is_read_only: bool,
     rejection: Option<Rejection>,
     /// The version that the store must reach before it is consistent, after a snapshot has replaced it.
     target: Option<VersionVector>,
@@ -72,7 +72,7 @@ impl Replica {
             holdback: Holdback::default(),
             buffer,
             uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
-            is_read_replica: settings.address == ON_SHARED_LOG,
+            is_read_only: settings.address == ON_SHARED_LOG,
             rejection: None,
             target: None,
             next_snapshot_request: MonotonicTime::ZERO,
@@ -149,7 +149,7 @@ impl Replica {
     /// Writes this site's address and event filter into the reserved key, unless they are there or the site
     /// may not write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
-        let may_write = !(self.is_loading() || self.is_read_replica || self.clock.is_unverified());
+        let may_write = !(self.is_loading() || self.is_read_only || self.clock.is_unverified());
         if !may_write {
             return;
         }
@@ -184,7 +184,7 @@ impl Replica {
 
     #[inline]
     pub(crate) const fn is_read_replica(&self) -> bool {
-        self.is_read_replica
+        self.is_read_only
     }
 
     pub(crate) const fn is_witness(&self) -> bool {

@@ -105,12 +105,12 @@ impl Replica {
 
     /// Returns the number of members whose clocks count. A read replica has no links to them.
     const fn comparable_clocks(&self, members: usize) -> usize {
-        if self.is_read_replica { 0 } else { members }
+        if self.is_read_only { 0 } else { members }
     }
 
     /// Returns true for a site that is loading and is not a read replica, such as one that is joining.
     fn is_new(&self) -> bool {
-        self.is_loading() && !self.is_read_replica
+        self.is_loading() && !self.is_read_only
     }
 
     #[cfg(test)]

@@ -500,7 +500,7 @@ impl Object {
                 self.expiries.replace(author, expiry, keeps);
             }
             Change::Retain { since, until, .. } => {
-                self.expiries.add_retained(author, *since, *until)
+                self.expiries.add_retained(author, *since, *until);
             }
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
             _ => {}

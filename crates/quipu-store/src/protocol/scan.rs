@@ -47,7 +47,7 @@ impl<'a> Scan<'a> {
                 }
                 () if let Some(pattern) = options.value("match") => scan.pattern = Some(pattern),
                 () if let Some(count) = options.value("count") => {
-                    scan.count = saturating_usize(count)?
+                    scan.count = saturating_usize(count)?;
                 }
                 () if scanned == Scanned::Keys => {
                     scan.kind = Some(options.value("type").ok_or(ErrorReply::SYNTAX)?);

@@ -268,8 +268,8 @@ const SETTINGS: &[Setting] = &[
     setting("sentinel-replica-role", |server| yes_or_no(server.tunables.has_replica_role), |server, value| {
         parse_yes_no(value).map(|is_on| server.tunables.has_replica_role = is_on).ok_or(SettingError::NotYesOrNo)
     }),
-    number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
-    number!("slowlog-max-len", 0, slow.settings.max_len),
+    number!("slowlog-log-slower-than", -1, slow_log.settings.slower_than),
+    number!("slowlog-max-len", 0, slow_log.settings.max_len),
     setting("stream-node-max-entries", |server| site(server).stream_node_entries().to_string(), |server, value| {
         number(value, 0).map(|entries| server.shards.sites_mut().for_each(|site| site.set_stream_node_entries(entries)))
     }),

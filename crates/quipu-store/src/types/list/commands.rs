@@ -166,12 +166,12 @@ fn remove_end<T>(
 /// range is empty.
 fn span_of(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<ListPosition>)> {
     let first = list.position(range.clone().next()?)?;
-    let last = if range.len() > 1 {
+    let end = if range.len() > 1 {
         list.position(range.end - 1)
     } else {
         None
     };
-    Some((first, last))
+    Some((first, end))
 }
 
 /// Parses `LEFT` or `RIGHT`. Returns true for `LEFT`, the head.

@@ -90,7 +90,7 @@ impl<K: Kv> Work<'_, K> {
     }
 
     /// Draws a fencing token. Retries after a timeout, because a skipped token does no harm.
-    async fn token<O: Oracle>(&self, oracle: &O) -> Result<u64, KvError> {
+    async fn draw_token<O: Oracle>(&self, oracle: &O) -> Result<u64, KvError> {
         let mut last_error = KvError::Refused("no attempt was allowed".into());
         for _ in 0..self.attempts {
             match oracle.timestamp().await {

@@ -32,7 +32,7 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             () if options.flag("withmatchlen") => with_lengths = true,
             () => {
                 min_length =
-                    saturating_usize(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?
+                    saturating_usize(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?;
             }
         }
     }
