@@ -606,14 +606,14 @@ impl Sim {
         let reliable = self.config.network.loss <= 0.0;
         let intent =
             self.machines[usize::from(node)].intent(self.now, incarnation, question, reliable);
-        let served = self.services.handle(service, caller, request, intent);
+        let outcome = self.services.handle(service, caller, request, intent);
 
-        if let Some(observation) = served.observation {
+        if let Some(observation) = outcome.observation {
             let label = observation.to_string();
             self.record_trace(id, server, caller, TraceKind::Observed(observation), label);
         }
 
-        if let Some(result) = served.answer {
+        if let Some(result) = outcome.answer {
             let message = Message::Answer {
                 question,
                 incarnation,

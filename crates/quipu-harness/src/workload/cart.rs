@@ -209,7 +209,7 @@ impl AcceptableQuantities {
             match (ledger.presence(made, view), is_setting) {
                 (Presence::Required, false) => acceptable.required_sum += i128::from(amount),
                 (Presence::Required, true) => {
-                    acceptable.required_setting = acceptable.required_setting.max(amount)
+                    acceptable.required_setting = acceptable.required_setting.max(amount);
                 }
                 (Presence::Optional, false) => acceptable.optional_adds.push(amount),
                 (Presence::Optional, true) => acceptable.optional_settings.push(amount),
