@@ -1,5 +1,5 @@
-//! The store: the directory with all runs, as `store/WORKLOAD/RUN`. It has a page that lists the runs, and Jepsen's links to
-//! the newest ones.
+//! The index of a *store*, which is Jepsen's name for the directory with all runs: `store/WORKLOAD/RUN`. The index
+//! consists of a page that lists the runs, and of Jepsen's symlinks to the newest ones.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,13 +13,13 @@ use super::page::{ListedRun, Verdict, render_list, subject};
 use super::store::StoreError;
 use crate::history::Options;
 
-/// The name of the directory.
+/// The name of the store's directory.
 pub const NAME: &str = "store";
 
 /// The page lists this many runs.
 const MAX_LISTED: usize = 1000;
 
-/// The directory with all runs.
+/// The index of one store.
 #[derive(Clone, Debug)]
 pub struct Catalog {
     path: PathBuf,
@@ -64,7 +64,7 @@ impl Catalog {
         self.link("current", run);
     }
 
-    /// Lists a run that has ended, and links `latest` and `WORKLOAD/latest` to it.
+    /// Links `latest` and `WORKLOAD/latest` to a run that has ended, and rewrites the page that lists all runs.
     pub fn end(&self, run: &Path) -> Result<(), StoreError> {
         self.link("latest", run);
         if let Some(workload) = run.parent().and_then(Path::file_name) {
@@ -86,21 +86,22 @@ impl Catalog {
             .iter()
             .flat_map(|workload| subdirectories(workload))
         {
-            let written = run
+            let modified = run
                 .join("results.json")
                 .metadata()
                 .and_then(|file| file.modified());
-            found.extend(written.ok().map(|written| (written, run)));
+            found.extend(modified.ok().map(|modified| (modified, run)));
         }
         found.sort();
         found
             .iter()
             .rev()
-            .filter_map(|(written, run)| self.listed(*written, run))
+            .filter_map(|(modified, run)| self.read_listed_run(*modified, run))
             .collect()
     }
 
-    fn listed(&self, written: SystemTime, run: &Path) -> Option<ListedRun> {
+    /// Reads the entry for the list from a run's `results.json`, which was last written at `modified`.
+    fn read_listed_run(&self, modified: SystemTime, run: &Path) -> Option<ListedRun> {
         let text = fs::read_to_string(run.join("results.json")).ok()?;
         let results: Results = serde_json::from_slice(text.as_bytes()).ok()?;
         let path = run.strip_prefix(&self.path).ok()?.to_str()?;
@@ -128,7 +129,7 @@ impl Catalog {
             verdict,
             remark,
             operations: results.stats.count,
-            ended: written.duration_since(UNIX_EPOCH).ok()?.as_secs(),
+            ended: modified.duration_since(UNIX_EPOCH).ok()?.as_secs(),
         })
     }
 
@@ -146,8 +147,8 @@ impl Catalog {
     }
 }
 
-/// A new name for a temporary file that will replace a file. Several runs may end at once, in one program or in several, and each
-/// replaces the whole file.
+/// A unique name for a temporary file that will replace `path`. It must be unique because several runs may end at once,
+/// in one process or in several.
 fn temporary_beside(path: &Path) -> PathBuf {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let number = COUNT.fetch_add(1, Ordering::Relaxed);

@@ -67,7 +67,7 @@ fn adapt_workload(workload: &mut Map<String, Json>) {
     }
 }
 
-/// Writes a map that begins in `column`, with one entry per line.
+/// Appends a map with one entry per line. `column` is the column of its opening brace, for the indentation.
 fn write_map(text: &mut String, entries: &[(&str, &Json)], column: usize) {
     text.push('{');
     for (index, (name, value)) in entries.iter().enumerate() {
@@ -104,6 +104,7 @@ fn write_map(text: &mut String, entries: &[(&str, &Json)], column: usize) {
     text.push('}');
 }
 
+/// The entries of a map, with those in [`FIRST_KEYS`] first.
 fn in_order(map: &Map<String, Json>) -> Vec<(&str, &Json)> {
     let first = FIRST_KEYS
         .iter()

@@ -1,4 +1,4 @@
-//! A run for people and programs: summary, page, results, messages, and the directory with all of them.
+//! The outputs of a run: the terminal summary, the HTML page, the result files, and the directory that holds them.
 
 #[cfg(not(target_family = "wasm"))]
 pub mod catalog;

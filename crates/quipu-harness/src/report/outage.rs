@@ -1,4 +1,4 @@
-//! The outage that scripted faults cause at the nodes that they spare.
+//! Measures how long scripted faults keep the unaffected nodes from making progress, for example during a failover.
 
 use std::time::Duration;
 
@@ -36,14 +36,14 @@ impl Outage {
                 .any(|(_, fault)| affects(fault, *node, options.node_count))
         };
         let healthy: Vec<u16> = (0..options.node_count).filter(is_healthy).collect();
-        let load = || {
+        let load_operations = || {
             run.history
                 .iter()
                 .filter(|op| !op.is_final && healthy.contains(&op.node))
         };
 
         let end = run.healed.min(run.began + options.load_span());
-        let progress = load()
+        let progress = load_operations()
             .filter(|op| rules(options.workload).is_progress(op))
             .map(|op| op.completed);
         let mut moments: Vec<Time> = progress.filter(|at| begin < *at && *at < end).collect();
@@ -54,7 +54,7 @@ impl Outage {
             .map(|gap| (gap[1].since(gap[0]), gap[1]))
             .max()?;
 
-        let errors = load()
+        let errors = load_operations()
             .filter(|op| !op.is_ok() && op.completed > begin)
             .count();
         (!healthy.is_empty()).then_some(Self {

@@ -46,8 +46,8 @@ impl fmt::Display for StoreError {
 impl std::error::Error for StoreError {}
 
 impl RunDirectory {
-    /// Creates the directory if necessary, and checks that files can be written into it. Fails if the directory contains
-    /// files, but not those of a run.
+    /// Creates the directory if necessary, checks that it is writable, and removes the saved run and the diagram of an
+    /// earlier run. Fails if the directory contains files, but not those of a run.
     pub fn create(path: &Path) -> Result<Self, StoreError> {
         check_owner(path, NODE_LOGS)?;
         let directory = Self {
@@ -55,10 +55,10 @@ impl RunDirectory {
         };
 
         let probe = path.join(".writable");
-        let tried = fs::create_dir_all(directory.node_logs())
+        let probed = fs::create_dir_all(directory.node_logs())
             .and_then(|()| File::create(&probe))
             .and_then(|_| fs::remove_file(&probe));
-        tried.map_err(|error| StoreError {
+        probed.map_err(|error| StoreError {
             path: path.to_path_buf(),
             error,
         })?;
@@ -92,19 +92,19 @@ impl RunDirectory {
 
     /// Writes a file.
     pub fn write(&self, name: &str, text: &str) -> Result<(), StoreError> {
-        self.put(name, |out| out.write_all(text.as_bytes()))
+        self.write_with(name, |out| out.write_all(text.as_bytes()))
     }
 
     /// Writes `history.jsonl`.
     pub fn write_history(&self, run: &Run) -> Result<(), StoreError> {
-        self.put("history.jsonl", |out| {
+        self.write_with("history.jsonl", |out| {
             write_history(&run.history, &run.faults, out)
         })
     }
 
     /// Writes `messages.jsonl`.
     pub fn write_messages(&self, run: &Run) -> Result<(), StoreError> {
-        self.put("messages.jsonl", |out| write_messages(run, out))
+        self.write_with("messages.jsonl", |out| write_messages(run, out))
     }
 
     /// Writes a log for each built-in node, with the messages that it received and sent. Child processes write their
@@ -112,7 +112,7 @@ impl RunDirectory {
     pub fn write_node_logs(&self, trace: &[TraceEvent], node_count: u16) -> Result<(), StoreError> {
         for node in 0..node_count {
             let me = Endpoint::Node(node);
-            self.put(&format!("node-logs/{me}.log"), |out| {
+            self.write_with(&format!("node-logs/{me}.log"), |out| {
                 for event in trace
                     .iter()
                     .filter(|event| event.from == me || event.to == me)
@@ -121,7 +121,7 @@ impl RunDirectory {
                         out,
                         "{} {:<10} {} -> {}  {}",
                         event.at,
-                        name(&event.kind),
+                        event_name(&event.kind),
                         event.from,
                         event.to,
                         event.label
@@ -133,7 +133,8 @@ impl RunDirectory {
         Ok(())
     }
 
-    fn put(
+    /// Creates or truncates the file `name`, and lets `write` fill it through a buffer.
+    fn write_with(
         &self,
         name: &str,
         write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
@@ -154,11 +155,11 @@ impl RunDirectory {
 /// A subdirectory that identifies the directory of a run.
 const NODE_LOGS: &str = "node-logs";
 
-/// Checks whether files can be written into a directory, and leaves nothing behind. Returns true if the directory is new or
-/// empty.
+/// Checks whether files can be written into a directory, or into its nearest existing ancestor, and leaves nothing
+/// behind. Returns true if the directory is missing or empty.
 ///
-/// `mark` is an entry that every directory of this kind contains. A non-empty directory without it belongs to somebody else
-/// and is refused.
+/// `mark` is an entry that every directory of this kind contains. A non-empty directory without it is refused, because
+/// its files could be overwritten.
 pub fn check_directory(path: &Path, mark: &str) -> Result<bool, StoreError> {
     let is_new = check_owner(path, mark)?;
 
@@ -170,13 +171,13 @@ pub fn check_directory(path: &Path, mark: &str) -> Result<bool, StoreError> {
             path
         }
     });
-    let there = ancestors
+    let nearest_existing = ancestors
         .into_iter()
         .find(|path| path.symlink_metadata().is_ok());
 
-    let probe = there.unwrap_or(path).join(".writable");
-    let tried = File::create(&probe).and_then(|_| fs::remove_file(&probe));
-    tried.map_err(|error| StoreError {
+    let probe = nearest_existing.unwrap_or(path).join(".writable");
+    let probed = File::create(&probe).and_then(|_| fs::remove_file(&probe));
+    probed.map_err(|error| StoreError {
         path: path.to_path_buf(),
         error,
     })?;
@@ -197,7 +198,7 @@ fn check_owner(path: &Path, mark: &str) -> Result<bool, StoreError> {
 }
 
 /// The name of an event in a node's log.
-const fn name(kind: &TraceKind) -> &'static str {
+const fn event_name(kind: &TraceKind) -> &'static str {
     match kind {
         TraceKind::Sent => "sent",
         TraceKind::Received => "received",

@@ -1,4 +1,5 @@
-//! The summary that a person reads after a run.
+//! The summary that is printed after a run. Each line begins with a label, padded to 13 columns. Most private functions
+//! here return the lines for one label.
 
 mod exchange;
 mod faults;
@@ -39,7 +40,7 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines.extend(traffic::line(run));
     lines.extend(findings(run, checked));
     lines.extend(proof(run, checked));
-    lines.extend(difference(checked));
+    lines.extend(maelstrom_disagreement(checked));
     lines.extend(final_values(run, checked));
     lines.extend(reads(options, checked));
     lines.extend(exchange::lines(options, run, checked));
@@ -86,10 +87,10 @@ pub fn goals(checked: &Checked) -> Vec<String> {
         .chain(checked.goals.iter().map(row))
         .collect();
 
-    let [demands, values] =
+    let [demand_width, value_width] =
         [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
     let line = |[status, demand, measured, harness]: &[String; 4]| {
-        format!("{status:<12} {demand:<demands$}  {measured:<values$}  {harness}")
+        format!("{status:<12} {demand:<demand_width$}  {measured:<value_width$}  {harness}")
             .trim_end()
             .to_owned()
     };
@@ -215,7 +216,7 @@ fn messages(run: &Run) -> Option<String> {
     ))
 }
 
-/// The violations that the workload's checks found, and the visibility latencies of sets.
+/// The sentences of all findings except the challenge's, and the visibility latencies of sets.
 fn findings(run: &Run, checked: &Checked) -> Vec<String> {
     // The goals of a challenge have their own table.
     let findings = checked
@@ -265,12 +266,12 @@ fn proof(run: &Run, checked: &Checked) -> Vec<String> {
 }
 
 /// Notes that Maelstrom's own checks would pass a run that ours do not.
-fn difference(checked: &Checked) -> Option<String> {
-    let ours = checked
+fn maelstrom_disagreement(checked: &Checked) -> Option<String> {
+    let has_failed = checked
         .findings
         .iter()
         .any(|finding| finding.validity != Validity::Valid);
-    let differs = ours && checked.maelstrom == Validity::Valid;
+    let differs = has_failed && checked.maelstrom == Validity::Valid;
     differs.then(|| "note         Maelstrom's own checks would call this run valid".into())
 }
 
@@ -315,8 +316,8 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
         if check.violations == 0 {
             continue;
         }
-        let counts = options.strict || checked.has_goal(check.name);
-        let effect = if counts {
+        let fails_run = options.strict || checked.has_goal(check.name);
+        let effect = if fails_run {
             "this fails the run"
         } else {
             "this fails the run only with --strict"

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use super::diagram::{CHAR_WIDTH, Canvas, label_of};
+use super::diagram::{CHAR_WIDTH, Canvas, shorten_label};
 use super::rows::Flight;
-use super::text::{escape, shorten, span};
+use super::text::{escape, format_duration, shorten};
 
 /// The labels of a diagram. They are drawn after all arrows, so that no line crosses them.
 ///
@@ -13,12 +13,13 @@ use super::text::{escape, shorten, span};
 #[derive(Debug, Default)]
 pub(super) struct Labels {
     /// The centres of all characters and marks so far.
-    taken: Vec<Point>,
+    occupied: Vec<Point>,
     /// The arrows so far, from end to end.
     lines: Vec<(Point, Point)>,
+    /// The markup of the labels.
     markup: String,
-    /// Crosses and badges, which no label may hide.
-    above: String,
+    /// The markup of crosses and badges. It is drawn last, so that no label hides them.
+    marks: String,
 }
 
 type Point = (f64, f64);
@@ -26,7 +27,7 @@ type Point = (f64, f64);
 /// The smallest distance between the centres of two characters of different labels.
 const CLEARANCE: f64 = 12.0;
 
-/// Number of points by which an arrow keeps the label of a fault away.
+/// Number of points along an arrow that are marked as occupied before the labels of faults are placed.
 const LINE_POINTS: u32 = 80;
 
 /// The lengths to which a label is shortened, one after the other, until it fits.
@@ -52,7 +53,7 @@ pub(super) fn reserve(canvas: &Canvas<'_>, flight: &Flight<'_>, labels: &mut Lab
             x += 17.0 * direction;
         }
         labels.avoid_mark((x, from.1));
-        labels.above.push_str(&badge((x, from.1), step));
+        labels.marks.push_str(&badge((x, from.1), step));
     }
     if flight.message.lost.is_some() && flight.received.is_empty() {
         labels.avoid_mark(stump_end(from, target));
@@ -80,7 +81,10 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
 
     let mut markup = String::new();
     let fate = match (&message.lost, message.received.first()) {
-        (_, Some(&at)) => format!("arrives after {}", span(at.saturating_sub(message.sent))),
+        (_, Some(&at)) => format!(
+            "arrives after {}",
+            format_duration(at.saturating_sub(message.sent))
+        ),
         (Some(cause), None) => format!("lost: {cause}"),
         (None, None) => "still on its way at the end".to_owned(),
     };
@@ -109,7 +113,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
         )
         .expect("writing to a string cannot fail");
         if message.lost.is_some() {
-            labels.above.push_str(&cross(stop));
+            labels.marks.push_str(&cross(stop));
         }
         stop
     };
@@ -125,11 +129,11 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
     )
     .expect("writing to a string cannot fail");
 
-    let mut text = label_of(&message.label);
+    let mut text = shorten_label(&message.label);
     if message.lost.is_some() && message.received.is_empty() {
         text.push_str(" ✗ lost");
     }
-    labels.along(&text, from, end, &class);
+    labels.place_along(&text, from, end, &class);
     labels.lines.push((from, end));
 }
 
@@ -182,23 +186,24 @@ fn badge((x, y): (f64, f64), step: u32) -> String {
 impl Labels {
     /// Keeps labels away from a horizontal text with its middle at `middle`.
     pub(super) fn avoid(&mut self, text: &str, middle: Point) {
-        self.taken.extend(characters(text, middle, (1.0, 0.0)));
+        self.occupied.extend(characters(text, middle, (1.0, 0.0)));
     }
 
     /// Keeps labels away from a badge or a cross, which is slightly wider than a character.
     fn avoid_mark(&mut self, (x, y): Point) {
-        self.taken.extend([(x - 1.5, y + 1.0), (x + 1.5, y + 1.0)]);
+        self.occupied
+            .extend([(x - 1.5, y + 1.0), (x + 1.5, y + 1.0)]);
     }
 
     fn is_free(&self, (x, y): Point) -> bool {
-        self.taken
+        self.occupied
             .iter()
             .all(|other| (other.0 - x).powi(2) + (other.1 - y).powi(2) >= CLEARANCE.powi(2))
     }
 
-    /// Places a label as near to `right` as possible, in the first line from `top` on that is free of labels and arrows. No label
-    /// of an arrow can be placed afterwards.
-    pub(super) fn at_right(&mut self, text: &str, (right, top): Point, class: &str) {
+    /// Places the label of a fault as near to `right` as possible, in the first line from `top` on that is free of
+    /// labels and arrows. This marks all arrows as occupied, so it must come after their own labels.
+    pub(super) fn place_at_right(&mut self, text: &str, (right, top): Point, class: &str) {
         for (from, to) in std::mem::take(&mut self.lines) {
             let at = |share: f64| {
                 (
@@ -206,7 +211,7 @@ impl Labels {
                     from.1 + (to.1 - from.1) * share,
                 )
             };
-            self.taken.extend(
+            self.occupied.extend(
                 (0..=LINE_POINTS).map(|point| at(f64::from(point) / f64::from(LINE_POINTS))),
             );
         }
@@ -221,11 +226,11 @@ impl Labels {
                 .flat_map(|x| (0..10).map(move |line| (x, top + 7.0 * f64::from(line))))
                 .collect()
         };
-        self.put(text, &candidates, 0.0, class);
+        self.place(text, &candidates, 0.0, class);
     }
 
     /// Places a label above or below a line, rotated like it, as near to its middle as possible.
-    fn along(&mut self, text: &str, from: Point, to: Point, class: &str) {
+    fn place_along(&mut self, text: &str, from: Point, to: Point, class: &str) {
         let dx = to.0 - from.0;
         let dy = to.1 - from.1;
         let angle = if dx.abs() < 1.0 {
@@ -246,11 +251,11 @@ impl Labels {
                 ));
             }
         }
-        self.put(text, &|_| candidates.clone(), angle, class);
+        self.place(text, &|_| candidates.clone(), angle, class);
     }
 
     /// Places a label to the right or to the left of a point.
-    pub(super) fn beside(&mut self, text: &str, (x, y): Point, class: &str) {
+    pub(super) fn place_beside(&mut self, text: &str, (x, y): Point, class: &str) {
         let candidates = |text: &str| {
             let reach = text.chars().count() as f64 * CHAR_WIDTH / 2.0 + 12.0;
             [0.0, 15.0, -15.0]
@@ -258,11 +263,12 @@ impl Labels {
                 .flat_map(|dy| [(x + reach, y + dy), (x - reach, y + dy)])
                 .collect()
         };
-        self.put(text, &candidates, 0.0, class);
+        self.place(text, &candidates, 0.0, class);
     }
 
-    /// Places the middle of a label at the first free candidate. `angle` is its rotation in radians.
-    fn put(
+    /// Places the middle of a label at the first free point that `candidates` returns for its text. If none is free,
+    /// retries with the shorter [`LENGTHS`], and finally drops the label. `angle` is its rotation in radians.
+    fn place(
         &mut self,
         text: &str,
         candidates: &dyn Fn(&str) -> Vec<Point>,
@@ -284,7 +290,7 @@ impl Labels {
             return;
         };
 
-        self.taken.extend(characters(&text, (x, y), direction));
+        self.occupied.extend(characters(&text, (x, y), direction));
         writeln!(
             self.markup,
             "<text class='label {class}' transform='translate({x:.1} {y:.1}) rotate({:.1})' y='3.5' \
@@ -298,6 +304,6 @@ impl Labels {
     /// Adds all labels to a diagram.
     pub(super) fn write_into(self, svg: &mut String) {
         svg.push_str(&self.markup);
-        svg.push_str(&self.above);
+        svg.push_str(&self.marks);
     }
 }

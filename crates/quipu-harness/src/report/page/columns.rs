@@ -73,17 +73,18 @@ pub(super) fn columns(data: &PageData) -> Vec<Column> {
     columns
 }
 
-type Named = BTreeSet<(Role, String)>;
+/// Participants, sorted by role and number.
+type RolesAndNames = BTreeSet<(Role, String)>;
 
 type Participants = (
     Vec<(Role, String)>,
     BTreeSet<String>,
-    BTreeMap<String, Named>,
+    BTreeMap<String, RolesAndNames>,
 );
 
-/// The nodes in order, the services in order, and the clients of each node.
+/// Returns the sorted nodes, the sorted services, and the clients by the first node that each exchanged a message with.
 fn participants(data: &PageData) -> Participants {
-    let mut nodes = Named::new();
+    let mut nodes = RolesAndNames::new();
     let mut services = BTreeSet::new();
     let mut node_of: BTreeMap<String, String> = BTreeMap::new();
     let pairs = data
@@ -102,7 +103,7 @@ fn participants(data: &PageData) -> Participants {
         }
     }
 
-    let mut clients: BTreeMap<String, Named> = BTreeMap::new();
+    let mut clients: BTreeMap<String, RolesAndNames> = BTreeMap::new();
     for (client, node) in node_of {
         clients
             .entry(node)

@@ -32,11 +32,11 @@ pub struct PageData {
     pub maelstrom: Verdict,
     /// True if the checks of every read decide the verdict too.
     pub strict: bool,
-    /// Maelstrom's checks.
+    /// The main checks, most of which are Maelstrom's.
     pub findings: Vec<PageFinding>,
     /// The additional checks of every read.
     pub reads: Vec<PageReadCheck>,
-    /// The acceptable final values as text (`[3, 5]`); empty if the workload has none.
+    /// The acceptable final values as text (`3, 5 to 7`); empty if the workload has none.
     pub acceptable: String,
     /// The results of the final reads.
     pub finals: Vec<FinalRead>,
@@ -111,7 +111,7 @@ impl Verdict {
     }
 }
 
-/// One of Maelstrom's checks.
+/// The result of one of the main checks.
 #[derive(Clone, Debug, Serialize)]
 pub struct PageFinding {
     /// Its name in the results.

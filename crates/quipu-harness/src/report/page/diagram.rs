@@ -1,8 +1,8 @@
 //! The message diagram of a small run: a space-time diagram as a standalone SVG.
 //!
-//! Each participant has a vertical line, time runs down, and messages are arrows. The diagram has its own background
-//! and follows the reader's colour scheme, so it fits any page. `columns` and `rows` compute the layout, `arrows` draws
-//! the messages.
+//! Each participant has a vertical line, its *lane*. Time runs down, and messages are arrows. The diagram has its own
+//! background and follows the reader's colour scheme, so it fits any page. `columns` and `rows` compute the layout, and
+//! `arrows` draws the messages. Lengths are in pixels.
 
 use std::fmt::Write;
 
@@ -10,7 +10,7 @@ use super::arrows::{self, Labels};
 use super::columns::{Column, Role, columns};
 use super::data::{PageData, PageEventKind, PageOperation, PageOutcome};
 use super::rows::{Flight, Rows, flights};
-use super::text::{counted, escape, shorten, span};
+use super::text::{counted, escape, format_duration, shorten};
 
 /// Maximum number of messages for which this diagram is drawn.
 pub const MAX_SMALL_RUN_MESSAGES: usize = 60;
@@ -18,6 +18,7 @@ pub const MAX_SMALL_RUN_MESSAGES: usize = 60;
 /// Width of a character, at the larger of the two text sizes and rounded up.
 pub(super) const CHAR_WIDTH: f64 = 6.7;
 const MAX_LABEL_CHARACTERS: usize = 34;
+/// Maximum length of a request or a result next to a client's lane.
 const MAX_BESIDE_CHARACTERS: usize = 16;
 const HEADER_TOP: f64 = 18.0;
 const HEADER_HEIGHT: f64 = 28.0;
@@ -48,11 +49,11 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
     let flights = flights(&shown.messages);
     let mut canvas = Canvas::new(&shown, &flights);
     let mut labels = Labels::default();
-    let faults = canvas.faults();
-    canvas.times();
-    canvas.lanes();
-    canvas.breaks(&mut labels);
-    canvas.operations(&flights, &mut labels);
+    let faults = canvas.draw_faults();
+    canvas.draw_times();
+    canvas.draw_lanes();
+    canvas.draw_breaks(&mut labels);
+    canvas.draw_operations(&flights, &mut labels);
 
     for flight in &flights {
         arrows::reserve(&canvas, flight, &mut labels);
@@ -67,15 +68,15 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
         }
     }
 
-    canvas.events(&mut labels);
+    canvas.draw_events(&mut labels);
     for (text, top) in faults {
-        labels.at_right(&text, (canvas.width - 14.0, top + 9.0), "fault-text");
+        labels.place_at_right(&text, (canvas.width - 14.0, top + 9.0), "fault-text");
     }
     labels.write_into(&mut canvas.svg);
     Some(canvas.finish())
 }
 
-/// True if the run has messages, but few enough for the diagram.
+/// True if the run has messages after the set-up, but few enough for the diagram.
 pub(super) fn is_drawn(data: &PageData) -> bool {
     let of_load = data
         .messages
@@ -92,17 +93,21 @@ impl<'a> Canvas<'a> {
         let longest = data
             .messages
             .iter()
-            .map(|message| label_of(&message.label).chars().count())
+            .map(|message| shorten_label(&message.label).chars().count())
             .max()
             .unwrap_or(0);
         // Two short labels fit side by side, as on arrows that cross.
         let label = longest as f64 * CHAR_WIDTH;
-        let pitch = (label + 60.0)
+        let lane_distance = (label + 60.0)
             .max((2.0 * label + 70.0).min(200.0))
             .clamp(120.0, 280.0);
 
-        let width_in_chars =
-            |op: &PageOperation| asked(op).chars().count().max(answered(op).chars().count());
+        let width_in_chars = |op: &PageOperation| {
+            request_text(op)
+                .chars()
+                .count()
+                .max(result_text(op).chars().count())
+        };
         // A wrong answer is set in a larger size.
         let beside = 20.0
             + 1.2
@@ -128,7 +133,7 @@ impl<'a> Canvas<'a> {
 
         let left = 56.0 + margin(true);
         let column_xs: Vec<f64> = (0..columns.len())
-            .map(|index| left + pitch * index as f64)
+            .map(|index| left + lane_distance * index as f64)
             .collect();
         let width = column_xs.last().copied().unwrap_or(left) + margin(false) + 10.0;
         Self {
@@ -147,15 +152,15 @@ impl<'a> Canvas<'a> {
         index.map_or(0.0, |index| self.column_xs[index])
     }
 
-    fn put(&mut self, arguments: std::fmt::Arguments<'_>) {
+    fn write_line(&mut self, arguments: std::fmt::Arguments<'_>) {
         self.svg
             .write_fmt(arguments)
             .expect("writing to a string cannot fail");
         self.svg.push('\n');
     }
 
-    /// Shades the time of each fault. Returns the description and the top of each.
-    fn faults(&mut self) -> Vec<(String, f64)> {
+    /// Shades the time of each fault. Returns the label and the top y coordinate of each shaded area.
+    fn draw_faults(&mut self) -> Vec<(String, f64)> {
         let data = self.data;
         let mut shaded = Vec::new();
         for fault in &data.faults {
@@ -167,7 +172,7 @@ impl<'a> Canvas<'a> {
             let width = self.width - 70.0;
             let height = to - from;
             let text = format!("{}: {}", fault.kind, fault.text);
-            self.put(format_args!(
+            self.write_line(format_args!(
                 "<rect class='fault' x='60' y='{from:.1}' width='{width:.1}' height='{height:.1}'><title>{}</title></rect>",
                 escape(&text)
             ));
@@ -176,9 +181,9 @@ impl<'a> Canvas<'a> {
         shaded
     }
 
-    /// Draws the times on the left. After a break, they are relative to the first event after it, because these
-    /// differences are the interesting ones.
-    fn times(&mut self) {
+    /// Draws the times on the left. The first time after a break counts from the start of the load, and those that
+    /// follow count from it, with a `+`. A time that would overlap the previous one is skipped.
+    fn draw_times(&mut self) {
         let mut free_from = 0.0;
         let mut origin = self.data.began;
         let mut breaks = self.rows.breaks.clone().into_iter().peekable();
@@ -186,16 +191,16 @@ impl<'a> Canvas<'a> {
         for (at, y) in times {
             let mut mark = String::new();
             while breaks.next_if(|gap| gap.y < y).is_some() {
-                mark = span(at.saturating_sub(self.data.began));
+                mark = format_duration(at.saturating_sub(self.data.began));
                 origin = at;
             }
             if mark.is_empty() {
                 let sign = if origin == self.data.began { "" } else { "+" };
-                mark = format!("{sign}{}", span(at.saturating_sub(origin)));
+                mark = format!("{sign}{}", format_duration(at.saturating_sub(origin)));
             }
 
             if y >= free_from {
-                self.put(format_args!(
+                self.write_line(format_args!(
                     "<text class='time' x='56' y='{:.1}' text-anchor='end'>{mark}</text>",
                     y + 3.5
                 ));
@@ -204,7 +209,8 @@ impl<'a> Canvas<'a> {
         }
     }
 
-    fn lanes(&mut self) {
+    /// Draws the header, the vertical line and the outages of each participant.
+    fn draw_lanes(&mut self) {
         let top = LANE_TOP;
         let bottom = self.rows.bottom + 22.0;
         for index in 0..self.columns.len() {
@@ -223,22 +229,22 @@ impl<'a> Canvas<'a> {
                 5.0
             };
 
-            self.put(format_args!(
+            self.write_line(format_args!(
                 "<path class='lane' d='M{x:.1} {top:.1}V{bottom:.1}'/>"
             ));
-            self.put(format_args!(
+            self.write_line(format_args!(
                 "<rect class='head {class}' x='{:.1}' y='{HEADER_TOP}' width='{:.1}' height='{HEADER_HEIGHT}' rx='{radius}'/>\
                  <text class='head-text {class}' x='{x:.1}' y='{:.1}' text-anchor='middle'>{name}</text>",
                 x - half,
                 2.0 * half,
                 HEADER_TOP + 18.5
             ));
-            self.outages(&column.name, x);
+            self.draw_outages(&column.name, x);
         }
     }
 
     /// Marks the parts of a lane during which its node was down or paused.
-    fn outages(&mut self, name: &str, x: f64) {
+    fn draw_outages(&mut self, name: &str, x: f64) {
         let data = self.data;
         let mut since: Option<f64> = None;
         for event in data.events.iter().filter(|event| event.participant == name) {
@@ -247,7 +253,7 @@ impl<'a> Canvas<'a> {
                 PageEventKind::Crashed | PageEventKind::Paused => since = since.or(Some(y)),
                 PageEventKind::Restarted | PageEventKind::Resumed => {
                     if let Some(from) = since.take() {
-                        self.put(format_args!(
+                        self.write_line(format_args!(
                             "<path class='outage' d='M{x:.1} {from:.1}V{y:.1}'/>"
                         ));
                     }
@@ -258,18 +264,19 @@ impl<'a> Canvas<'a> {
 
         if let Some(from) = since {
             let bottom = self.rows.bottom + 22.0;
-            self.put(format_args!(
+            self.write_line(format_args!(
                 "<path class='outage' d='M{x:.1} {from:.1}V{bottom:.1}'/>"
             ));
         }
     }
 
-    fn breaks(&mut self, labels: &mut Labels) {
+    /// Draws each break in the time axis as two wavy lines with its duration.
+    fn draw_breaks(&mut self, labels: &mut Labels) {
         let right = self.column_xs.last().copied().unwrap_or(0.0) + 16.0;
         let left = self.column_xs.first().copied().unwrap_or(0.0) - 16.0;
         for gap in self.rows.breaks.clone() {
             let y = gap.y;
-            let text = format!("{} later", span(gap.nanos));
+            let text = format!("{} later", format_duration(gap.nanos));
             let half = half_width(&text) + 12.0;
             let middle = f64::midpoint(left, right);
             let height = 22.0;
@@ -285,7 +292,7 @@ impl<'a> Canvas<'a> {
                 path
             };
 
-            self.put(format_args!(
+            self.write_line(format_args!(
                 "<path class='cover' d='M{left:.1} {y:.1}H{right:.1}'/><path class='wave' d='{}'/><path class='wave' d='{}'/>\
                  <rect class='pill' x='{:.1}' y='{:.1}' width='{:.1}' height='{height}' rx='11'/>\
                  <text class='pill-text' x='{middle:.1}' y='{:.1}' text-anchor='middle'>{text}</text>",
@@ -301,7 +308,7 @@ impl<'a> Canvas<'a> {
 
     /// Draws a bar on the client's lane for each operation. The client is found through the request, which has the same
     /// node and time.
-    fn operations(&mut self, flights: &[Flight<'_>], labels: &mut Labels) {
+    fn draw_operations(&mut self, flights: &[Flight<'_>], labels: &mut Labels) {
         let data = self.data;
         for operation in &data.operations {
             let request = flights.iter().find(|flight| {
@@ -318,12 +325,13 @@ impl<'a> Canvas<'a> {
                     .columns
                     .iter()
                     .any(|column| column.name == flight.message.from && column.on_left);
-                self.operation(operation, (x, from, to), on_left, labels);
+                self.draw_operation(operation, (x, from, to), on_left, labels);
             }
         }
     }
 
-    fn operation(
+    /// Draws one operation as a bar at `x` between the heights `from` and `to`, with its request and result next to it.
+    fn draw_operation(
         &mut self,
         operation: &PageOperation,
         (x, from, to): (f64, f64, f64),
@@ -336,11 +344,11 @@ impl<'a> Canvas<'a> {
             (PageOutcome::Info, None) => "info",
             (PageOutcome::Fail, None) => "failed",
         };
-        let asked = asked(operation);
-        let answered = answered(operation);
-        let whole = match &operation.wrong {
-            Some(wrong) => format!("{asked} {answered}: {wrong}"),
-            None => format!("{asked} {answered}"),
+        let request = request_text(operation);
+        let result = result_text(operation);
+        let tooltip = match &operation.wrong {
+            Some(wrong) => format!("{request} {result}: {wrong}"),
+            None => format!("{request} {result}"),
         };
 
         let (anchor, text_x) = if on_left {
@@ -354,7 +362,7 @@ impl<'a> Canvas<'a> {
         } else {
             from + 16.0
         };
-        for (text, y) in [(&asked, from), (&answered, second - 3.5)] {
+        for (text, y) in [(&request, from), (&result, second - 3.5)] {
             labels.avoid(
                 text,
                 (
@@ -368,20 +376,21 @@ impl<'a> Canvas<'a> {
             );
         }
 
-        self.put(format_args!(
+        self.write_line(format_args!(
             "<g class='op {class}'><title>{}</title><rect x='{:.1}' y='{from:.1}' width='9' height='{:.1}' rx='3'/>\
              <text x='{text_x:.1}' y='{:.1}' text-anchor='{anchor}'>{}</text>\
              <text class='answer' x='{text_x:.1}' y='{second:.1}' text-anchor='{anchor}'>{}</text></g>",
-            escape(&whole),
+            escape(&tooltip),
             x - 4.5,
             (to - from).max(4.0),
             from + 3.5,
-            escape(&asked),
-            escape(&answered),
+            escape(&request),
+            escape(&result),
         ));
     }
 
-    fn events(&mut self, labels: &mut Labels) {
+    /// Draws a symbol for each crash, restart, pause and observation, and labels all but the up-to-date observations.
+    fn draw_events(&mut self, labels: &mut Labels) {
         let data = self.data;
         for event in &data.events {
             let x = self.x(&event.participant);
@@ -409,12 +418,12 @@ impl<'a> Canvas<'a> {
             };
 
             let text = shorten(&event.text, MAX_LABEL_CHARACTERS);
-            self.put(format_args!(
+            self.write_line(format_args!(
                 "<g class='event {class}'><title>{}</title><path d='{shape}'/></g>",
                 escape(&format!("{}: {}", event.participant, event.text))
             ));
             if !text.is_empty() && event.kind != PageEventKind::Observed {
-                labels.beside(&text, (x, y), &format!("event-text {class}"));
+                labels.place_beside(&text, (x, y), &format!("event-text {class}"));
             }
         }
     }
@@ -449,7 +458,7 @@ fn half_width(text: &str) -> f64 {
 }
 
 /// The request, as shown next to the client's lane.
-fn asked(operation: &PageOperation) -> String {
+fn request_text(operation: &PageOperation) -> String {
     shorten(
         format!("{} {}", operation.function, operation.argument).trim(),
         MAX_BESIDE_CHARACTERS,
@@ -457,7 +466,7 @@ fn asked(operation: &PageOperation) -> String {
 }
 
 /// The result of an operation, as shown next to the client's lane.
-fn answered(operation: &PageOperation) -> String {
+fn result_text(operation: &PageOperation) -> String {
     let text = match (operation.outcome, &operation.wrong) {
         (PageOutcome::Ok, Some(_)) => format!("✗ {}", operation.result),
         (PageOutcome::Ok, None) if operation.result.is_empty() => "✓ ok".to_owned(),
@@ -469,6 +478,6 @@ fn answered(operation: &PageOperation) -> String {
 }
 
 /// A message's label, shortened to fit an arrow.
-pub(super) fn label_of(label: &str) -> String {
+pub(super) fn shorten_label(label: &str) -> String {
     shorten(label, MAX_LABEL_CHARACTERS)
 }

@@ -11,14 +11,19 @@ use super::plots::{Cell, RateBin, cells, rate_bins};
 use super::text::shorten;
 
 pub(super) const MAX_OPERATIONS: usize = 2000;
+/// Maximum number of wrong and final operations that are embedded in addition to the first [`MAX_OPERATIONS`].
 pub(super) const MAX_WRONG_OPERATIONS: usize = 200;
 pub(super) const MAX_LANES: usize = 60;
+/// Number of the first messages of the load that are embedded.
 pub(super) const MAX_MESSAGES: usize = 400;
 /// The title of the excerpt around the decisive message. The script opens this excerpt first.
 const CAUSE: &str = "Cause";
+/// Number of messages around a wrong operation that are embedded. Around the decisive message, it is half as many.
 const MAX_MESSAGES_AROUND: usize = 120;
+/// Maximum number of wrong operations that get an excerpt.
 const MAX_EXCERPTS: usize = 3;
 const MAX_PARTICIPANTS: usize = 60;
+/// Maximum length of a label or a result, in characters.
 const MAX_TEXT: usize = 90;
 const MAX_EVENTS: usize = 600;
 pub(super) const MAX_FAULTS: usize = 500;
@@ -35,6 +40,7 @@ pub(super) struct Embedded {
     faults: Vec<ShownFault>,
     latency: BTreeMap<String, Vec<Cell>>,
     rate: Vec<RateBin>,
+    /// The width of a bin of `rate`, in milliseconds.
     rate_width: f64,
     #[serde(rename = "places")]
     participants: Vec<String>,
@@ -53,6 +59,7 @@ pub(super) struct ShownOperation {
     outcome: PageOutcome,
     from: f64,
     to: f64,
+    /// True for a final read.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     last: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -92,7 +99,7 @@ struct ShownEvent {
     text: String,
 }
 
-/// An interesting time span of the messages.
+/// A time span of the message diagram to which the reader can jump.
 #[derive(Debug, Serialize)]
 pub(super) struct Excerpt {
     title: String,
@@ -148,6 +155,7 @@ pub(super) fn embed(data: &PageData) -> Embedded {
     }
 }
 
+/// Converts the run's nanoseconds to the times of the page.
 #[derive(Clone, Copy)]
 struct Clock {
     began: u64,
@@ -217,37 +225,38 @@ fn operations(data: &PageData, lanes: &Lanes, clock: Clock) -> Vec<ShownOperatio
         .collect()
 }
 
-/// The first messages of the load, and those around the decisive message and the first wrong operations.
+/// Selects the first messages of the load, and those around the decisive message and the first wrong operations.
+/// Returns them with an excerpt for each group.
 fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) {
-    let load = data
+    let first_of_load = data
         .messages
         .partition_point(|message| message.sent < data.began);
-    let loaded = &data.messages[load..];
-    let mut ids: BTreeSet<usize> = (0..loaded.len().min(MAX_MESSAGES)).collect();
-    let end = |index: usize| {
-        loaded
+    let of_load = &data.messages[first_of_load..];
+    let mut indices: BTreeSet<usize> = (0..of_load.len().min(MAX_MESSAGES)).collect();
+    let sent_at = |index: usize| {
+        of_load
             .get(index)
             .map_or(0.0, |message| clock.millis(message.sent))
     };
     let excerpt = |title: &str, from: usize, to: usize| Excerpt {
         title: title.into(),
-        from: end(from),
-        to: end(to),
+        from: sent_at(from),
+        to: sent_at(to),
     };
 
     let mut excerpts = Vec::new();
-    if let Some(last) = ids.last() {
+    if let Some(last) = indices.last() {
         excerpts.push(excerpt("Beginning", 0, *last));
     }
 
-    if let Some(decisive) = loaded
+    if let Some(decisive) = of_load
         .iter()
         .position(|message| data.is_decisive(message.id))
     {
         let half = MAX_MESSAGES_AROUND / 4;
-        let window = decisive.saturating_sub(half)..(decisive + half).min(loaded.len());
+        let window = decisive.saturating_sub(half)..(decisive + half).min(of_load.len());
         excerpts.push(excerpt(CAUSE, window.start, window.end - 1));
-        ids.extend(window);
+        indices.extend(window);
     }
 
     let wrong = data
@@ -256,21 +265,21 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
         .filter(|op| op.wrong.is_some())
         .take(MAX_EXCERPTS);
     for (number, op) in wrong.enumerate() {
-        let after = loaded.partition_point(|message| message.sent <= op.completed);
+        let after = of_load.partition_point(|message| message.sent <= op.completed);
         let window = after.saturating_sub(MAX_MESSAGES_AROUND * 3 / 4)
-            ..(after + MAX_MESSAGES_AROUND / 4).min(loaded.len());
+            ..(after + MAX_MESSAGES_AROUND / 4).min(of_load.len());
         if !window.is_empty() {
             excerpts.push(excerpt(
                 &format!("Wrong read {}", number + 1),
                 window.start,
                 window.end - 1,
             ));
-            ids.extend(window);
+            indices.extend(window);
         }
     }
 
     (
-        ids.into_iter().map(|index| &loaded[index]).collect(),
+        indices.into_iter().map(|index| &of_load[index]).collect(),
         excerpts,
     )
 }

@@ -105,13 +105,13 @@ impl From<&Finding> for PageFinding {
             name: finding.name.into(),
             verdict: finding.validity.into(),
             sentence: finding.sentence.clone(),
-            details: brief(finding),
+            details: scalar_details(finding),
         }
     }
 }
 
 /// The scalar details of a finding. Nested details are only in the results file.
-fn brief(finding: &Finding) -> String {
+fn scalar_details(finding: &Finding) -> String {
     let plain = finding
         .details
         .iter()
@@ -180,6 +180,7 @@ fn metrics(run: &Run) -> Vec<Metric> {
     each.into_iter().collect()
 }
 
+/// Converts the history, and attaches a description to each operation that a check found wrong.
 fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
     let examples = checked.reads.iter().flat_map(|check| &check.examples);
     let blamed = checked
@@ -193,7 +194,7 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
         .collect();
 
     let finals = finals(run, checked);
-    let bad_final = |op: &Operation| {
+    let is_wrong_final = |op: &Operation| {
         op.is_final
             && finals
                 .iter()
@@ -219,7 +220,8 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
             invoked: op.invoked.as_nanos(),
             completed: op.completed.as_nanos(),
             is_final: op.is_final,
-            wrong: found.or_else(|| bad_final(op).then(|| "not an acceptable final value".into())),
+            wrong: found
+                .or_else(|| is_wrong_final(op).then(|| "not an acceptable final value".into())),
         }
     };
     run.history.iter().enumerate().map(operation).collect()
@@ -245,13 +247,13 @@ pub(crate) fn from_trace<'a>(
 ) -> (Vec<PageMessage>, Vec<PageEvent>) {
     let mut messages: BTreeMap<u64, PageMessage> = BTreeMap::new();
     let mut events = Vec::new();
-    let mut shown_old_state = false;
+    let mut is_next_answer_stale = false;
     for event in trace {
         let at = event.at.as_nanos();
         match &event.kind {
             TraceKind::Sent => {
                 let from_service = matches!(event.from, Endpoint::Service(_));
-                let stale = from_service && std::mem::take(&mut shown_old_state);
+                let stale = from_service && std::mem::take(&mut is_next_answer_stale);
                 messages.insert(event.id, message(event, stale, story));
             }
             TraceKind::Received | TraceKind::Duplicated => {
@@ -267,8 +269,8 @@ pub(crate) fn from_trace<'a>(
             // Only seq-kv can have old states.
             TraceKind::Observed(_) if event.from != Endpoint::Service(Service::SeqKv) => {}
             TraceKind::Observed(observation) => {
-                shown_old_state = observation.picked < observation.newest;
-                let kind = if shown_old_state {
+                is_next_answer_stale = observation.picked < observation.newest;
+                let kind = if is_next_answer_stale {
                     PageEventKind::Stale
                 } else {
                     PageEventKind::Observed

@@ -66,7 +66,7 @@ fn row(run: &ListedRun) -> String {
     let path: String = run
         .path
         .split('/')
-        .map(encoded)
+        .map(percent_encode)
         .collect::<Vec<_>>()
         .join("/");
     format!(
@@ -79,13 +79,13 @@ fn row(run: &ListedRun) -> String {
         escape(&shorten(&run.remark, 160)),
         run.seed.map(|seed| seed.to_string()).unwrap_or_default(),
         count(run.operations),
-        utc(run.ended, 'T') + "Z",
-        utc(run.ended, ' ') + " UTC",
+        format_utc(run.ended, 'T') + "Z",
+        format_utc(run.ended, ' ') + " UTC",
     )
 }
 
-/// A directory's name as a part of a link.
-fn encoded(name: &str) -> String {
+/// Percent-encodes a directory's name for a URL.
+fn percent_encode(name: &str) -> String {
     let mut encoded = String::new();
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
@@ -97,8 +97,8 @@ fn encoded(name: &str) -> String {
     encoded
 }
 
-/// A time as date, separator, hour and minute.
-fn utc(seconds: u64, separator: char) -> String {
+/// Formats a Unix time as `YYYY-MM-DD`, the separator, and `HH:MM`.
+fn format_utc(seconds: u64, separator: char) -> String {
     let mut days = seconds / 86_400;
     let minutes = seconds / 60 % 1440;
     let is_leap = |year: u64| {
@@ -145,11 +145,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_those_of_the_calendar() {
-        assert_eq!(utc(0, ' '), "1970-01-01 00:00");
-        assert_eq!(utc(951_782_399, 'T'), "2000-02-28T23:59");
-        assert_eq!(utc(951_782_400, 'T'), "2000-02-29T00:00");
-        assert_eq!(utc(1_798_761_599, ' '), "2026-12-31 23:59");
+    fn unix_times_are_formatted_as_utc_dates() {
+        assert_eq!(format_utc(0, ' '), "1970-01-01 00:00");
+        assert_eq!(format_utc(951_782_399, 'T'), "2000-02-28T23:59");
+        assert_eq!(format_utc(951_782_400, 'T'), "2000-02-29T00:00");
+        assert_eq!(format_utc(1_798_761_599, ' '), "2026-12-31 23:59");
     }
 
     #[test]

@@ -7,8 +7,11 @@ use serde::Serialize;
 use super::data::{PageData, PageOperation, PageOutcome};
 use crate::statistics::quantile;
 
+/// Number of time bins in the latency plot.
 const COLUMNS: u64 = 240;
+/// Number of latency bins per factor of ten.
 const ROWS_PER_DECADE: f64 = 24.0;
+/// Approximate maximum number of time bins in the rate plot.
 const RATE_BINS: u64 = 100;
 /// Maximum number of functions with their own panel.
 pub(super) const MAX_FUNCTIONS: usize = 6;
@@ -39,9 +42,9 @@ type CellKey = (PageOutcome, u64, i64);
 /// Number of operations, sum of their invocation times, and sum of their latencies.
 type Sums = (u64, f64, f64);
 
-/// The marks of the latency plot for each function.
+/// The marks of the latency plot, for each of the first [`MAX_FUNCTIONS`] functions in the history.
 pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
-    let width = span(data).div_ceil(COLUMNS).max(1);
+    let width = duration(data).div_ceil(COLUMNS).max(1);
     let mut sums: BTreeMap<&str, BTreeMap<CellKey, Sums>> = BTreeMap::new();
     for op in &data.operations {
         if !sums.contains_key(&op.function.as_str()) && sums.len() == MAX_FUNCTIONS {
@@ -79,7 +82,7 @@ pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
 
 /// The completed operations in bins of equal width, and that width in milliseconds.
 pub(super) fn rate_bins(data: &PageData) -> (Vec<RateBin>, f64) {
-    let span = span(data);
+    let span = duration(data);
     let width = round_width(span.div_ceil(RATE_BINS).max(1_000_000));
     let length = usize::try_from(span / width + 1).expect("at most RATE_BINS bins");
     let mut bins = vec![RateBin::default(); length];
@@ -126,7 +129,7 @@ impl FunctionRow {
         self.ok + self.info + self.fail
     }
 
-    /// The latency at a quantile; none if no operation succeeded.
+    /// The latency in nanoseconds at a quantile; `None` if no operation succeeded or the history has no times.
     pub(super) fn latency(&self, share: f64) -> Option<u64> {
         quantile(&self.latencies, share)
     }
@@ -160,6 +163,7 @@ fn latency(op: &PageOperation) -> u64 {
     op.completed.saturating_sub(op.invoked)
 }
 
-fn span(data: &PageData) -> u64 {
+/// The duration of the run in nanoseconds, at least 1.
+fn duration(data: &PageData) -> u64 {
     data.ended.saturating_sub(data.began).max(1)
 }

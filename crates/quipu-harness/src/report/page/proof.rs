@@ -1,7 +1,7 @@
 //! The smallest contradictions on the page: a sentence, the operations in words, and a picture.
 //!
 //! The picture of registers shows each operation from its request to its answer. The picture of transactions shows the
-//! circle of their dependencies.
+//! cycle of their dependencies.
 
 use std::f64::consts::TAU;
 use std::fmt::Write;
@@ -25,13 +25,13 @@ pub(super) fn proofs(history: &[Operation], checked: &Checked) -> Vec<PageProof>
     let proof = |proof: &Proof| {
         let (picture, caption) = if proof.is_of_transactions(history) {
             (
-                circle(proof),
+                draw_cycle(proof),
                 "Each arrow leads to a transaction that has to come later, because it replaced a write (ww), read one \
                  (wr), or wrote what the first had not seen (rw).",
             )
         } else {
             (
-                bars(proof, history),
+                draw_bars(proof, history),
                 "Time runs to the right, but not to scale. Without colour: an operation that explains a value.",
             )
         };
@@ -67,7 +67,7 @@ pub(super) fn section(data: &PageData) -> String {
         } else {
             "story alone"
         };
-        put(
+        append(
             &mut section,
             format_args!(
                 "<p class='why'>{}.</p><div class='{class}'><ol>{}</ol>",
@@ -76,7 +76,7 @@ pub(super) fn section(data: &PageData) -> String {
             ),
         );
         if let Some(picture) = &proof.picture {
-            put(
+            append(
                 &mut section,
                 format_args!(
                     "<figure><div class='scroll'>{picture}</div><figcaption>{}</figcaption></figure>",
@@ -89,7 +89,7 @@ pub(super) fn section(data: &PageData) -> String {
     section + "</section>"
 }
 
-fn put(text: &mut String, more: std::fmt::Arguments<'_>) {
+fn append(text: &mut String, more: std::fmt::Arguments<'_>) {
     text.write_fmt(more)
         .expect("writing to a string cannot fail");
 }
@@ -97,8 +97,9 @@ fn put(text: &mut String, more: std::fmt::Arguments<'_>) {
 /// Width of the part of the picture that shows the time.
 const BARS_WIDTH: f64 = 300.0;
 
-/// Each operation as a bar from its request to its answer. Only the order of these moments is true to scale.
-fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
+/// Draws each operation as a bar from its request to its answer. The times are evenly spaced, so only their order
+/// shows. Returns `None` for a single operation, or for too many.
+fn draw_bars(proof: &Proof, history: &[Operation]) -> Option<String> {
     let shown = proof.story_order(history);
     if shown.len() < 2 || shown.len() > MAX_DRAWN {
         return None;
@@ -140,7 +141,7 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
         };
         let end = if is_open(op) { right } else { x(op.completed) };
         let open = if is_open(op) { " open" } else { "" };
-        put(
+        append(
             &mut svg,
             format_args!(
                 "<path class='row' d='M{left:.0} {middle}H{right:.0}'/>\
@@ -165,8 +166,9 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
     ))
 }
 
-/// The transactions on a circle, each with an arrow to the one that has to come later.
-fn circle(proof: &Proof) -> Option<String> {
+/// Draws the transactions on a circle, each with an arrow to the one that must follow it. Returns `None` if there are
+/// no links, or too few or too many transactions.
+fn draw_cycle(proof: &Proof) -> Option<String> {
     let count = proof.operations.len();
     if proof.links.is_empty() || !(2..=MAX_DRAWN).contains(&count) {
         return None;
@@ -183,6 +185,7 @@ fn circle(proof: &Proof) -> Option<String> {
             middle_y + radius * angle.sin(),
         )
     };
+    // The fraction of an arc that stays free at each end, so that arrows do not touch the transactions.
     let gap = 29.0 / (radius * TAU / count as f64);
 
     let mut svg = String::new();
@@ -199,7 +202,7 @@ fn circle(proof: &Proof) -> Option<String> {
         } else {
             "middle"
         };
-        put(
+        append(
             &mut svg,
             format_args!(
                 "<path class='link' marker-end='url(#proof-tip)' d='M{from_x:.1} {from_y:.1}A{radius} {radius} 0 0 1 {to_x:.1} {to_y:.1}'>\
@@ -213,7 +216,7 @@ fn circle(proof: &Proof) -> Option<String> {
 
     for number in 0..count {
         let (x, y) = point(number as f64, radius);
-        put(
+        append(
             &mut svg,
             format_args!(
                 "<circle class='transaction' cx='{x:.1}' cy='{y:.1}' r='20'/>\

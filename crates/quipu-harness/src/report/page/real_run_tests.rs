@@ -1,3 +1,5 @@
+//! Tests of pages that are built from simulated runs instead of sample data.
+
 use std::sync::Arc;
 
 use quipu_node::nodes::{NodeKind, Settings};
@@ -81,6 +83,7 @@ fn the_shrunk_real_failure_has_a_picture_with_the_old_state_in_it() {
     write_if_asked("real-shrunk", &render(&data));
 }
 
+/// Saves a page for inspection if `QUIPU_PAGES` names a directory.
 fn write_if_asked(name: &str, page: &str) {
     if let Some(directory) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) {
         std::fs::write(directory.join(format!("{name}.html")), page).unwrap();

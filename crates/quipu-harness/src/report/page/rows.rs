@@ -39,10 +39,12 @@ pub(super) struct Flight<'a> {
 }
 
 const ROW_HEIGHT: f64 = 27.0;
+/// The most height that a long gap adds to a row, in pixels.
 const MAX_STRETCH: f64 = 32.0;
 const BREAK_HEIGHT: f64 = 52.0;
 
-/// Computes the ranks of messages that are sent and received at the same time.
+/// Gives each message its moments. One that arrives at the time of its sending gets a higher rank at its receiver,
+/// and so do the messages that the receiver then sends.
 pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
     let mut ranks: BTreeMap<(&str, u64), u32> = BTreeMap::new();
     let mut flights = Vec::new();
@@ -100,7 +102,7 @@ impl Rows {
         let mut previous: Option<Moment> = None;
         for moment in moments {
             if let Some(previous) = previous {
-                rows.descend(moment.0 - previous.0, typical);
+                rows.advance(moment.0 - previous.0, typical);
             }
             rows.positions.push((moment, rows.bottom));
             previous = Some(moment);
@@ -108,16 +110,18 @@ impl Rows {
         rows
     }
 
-    fn descend(&mut self, gap: u64, typical: f64) {
-        let times = gap as f64 / typical;
-        if times > 30.0 && gap > 20_000_000 {
+    /// Moves `bottom` down for a gap of `gap` nanoseconds. A gap above 20 ms and 30 times the typical one becomes a
+    /// break. Other gaps get a row, whose height grows with their logarithm.
+    fn advance(&mut self, gap: u64, typical: f64) {
+        let ratio = gap as f64 / typical;
+        if ratio > 30.0 && gap > 20_000_000 {
             self.breaks.push(Break {
                 y: self.bottom + BREAK_HEIGHT / 2.0,
                 nanos: gap,
             });
             self.bottom += BREAK_HEIGHT;
         } else {
-            self.bottom += ROW_HEIGHT + MAX_STRETCH * ((1.0 + times).log2() / 6.0).min(1.0);
+            self.bottom += ROW_HEIGHT + MAX_STRETCH * ((1.0 + ratio).log2() / 6.0).min(1.0);
         }
     }
 
@@ -146,7 +150,7 @@ impl Rows {
     }
 }
 
-/// The median of the gaps between moments, at least a microsecond.
+/// The median of the gaps between moments in nanoseconds, at least a microsecond; a millisecond if there are none.
 fn typical_gap(moments: &[Moment]) -> f64 {
     let mut gaps: Vec<_> = moments
         .windows(2)

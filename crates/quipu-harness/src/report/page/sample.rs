@@ -28,7 +28,7 @@ pub(super) fn long_run(count: u64, valid: bool) -> PageData {
             .map(|worker| worker % 12)
             .find(|worker| busy_until[*worker] <= invoked);
         let worker = free.expect("not all workers wait at once");
-        operation(
+        add_operation(
             &mut data,
             &mut rng,
             (index, u32::try_from(worker).unwrap()),
@@ -41,7 +41,7 @@ pub(super) fn long_run(count: u64, valid: bool) -> PageData {
 
     for worker in 0..12 {
         let wrong = !valid && worker % 3 == 1;
-        final_read(&mut data, worker, total, wrong);
+        add_final_read(&mut data, worker, total, wrong);
     }
 
     add_verdict(&mut data, valid, total);
@@ -94,7 +94,8 @@ fn partitions(rng: &mut Rng, healed: u64) -> Vec<PageFault> {
     faults
 }
 
-fn operation(
+/// Appends a random add or read with its messages. `total` is the sum of the successful adds so far.
+fn add_operation(
     data: &mut PageData,
     rng: &mut Rng,
     (index, worker): (u64, u32),
@@ -112,7 +113,7 @@ fn operation(
     let took = if silent {
         5 * SECOND
     } else {
-        MILLI + rng.below(1 + rng_tail(index))
+        MILLI + rng.below(1 + max_extra_latency(index))
     };
 
     let is_read = rng.below(2) == 0;
@@ -164,8 +165,8 @@ fn operation(
     });
 }
 
-/// A few requests take much longer than most.
-const fn rng_tail(index: u64) -> u64 {
+/// The upper bound of a request's random latency in nanoseconds. It is much higher for a few requests.
+const fn max_extra_latency(index: u64) -> u64 {
     if index.is_multiple_of(37) {
         180 * MILLI
     } else {
@@ -219,7 +220,7 @@ fn add_messages(
     data.messages.sort_by_key(|message| message.sent);
 }
 
-fn final_read(data: &mut PageData, worker: u32, total: i64, is_wrong: bool) {
+fn add_final_read(data: &mut PageData, worker: u32, total: i64, is_wrong: bool) {
     let node = format!("n{}", worker % 3);
     let value = if is_wrong { total - 4 } else { total };
     data.finals.push(FinalRead {
@@ -323,6 +324,7 @@ pub(super) fn shrunk_run() -> PageData {
     let mut data = empty("cas", BEGAN, at(11_000), at(21_000) + quiet);
     data.title = "g-counter on cas, shrunk".into();
     data.command = "quipu replay store/g-counter-7/shrunk.json --story".into();
+    // `took` is in microseconds, and 0 loses the message. A `step` of 0 means that no sentence describes it.
     let mut message =
         |from: &str, to: &str, sent: u64, took: u64, label: &str, stale: bool, step: u32| {
             data.messages.push(PageMessage {
@@ -387,11 +389,11 @@ pub(super) fn shrunk_run() -> PageData {
         5,
     );
     message("n1", "c5", late + 3_000_000, 900, "read_ok 0", false, 6);
-    shrunk_operations(&mut data, late);
+    add_shrunk_operations(&mut data, late);
     data
 }
 
-fn shrunk_operations(data: &mut PageData, late: u64) {
+fn add_shrunk_operations(data: &mut PageData, late: u64) {
     let at = |micros: u64| BEGAN + micros * 1000;
     let event = |at, participant: &str, kind, text: &str| PageEvent {
         at,

@@ -1,4 +1,5 @@
-//! The text and tables of the page.
+//! The text and tables of the page. Most functions return the HTML of one section, or an empty string if the run has
+//! nothing to show there.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -7,10 +8,11 @@ use super::data::{PageData, Verdict};
 use super::diagram::{diagram_svg, is_drawn};
 use super::embed::{Embedded, MAX_FAULTS, MAX_LANES};
 use super::plots::function_rows;
-use super::text::{count, counted, escape, shorten, span};
+use super::text::{count, counted, escape, format_duration, shorten};
 
+/// Maximum number of rows in a table.
 const MAX_ROWS: usize = 60;
-/// Runs with fewer operations have no plots.
+/// Runs with fewer operations have no timeline and no plots, if their message diagram is drawn.
 const SHORT_RUN: usize = 12;
 
 fn icon(verdict: Verdict) -> &'static str {
@@ -21,6 +23,7 @@ fn icon(verdict: Verdict) -> &'static str {
     }
 }
 
+/// A small label with the icon and the colour of a verdict.
 pub(super) fn chip(verdict: Verdict, word: &str) -> String {
     format!(
         "<span class='chip {}'><svg viewBox='0 0 24 24' aria-hidden='true'>{}</svg>{word}</span>",
@@ -36,7 +39,8 @@ pub(super) fn header(data: &PageData) -> String {
     } else {
         "real time"
     };
-    let [load, whole] = [data.healed, data.ended].map(|end| span(end.saturating_sub(data.began)));
+    let [load, whole] =
+        [data.healed, data.ended].map(|end| format_duration(end.saturating_sub(data.began)));
     let times = if data.lacks_times {
         String::new()
     } else {
@@ -172,8 +176,12 @@ pub(super) fn metrics(data: &PageData) -> String {
         {
             tile(
                 "Median latency",
-                &span(median),
-                &format!("99 %: {}, maximum {}", span(high), span(max)),
+                &format_duration(median),
+                &format!(
+                    "99 %: {}, maximum {}",
+                    format_duration(high),
+                    format_duration(max)
+                ),
             );
         }
     }
@@ -192,7 +200,7 @@ pub(super) fn checks(data: &PageData) -> String {
             .sentence
             .clone()
             .unwrap_or_else(|| shorten(&finding.details, 200));
-        row(
+        append_check_row(
             &mut rows,
             &finding.name,
             if ["challenge", "node-availability"].contains(&&*finding.name) {
@@ -220,7 +228,7 @@ pub(super) fn checks(data: &PageData) -> String {
         if !check.examples.is_empty() {
             write!(found, "<ul>{}</ul>", items(&check.examples)).expect(TO_STRING);
         }
-        row(
+        append_check_row(
             &mut rows,
             &check.name,
             "every read",
@@ -254,10 +262,10 @@ pub(super) fn items(texts: &[String]) -> String {
     items
 }
 
-fn row(rows: &mut String, name: &str, of: &str, verdict: &str, found: &str) {
+fn append_check_row(rows: &mut String, name: &str, source: &str, verdict: &str, found: &str) {
     write!(
         rows,
-        "<tr><th scope='row'>{}</th><td class='quiet'>{of}</td><td>{verdict}</td><td>{found}</td></tr>",
+        "<tr><th scope='row'>{}</th><td class='quiet'>{source}</td><td>{verdict}</td><td>{found}</td></tr>",
         escape(name)
     )
     .expect(TO_STRING);
@@ -309,11 +317,12 @@ pub(super) fn finals(data: &PageData) -> String {
         "<section aria-labelledby='finals-title'><h2 id='finals-title'>Final reads</h2>{acceptable}<div class='scroll'><table class='narrow'>\
          <thead><tr><th scope='col' class='number'>Value read</th><th scope='col'>Verdict</th><th scope='col' class='number'>Reads</th><th scope='col'>Read by</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
-        first_of(total, MAX_ROWS, "different value")
+        truncation_note(total, MAX_ROWS, "different value")
     )
 }
 
-fn first_of(total: usize, max: usize, word: &str) -> String {
+/// A note that only the first `max` of `total` items are shown; empty if all are.
+fn truncation_note(total: usize, max: usize, word: &str) -> String {
     if total <= max {
         return String::new();
     }
@@ -347,11 +356,11 @@ pub(super) fn mistakes(data: &PageData) -> String {
     }
     format!(
         "<section aria-labelledby='mistakes-title'><h2 id='mistakes-title'>Mistakes of nodes</h2><ul class='mistakes'>{listed}</ul>{}</section>",
-        first_of(data.mistakes.len(), MAX_ROWS, "mistake")
+        truncation_note(data.mistakes.len(), MAX_ROWS, "mistake")
     )
 }
 
-/// True if the run is too short for statistics, and its message diagram already shows every operation.
+/// True if the run has no operations, or so few that its message diagram replaces the timeline and the plots.
 fn is_short(data: &PageData) -> bool {
     data.operations.is_empty() || (data.operations.len() < SHORT_RUN && is_drawn(data))
 }
@@ -369,7 +378,7 @@ fn view(name: &str, label: &str, height: usize) -> String {
     )
 }
 
-const KEY: &str = "<p class='legend'><span class='key'>■ ok</span> <span class='key info'>▨ no answer: may have happened</span> \
+const TIMELINE_LEGEND: &str = "<p class='legend'><span class='key'>■ ok</span> <span class='key info'>▨ no answer: may have happened</span> \
     <span class='key bad'>□ ✗ failed</span> <span class='key bad'>◆ wrong</span> <span class='key fault'>▒ fault</span></p>";
 
 /// The timeline of operations.
@@ -401,7 +410,7 @@ pub(super) fn timeline(data: &PageData, embedded: &Embedded) -> String {
 
     format!(
         "<section aria-labelledby='timeline-title'><h2 id='timeline-title'>Operations</h2>\
-         <p class='lead'>{shown}. One lane per worker. Tall bars are writes, low bars are reads.</p>{KEY}{}</section>",
+         <p class='lead'>{shown}. One lane per worker. Tall bars are writes, low bars are reads.</p>{TIMELINE_LEGEND}{}</section>",
         view(
             "timeline",
             "Timeline of operations per worker, with faults shaded",
@@ -438,7 +447,10 @@ pub(super) fn functions(data: &PageData) -> String {
         .into_iter()
         .filter(|(name, _)| !name.is_empty())
     {
-        let quantile = |share| row.latency(share).map_or_else(|| "–".to_owned(), span);
+        let quantile = |share| {
+            row.latency(share)
+                .map_or_else(|| "–".to_owned(), format_duration)
+        };
         write!(
             rows,
             "<tr><th scope='row'>{}</th><td class='number'>{}</td><td class='number'>{}</td><td class='number'>{}</td>\
@@ -499,7 +511,7 @@ pub(super) fn faults(data: &PageData) -> String {
             rows,
             "<tr><th scope='row'>{}</th><td>{}</td><td class='number'>{}</td><td class='number'>{}</td><td class='number'>{}</td></tr>",
             escape(&fault.kind), escape(&shorten(&fault.text, 200)), at(fault.from), at(fault.to),
-            span(fault.to.saturating_sub(fault.from))
+            format_duration(fault.to.saturating_sub(fault.from))
         )
         .expect(TO_STRING);
     }
@@ -507,7 +519,7 @@ pub(super) fn faults(data: &PageData) -> String {
         "<section aria-labelledby='faults-title'><h2 id='faults-title'>Faults</h2><div class='scroll'><table><thead><tr><th scope='col'>Kind</th>\
          <th scope='col'>Description</th><th scope='col' class='number'>Start</th><th scope='col' class='number'>End</th><th scope='col' class='number'>Duration</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
-        first_of(data.faults.len(), MAX_ROWS, "fault")
+        truncation_note(data.faults.len(), MAX_ROWS, "fault")
     )
 }
 

@@ -1,3 +1,5 @@
+//! Tests of the page and the diagram on the runs of `sample`: structure, escaping, size limits and layout.
+
 use super::sample::{long_run, shrunk_run};
 use super::*;
 
@@ -77,7 +79,7 @@ fn a_page_needs_no_other_file() {
 }
 
 #[test]
-fn a_page_is_well_nested_and_says_its_verdict_without_scripts() {
+fn a_page_is_well_nested_and_shows_its_verdict_without_scripts() {
     for (page, word) in pages().iter().zip(["Valid", "Invalid", "Invalid"]) {
         assert_nested(&tags(page));
         assert!(page.contains(&format!("<p class='word'>{word}</p>")));
@@ -112,7 +114,7 @@ fn text_from_nodes_cannot_end_the_script_or_become_markup() {
 }
 
 #[test]
-fn a_run_of_100_000_operations_still_gives_a_small_page_that_says_what_it_left_out() {
+fn a_run_of_100_000_operations_gives_a_small_page_that_states_its_omissions() {
     let mut data = long_run(6000, false);
     let operations = data.operations.clone();
     let messages = data.messages.clone();
@@ -187,7 +189,7 @@ fn a_run_without_operations_and_messages_has_a_page_too() {
 }
 
 #[test]
-fn the_picture_of_a_small_run_is_well_formed_and_has_everybody_and_every_message() {
+fn the_diagram_of_a_small_run_is_well_formed_and_has_every_participant_and_message() {
     let mut data = shrunk_run();
     data.messages[1].label = "a < b & 'c' > \"d\"\u{1}".into();
     let svg = diagram_svg(&data).unwrap();
@@ -275,7 +277,7 @@ fn the_labels_of_simultaneous_messages_do_not_overlap() {
 }
 
 #[test]
-fn long_runs_have_no_still_picture() {
+fn long_runs_have_no_static_diagram() {
     assert!(diagram_svg(&long_run(100, true)).is_none());
 }
 

@@ -31,8 +31,8 @@ pub(super) fn shorten(text: &str, max: usize) -> String {
     format!("{kept}…")
 }
 
-/// A duration with three digits, in a suitable unit.
-pub(super) fn span(nanos: u64) -> String {
+/// Formats a duration with about three significant digits, in a suitable unit.
+pub(super) fn format_duration(nanos: u64) -> String {
     let value = nanos as f64;
     let (scaled, unit) = match nanos {
         0 => return "0 s".to_owned(),
@@ -56,7 +56,7 @@ pub(super) fn span(nanos: u64) -> String {
     format!("{number} {unit}")
 }
 
-/// A count with thin spaces between thousands.
+/// Formats a number with thin spaces between thousands.
 pub(super) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut spaced = String::new();
@@ -79,9 +79,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_take_the_unit_that_suits_them() {
+    fn durations_get_a_suitable_unit() {
         let spans: Vec<_> = [0, 999, 1_500, 12_340_000, 999_700_000, 31_000_000_000]
-            .map(span)
+            .map(format_duration)
             .into();
         assert_eq!(
             spans,

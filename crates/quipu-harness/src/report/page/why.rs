@@ -20,6 +20,7 @@ pub(super) fn causes(run: &Run, checked: &Checked, operations: &[PageOperation])
         .collect()
 }
 
+/// Converts a cause, and draws a diagram of only the messages that show it.
 fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCause {
     let story = cause.story(run);
     let evidence_events = run
@@ -44,7 +45,7 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
 
     // In real time, an operation begins shortly before its request is sent. The diagram matches them by time, so the
     // times are made equal.
-    let asked = |(operation, request): &(usize, u64)| {
+    let to_page_operation = |(operation, request): &(usize, u64)| {
         let invoked = messages.iter().find(|message| message.id == *request)?.sent;
         Some(PageOperation {
             invoked,
@@ -59,7 +60,11 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
         title: "the cause".into(),
         began,
         ended,
-        operations: cause.requests.iter().filter_map(asked).collect(),
+        operations: cause
+            .requests
+            .iter()
+            .filter_map(to_page_operation)
+            .collect(),
         faults: overlapping.collect(),
         messages,
         events,
@@ -82,7 +87,7 @@ pub(super) fn section(data: &PageData) -> String {
         String::from("<section aria-labelledby='why-title'><h2 id='why-title'>Why it failed</h2>");
     for cause in &data.causes {
         let word = if cause.sure { "" } else { "Possible cause: " };
-        put(
+        append(
             &mut section,
             format_args!("<p class='why'>{word}{}.</p>", escape(&cause.sentence)),
         );
@@ -97,17 +102,17 @@ fn evidence(first: &PageCause) -> String {
     let mut section = String::new();
     if !first.lesson.is_empty() {
         let lesson = escape(&first.lesson);
-        put(
+        append(
             &mut section,
             format_args!("<p class='lead'>Related lesson: <code>quipu learn {lesson}</code></p>"),
         );
     }
-    put(
+    append(
         &mut section,
         format_args!("<div class='story'><ol>{}</ol>", items(&first.story)),
     );
     if let Some(picture) = &first.picture {
-        put(
+        append(
             &mut section,
             format_args!(
                 "<figure><div class='scroll' tabindex='0' role='group' aria-label='The messages that show the cause'>{picture}\
@@ -130,7 +135,7 @@ fn log(log: &PageLog) -> String {
     )
 }
 
-fn put(section: &mut String, text: std::fmt::Arguments<'_>) {
+fn append(section: &mut String, text: std::fmt::Arguments<'_>) {
     section
         .write_fmt(text)
         .expect("writing to a string cannot fail");

@@ -57,6 +57,7 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
     format!("faults       {}", parts.join("; "))
 }
 
+/// Describes the faults of one kind: `2 partitions, for 7.5 of 20.0 s`.
 fn describe(faults: &Occurred, run: &Run) -> String {
     let noun = match faults.kind {
         "store-partition" => "store partition",

@@ -11,11 +11,11 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 use crate::history::Run;
 use crate::text::printable;
 
-/// The examined time span. It ends with the quiet time, or with the run if there is none.
+/// The examined time span. It ends at the first final read, or with the run if there is none.
 const WINDOW: Duration = Duration::from_secs(1);
 
-/// The messages in that span from which traffic counts as endless: in all, per link in use, and per client request. A
-/// timer of 10 ms stays below the second limit, even if each message is acknowledged.
+/// Traffic counts as endless if the messages in that span reach all three thresholds: in total, per link in use, and
+/// per client request. A timer of 10 ms stays below the second one, even if each message is acknowledged.
 const MIN_MESSAGES: usize = 1000;
 const MIN_MESSAGES_PER_LINK: usize = 250;
 const MIN_MESSAGES_PER_REQUEST: usize = 100;
