@@ -1,4 +1,4 @@
-//! Malformed arguments: whatever Redis refuses is refused here too, and none ends the connection.
+//! Malformed arguments: the server rejects every command that Redis rejects, and keeps the connection open.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,7 +18,7 @@ const NUMBERS: [&str; 7] = [
     "-9223372036854775808",
 ];
 
-/// Commands that change the connection or its replies, or whose reply has the size of an argument.
+/// Commands that change the connection or its replies, or whose reply grows with a numeric argument.
 const SKIPPED: [&str; 21] = [
     "ACL",
     "AUTH",
@@ -43,10 +43,10 @@ const SKIPPED: [&str; 21] = [
     "ZRANDMEMBER",
 ];
 
-/// Commands of the server that the scripts in `redis/` lack.
-const MORE: &str = "SELECT 0\nSLOWLOG GET 1\nPUBSUB CHANNELS a\nWAIT 0 1\nMEMORY USAGE k SAMPLES 5\nREPLCONF listening-port 5";
+/// Server commands that the scripts in `redis/` do not contain.
+const EXTRA_COMMANDS: &str = "SELECT 0\nSLOWLOG GET 1\nPUBSUB CHANNELS a\nWAIT 0 1\nMEMORY USAGE k SAMPLES 5\nREPLCONF listening-port 5";
 
-/// Returns the command with one mistake, in all ways.
+/// Returns the variants of a command with one mistake each: an extra, missing or replaced argument.
 fn mutations(args: &[&str]) -> Vec<String> {
     let line = args.join(" ");
     let mut all = vec![
@@ -73,8 +73,8 @@ fn mutations(args: &[&str]) -> Vec<String> {
     all
 }
 
-/// Returns for each command whether it fails. In a transaction, no command blocks.
-fn failures(client: &mut Client, commands: &[String]) -> Vec<bool> {
+/// Runs the commands, and returns for each one whether it failed. Each runs in a transaction, so that none blocks.
+fn run_and_flag_errors(client: &mut Client, commands: &[String]) -> Vec<bool> {
     let lines: Vec<String> = commands
         .iter()
         .flat_map(|line| ["MULTI", line, "EXEC"].map(str::to_owned))
@@ -99,10 +99,10 @@ fn nothing_is_accepted_that_redis_refuses() {
         .collect();
     scripts.sort_unstable();
 
-    let mut shapes = BTreeSet::new();
-    let mut accepted = Vec::new();
+    let mut mutated_shapes = BTreeSet::new();
+    let mut wrongly_accepted = Vec::new();
     let mut refused = 0;
-    for script in scripts.iter().map(String::as_str).chain([MORE]) {
+    for script in scripts.iter().map(String::as_str).chain([EXTRA_COMMANDS]) {
         let mut commands = vec!["FLUSHALL".to_owned()];
         for line in script.lines().map(|line| line.trim_start_matches('~')) {
             let args: Vec<&str> = line.split(' ').collect();
@@ -113,8 +113,9 @@ fn nothing_is_accepted_that_redis_refuses() {
                 continue;
             }
 
+            // Mutate only the first command with each combination of length, name and options.
             let is_option = |word: &&str| word.bytes().all(|byte| byte.is_ascii_uppercase());
-            if shapes.insert((
+            if mutated_shapes.insert((
                 args.len(),
                 args.iter().copied().filter(is_option).collect::<Vec<_>>(),
             )) {
@@ -123,17 +124,16 @@ fn nothing_is_accepted_that_redis_refuses() {
             commands.push(line.to_owned());
         }
 
-        let theirs = failures(&mut Client::connect(redis.port), &commands);
-        let ours = failures(&mut site.client(), &commands);
+        let theirs = run_and_flag_errors(&mut Client::connect(redis.port), &commands);
+        let ours = run_and_flag_errors(&mut site.client(), &commands);
         refused += theirs.iter().filter(|fails| **fails).count();
-        let differing = commands
-            .into_iter()
-            .zip(theirs)
-            .zip(ours)
-            .filter(|((_, theirs), ours)| *theirs && !ours);
-        accepted.extend(differing.map(|((command, _), _)| command));
+        for (index, command) in commands.into_iter().enumerate() {
+            if theirs[index] && !ours[index] {
+                wrongly_accepted.push(command);
+            }
+        }
     }
 
     assert!(refused > 5000, "only {refused} commands are malformed");
-    assert!(accepted.is_empty(), "{accepted:#?}");
+    assert!(wrongly_accepted.is_empty(), "{wrongly_accepted:#?}");
 }

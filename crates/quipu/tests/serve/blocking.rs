@@ -1,4 +1,4 @@
-//! Clients that wait for an element: `BLPOP` and its relatives.
+//! Blocking commands such as `BLPOP`. Their clients wait at the home, whichever site they are connected to.
 
 mod stops;
 
@@ -9,16 +9,17 @@ use crate::client::Client;
 use crate::proxy::Proxy;
 
 /// The reply of a blocking command that has timed out.
-const NOTHING: &str = "*-1";
+const NULL_ARRAY: &str = "*-1";
 
-/// Sends a command whose reply comes later, and waits until the home has `waiting` waiting clients.
-fn begin(site: &Site, line: &str, home: &Site, waiting: usize) -> Client {
+/// Sends a blocking command to `site` on a new connection, and waits until `home` has `waiting` blocked clients.
+fn start_blocked_client(site: &Site, line: &str, home: &Site, waiting: usize) -> Client {
     let mut client = site.client();
     client.send(format!("{line}\r\n").as_bytes());
     until_waiting(home, waiting);
     client
 }
 
+/// Waits until exactly this many clients are blocked at `home`.
 fn until_waiting(home: &Site, clients: usize) {
     let wanted = format!("clients_waiting_at_home:{clients}\\r");
     home.client()
@@ -30,11 +31,11 @@ fn waiting_clients_of_all_sites_are_served_in_the_order_in_which_they_came() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let mut waiting = [
-        begin(&tokyo, "BLPOP none jobs 0", &paris, 1),
-        begin(&paris, "BRPOP jobs 0", &paris, 2),
-        begin(&tokyo, "BLMOVE jobs active LEFT RIGHT 0", &paris, 3),
-        begin(&tokyo, "BLMPOP 0 1 jobs LEFT COUNT 5", &paris, 4),
-        begin(&paris, "BZPOPMIN scores 0", &paris, 5),
+        start_blocked_client(&tokyo, "BLPOP none jobs 0", &paris, 1),
+        start_blocked_client(&paris, "BRPOP jobs 0", &paris, 2),
+        start_blocked_client(&tokyo, "BLMOVE jobs active LEFT RIGHT 0", &paris, 3),
+        start_blocked_client(&tokyo, "BLMPOP 0 1 jobs LEFT COUNT 5", &paris, 4),
+        start_blocked_client(&paris, "BZPOPMIN scores 0", &paris, 5),
     ];
 
     let mut client = tokyo.client();
@@ -60,19 +61,19 @@ fn waiting_clients_of_all_sites_are_served_in_the_order_in_which_they_came() {
 }
 
 #[test]
-fn a_client_that_has_gone_or_waits_no_longer_takes_nothing() {
+fn a_client_that_disconnects_times_out_or_is_unblocked_pops_nothing() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     for site in [&paris, &tokyo] {
         let mut client = site.client();
         client.expect(&[
-            ("BLPOP jobs 0.05", NOTHING),
-            ("BLMOVE jobs other LEFT LEFT 0.05", NOTHING),
+            ("BLPOP jobs 0.05", NULL_ARRAY),
+            ("BLMOVE jobs other LEFT LEFT 0.05", NULL_ARRAY),
         ]);
-        drop(begin(site, "BLPOP jobs 0", &paris, 1));
+        drop(start_blocked_client(site, "BLPOP jobs 0", &paris, 1));
         until_waiting(&paris, 0);
         for (reason, reply) in [
-            ("TIMEOUT", NOTHING),
+            ("TIMEOUT", NULL_ARRAY),
             ("ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK"),
         ] {
             let id = client.call("CLIENT ID");
@@ -93,7 +94,7 @@ fn a_client_that_has_gone_or_waits_no_longer_takes_nothing() {
 }
 
 #[test]
-fn keyspace_events_report_what_waiting_clients_have_taken() {
+fn keyspace_events_report_the_pops_of_blocked_clients() {
     let paris = Site::start("paris", "");
     let mut client = paris.client();
     let mut subscriber = paris.client();
@@ -101,8 +102,8 @@ fn keyspace_events_report_what_waiting_clients_have_taken() {
     subscriber.call("PSUBSCRIBE __keyevent*");
 
     let mut waiting = [
-        begin(&paris, "BRPOP a 0", &paris, 1),
-        begin(&paris, "BLMOVE a b LEFT RIGHT 0", &paris, 2),
+        start_blocked_client(&paris, "BRPOP a 0", &paris, 1),
+        start_blocked_client(&paris, "BLMOVE a b LEFT RIGHT 0", &paris, 2),
     ];
 
     client.expect(&[("RPUSH a 1 2", ":2")]);
@@ -129,11 +130,11 @@ fn each_element_has_one_receiver() {
     let oslo = Site::join("oslo", &paris);
     let sites = [&paris, &tokyo, &oslo];
 
-    let taken: Vec<String> = std::thread::scope(|scope| {
+    let popped: Vec<String> = std::thread::scope(|scope| {
         let take = |site: &Site, name: &str| {
             let mut client = site.client();
             let line = format!("{name} jobs 2");
-            std::iter::from_fn(|| Some(client.call(&line)).filter(|job| job != NOTHING))
+            std::iter::from_fn(|| Some(client.call(&line)).filter(|job| job != NULL_ARRAY))
                 .collect::<Vec<_>>()
         };
         let workers: Vec<_> = sites
@@ -157,7 +158,7 @@ fn each_element_has_one_receiver() {
     });
 
     assert_eq!(
-        (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+        (popped.len(), popped.iter().collect::<BTreeSet<_>>().len()),
         (300, 300)
     );
 }
@@ -167,7 +168,7 @@ fn clients_wait_while_the_home_cannot_be_reached() {
     let proxy = Proxy::start();
     let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
     proxy.set_target(paris.port);
-    // Paris must not reach tokyo past the proxy.
+    // Tokyo announces an unusable address, so that paris cannot bypass the proxy.
     let tokyo = Site::start(
         "tokyo",
         &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port),
@@ -176,13 +177,13 @@ fn clients_wait_while_the_home_cannot_be_reached() {
     let mut client = tokyo.client();
     client.until("EXISTS k", |reply| reply.starts_with(':'));
 
-    let mut early = begin(&tokyo, "BLPOP jobs 0", &paris, 1);
+    let mut early = start_blocked_client(&tokyo, "BLPOP jobs 0", &paris, 1);
     proxy.cut();
     client.until("INFO replication", |info| !info.contains("link=up"));
 
     let mut late = tokyo.client();
     late.send(b"BRPOP jobs 0\r\n");
-    client.expect(&[("BLPOP jobs 0.05", NOTHING), ("RPUSH jobs a b", ":2")]);
+    client.expect(&[("BLPOP jobs 0.05", NULL_ARRAY), ("RPUSH jobs a b", ":2")]);
     assert!(
         client
             .call("LPOP jobs")
@@ -190,9 +191,9 @@ fn clients_wait_while_the_home_cannot_be_reached() {
     );
 
     proxy.heal();
-    let mut taken = [early.reply(), late.reply()];
-    taken.sort_unstable();
-    assert_eq!(taken, ["*[\"jobs\" \"a\"]", "*[\"jobs\" \"b\"]"]);
+    let mut popped = [early.reply(), late.reply()];
+    popped.sort_unstable();
+    assert_eq!(popped, ["*[\"jobs\" \"a\"]", "*[\"jobs\" \"b\"]"]);
 }
 
 #[test]
@@ -217,8 +218,8 @@ fn swapdb_wakes_the_clients_of_all_sites() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let mut waiting = [
-        begin(&tokyo, "BLPOP jobs 0", &paris, 1),
-        begin(&paris, "BLPOP jobs 0", &paris, 2),
+        start_blocked_client(&tokyo, "BLPOP jobs 0", &paris, 1),
+        start_blocked_client(&paris, "BLPOP jobs 0", &paris, 2),
     ];
 
     tokyo.client().expect(&[
@@ -262,7 +263,7 @@ fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
     ] {
         let mut worker = site.client();
         worker.send(format!("{line}\r\n").as_bytes());
-        assert_eq!(worker.rest(), "");
+        assert_eq!(worker.read_until_closed(), "");
         site.client().expect(&[("LLEN jobs", ":1")]);
         paris.client().until("LLEN jobs", |reply| reply == ":1");
     }
@@ -275,10 +276,10 @@ fn a_home_with_a_full_disk_hands_out_no_element() {
     let tokyo = Site::join("tokyo", &paris);
 
     let mut workers: Vec<Client> = (1..=5)
-        .map(|count| begin(&paris, "BLPOP jobs 0", &paris, count))
+        .map(|count| start_blocked_client(&paris, "BLPOP jobs 0", &paris, count))
         .collect();
 
-    paris.limit_files("0");
+    paris.limit_file_size("0");
     tokyo.client().expect(&[("RPUSH jobs a a a a a", ":5")]);
     paris.until_reported("the write-ahead log cannot be written");
 
@@ -292,7 +293,7 @@ fn a_home_with_a_full_disk_hands_out_no_element() {
         "{clients}"
     );
 
-    paris.limit_files("unlimited");
+    paris.limit_file_size("unlimited");
     for worker in &mut workers {
         assert_eq!(worker.reply(), "*[\"jobs\" \"a\"]");
     }

@@ -1,8 +1,8 @@
-//! No client makes the server use memory without a bound.
+//! Limits on the memory that clients can make the server use: output buffers, input buffers and transactions.
 
 use crate::{Client, Site, wait_for};
 
-/// Starts a site with a string `big` of one megabyte.
+/// Starts a site with a string `big` of one megabyte, and connects to it.
 fn site_with_a_large_value(options: &str) -> (Site, Client) {
     let site = Site::start("paris", options);
     let mut client = site.client();
@@ -10,13 +10,14 @@ fn site_with_a_large_value(options: &str) -> (Site, Client) {
     (site, client)
 }
 
+/// Returns an inline `MGET` whose reply has this many megabytes.
 fn mget(megabytes: usize) -> String {
     format!("MGET{}\r\n", " big".repeat(megabytes))
 }
 
 /// Returns the peak of the server's resident memory, in megabytes.
 #[cfg(target_os = "linux")]
-pub(crate) fn peak(site: &Site) -> u64 {
+pub(crate) fn peak_memory_mb(site: &Site) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", site.child.id())).unwrap();
     let line = status
         .lines()
@@ -26,7 +27,7 @@ pub(crate) fn peak(site: &Site) -> u64 {
 }
 
 #[test]
-fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
+fn a_reply_beyond_the_hard_limit_disconnects_only_its_client() {
     let (site, mut other) = site_with_a_large_value("");
     other.expect(&[(
         "CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"",
@@ -35,12 +36,12 @@ fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
 
     let mut client = site.client();
     client.send(format!("PING\r\n{}SET after 1\r\n", mget(4)).as_bytes());
-    assert_eq!(client.rest(), "+PONG\\r\\n");
+    assert_eq!(client.read_until_closed(), "+PONG\\r\\n");
     site.until_reported("after `mget`: its output exceeds client-output-buffer-limit");
     assert_eq!(site.info("client_output_buffer_limit_disconnections"), 1);
     assert_eq!(site.metric("quipu_output_limit_disconnections_total"), 1);
 
-    // The limit is on waiting replies, not on their sum.
+    // The limit applies to the buffered output, not to the total output of a connection.
     assert_eq!(other.pipeline(&vec!["GET big".to_owned(); 5]).len(), 5);
     other.expect(&[("EXISTS after", ":0")]);
 }
@@ -62,7 +63,7 @@ fn a_transaction_completes_although_its_reply_is_too_large() {
     ]);
 
     client.send(b"EXEC\r\n");
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_until_closed(), "");
     site.client().expect(&[("GET n", "\"2\"")]);
 }
 
@@ -71,8 +72,8 @@ fn a_transaction_completes_although_its_reply_is_too_large() {
 fn maxmemory_limits_a_reply_by_default() {
     let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
     client.send(mget(5000).as_bytes());
-    assert_eq!(client.rest(), "");
-    assert!(peak(&site) < 250, "{} MB", peak(&site));
+    assert_eq!(client.read_until_closed(), "");
+    assert!(peak_memory_mb(&site) < 250, "{} MB", peak_memory_mb(&site));
 }
 
 #[test]
@@ -98,6 +99,7 @@ fn the_largest_clients_are_evicted_when_all_exceed_their_budget() {
     }
 
     site.until_reported("all clients exceed maxmemory-clients");
+    // Replies of 20, 30 and 50 MB have sizes in bytes that begin with 209, 314 and 524.
     let list = small.call("CLIENT LIST");
     assert!(
         list.contains("omem=209") && !list.contains("omem=314"),
@@ -138,7 +140,7 @@ fn input_transactions_and_subscriptions_count_against_the_budget() {
 }
 
 #[test]
-fn a_slow_reader_evicts_no_keys() {
+fn a_slow_reader_causes_no_eviction_of_keys() {
     let (site, mut client) =
         site_with_a_large_value("--maxmemory 20mb --maxmemory-policy allkeys-lru");
     client.send(mget(40).as_bytes());
@@ -162,7 +164,7 @@ fn a_smaller_maximum_argument_is_enforced() {
         .as_bytes(),
     );
     assert_eq!(
-        client.rest(),
+        client.read_until_closed(),
         "-ERR Protocol error: invalid bulk length\\r\\n"
     );
 }
@@ -184,9 +186,9 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
         while client.reply() != "\"end\"" {}
         assert!(site.info("master_repl_offset") > 150 << 20);
         assert!(
-            peak(&site) < 200,
+            peak_memory_mb(&site) < 200,
             "{} MB after {}",
-            peak(&site),
+            peak_memory_mb(&site),
             &input[..16]
         );
     }
@@ -208,7 +210,7 @@ fn evicted_clients_free_their_memory_before_others_run() {
     wait_for("evictions", || {
         (site.info("evicted_clients") >= 38).then_some(())
     });
-    assert!(peak(&site) < 500, "{} MB", peak(&site));
+    assert!(peak_memory_mb(&site) < 500, "{} MB", peak_memory_mb(&site));
 }
 
 #[test]
@@ -219,7 +221,8 @@ fn a_transaction_cannot_exceed_maxmemory_by_far() {
         let mut client = tokyo.as_ref().unwrap_or(&paris).client();
         client.until("LPOP none", |reply| reply == "$-1");
 
-        // The pop sends the transaction to the home. On a busy machine its reply can be a timeout, so the keys are checked.
+        // The pop sends the transaction to the home. On a busy machine its reply can be a timeout, so the keys are
+        // checked.
         let writes: Vec<_> = (0..8)
             .map(|key| format!("SETRANGE {key} 50000000 x\r\n"))
             .collect();
@@ -256,7 +259,7 @@ fn names_and_tracked_keys_take_little_memory() {
     );
     assert_eq!(site.info("tracking_total_keys"), 17);
 
-    let mut follower = site.client();
-    follower.expect(&[(&format!("CLIENT TRACKING ON BCAST PREFIX {long}"), "+OK")]);
+    let mut broadcast_client = site.client();
+    broadcast_client.expect(&[(&format!("CLIENT TRACKING ON BCAST PREFIX {long}"), "+OK")]);
     assert!(site.info("mem_clients_normal") > 60_000);
 }

@@ -1,13 +1,14 @@
-//! Certificates and keys that Redis accepts: each works, or a message names the cause.
+//! Certificates and keys that Redis accepts: each one either works here, or is rejected with its cause.
 
 use std::fs;
 use std::process::Command;
 
 use crate::process::Process;
 use crate::settings::startup_error;
-use crate::tls::certificates;
+use crate::tls::create_certificates;
 use crate::{TempDir, free_ports};
 
+/// Runs `openssl` in `dir`, and returns true if it succeeds.
 fn openssl(dir: &TempDir, line: &str) -> bool {
     Command::new("openssl")
         .args(line.split(' '))
@@ -18,11 +19,12 @@ fn openssl(dir: &TempDir, line: &str) -> bool {
         .success()
 }
 
-/// Makes `server`, `client`, and `v1.crt`, which has version 1 and the server's key.
-fn prepare() -> TempDir {
+/// Returns a directory with the certificates `server` and `client`, and with `v1.crt`, an X.509 version 1 certificate
+/// for the server's key.
+fn create_test_certificates() -> TempDir {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server", "client"]);
-    // From OpenSSL 3.2 on, only an option that earlier versions lack makes version 1.
+    create_certificates(&dir.0, &["server", "client"]);
+    // OpenSSL 3.2 and later need `-x509v1` for version 1. Earlier versions lack that option, and use the fallback.
     let sign = "-key server.key -subj /CN=old -CA ca.crt -CAkey ca.key -out v1.crt";
     assert!(
         openssl(&dir, &format!("req -x509v1 -config /dev/null {sign}"))
@@ -38,7 +40,7 @@ fn prepare() -> TempDir {
 #[test]
 #[ignore = "needs openssl"]
 fn an_unusable_file_is_named_with_the_cause() {
-    let dir = prepare();
+    let dir = create_test_certificates();
     for (make, cause) in [
         (
             "pkey -in server.key -aes256 -passout pass:word",
@@ -73,7 +75,7 @@ fn an_unusable_file_is_named_with_the_cause() {
 #[test]
 #[ignore = "needs openssl"]
 fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
-    let dir = prepare();
+    let dir = create_test_certificates();
     let port = free_ports();
     let read = |name: &str| {
         fs::read_to_string(dir.0.join(name))

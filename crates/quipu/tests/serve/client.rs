@@ -1,4 +1,7 @@
-//! A client that sends commands as lines and shows each reply as one line.
+//! A blocking RESP client that sends inline commands and renders each reply as one line of text.
+//!
+//! A reply keeps its type byte, as in `+OK`, `:1` and `$-1`. A bulk string is quoted and escaped, so its line breaks
+//! appear as the characters `\r\n`. An aggregate has its elements in brackets, as in `*["a" :1]`.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -37,7 +40,7 @@ impl Client {
         self.try_reply()
     }
 
-    /// Sends a command whose reply is a string, and returns its bytes.
+    /// Sends a command whose reply is a bulk string, and returns its raw bytes. Panics on any other reply.
     pub(crate) fn call_for_bytes(&mut self, line: &str) -> Vec<u8> {
         self.send(format!("{line}\r\n").as_bytes());
         let mut head = String::new();
@@ -45,11 +48,11 @@ impl Client {
         let length = head
             .strip_prefix('$')
             .and_then(|length| length.trim_end().parse().ok());
-        self.bytes(length.unwrap_or_else(|| panic!("{line}: {head}")))
+        self.read_bulk(length.unwrap_or_else(|| panic!("{line}: {head}")))
             .unwrap()
     }
 
-    /// Calls all commands and compares their replies.
+    /// Sends the commands one by one, and checks that each gets the reply that is paired with it.
     pub(crate) fn expect(&mut self, commands: &[(&str, &str)]) {
         for (command, reply) in commands {
             assert_eq!(self.call(command), *reply, "{command}");
@@ -62,20 +65,20 @@ impl Client {
         lines.iter().map(|_| self.reply()).collect()
     }
 
-    /// Repeats a command until the reply is as wanted, and returns that reply.
+    /// Repeats a command until its reply satisfies `is_wanted`, and returns that reply.
     pub(crate) fn until(&mut self, line: &str, is_wanted: impl Fn(&str) -> bool) -> String {
-        let mut last = String::new();
         wait_for(line, || {
-            last = self.call(line);
-            is_wanted(&last).then(|| last.clone())
+            let reply = self.call(line);
+            is_wanted(&reply).then_some(reply)
         })
     }
 
+    /// Writes raw bytes, and reads no reply.
     pub(crate) fn send(&mut self, bytes: &[u8]) {
         self.stream.get_mut().write_all(bytes).unwrap();
     }
 
-    /// Returns the next reply or message as text: its type byte and its content, with strings in quotes.
+    /// Reads the next reply or push message, and renders it as text.
     pub(crate) fn reply(&mut self) -> String {
         self.try_reply().unwrap()
     }
@@ -88,29 +91,30 @@ impl Client {
 
         Ok(match (type_byte, line[1..].parse::<i64>()) {
             ('$' | '*', Ok(-1)) => line.to_owned(),
-            ('$' | '=', Ok(length)) => format!("\"{}\"", self.bytes(length)?.escape_ascii()),
-            ('*' | '~' | '>', Ok(length)) => self.list(type_byte, length)?,
-            ('%', Ok(pairs)) => self.list(type_byte, 2 * pairs)?,
+            ('$' | '=', Ok(length)) => format!("\"{}\"", self.read_bulk(length)?.escape_ascii()),
+            ('*' | '~' | '>', Ok(length)) => self.read_aggregate(type_byte, length)?,
+            ('%', Ok(pairs)) => self.read_aggregate(type_byte, 2 * pairs)?,
             _ => line.to_owned(),
         })
     }
 
-    fn bytes(&mut self, length: i64) -> io::Result<Vec<u8>> {
+    /// Reads the `length` bytes of a bulk string, and skips the line break after them.
+    fn read_bulk(&mut self, length: i64) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; usize::try_from(length).unwrap() + 2];
         self.stream.read_exact(&mut bytes)?;
         bytes.truncate(bytes.len() - 2);
         Ok(bytes)
     }
 
-    fn list(&mut self, type_byte: char, length: i64) -> io::Result<String> {
+    fn read_aggregate(&mut self, type_byte: char, length: i64) -> io::Result<String> {
         let parts = (0..length)
             .map(|_| self.try_reply())
             .collect::<Result<Vec<_>, _>>()?;
         Ok(format!("{type_byte}[{}]", parts.join(" ")))
     }
 
-    /// Waits until the server closes the connection, and returns what it sent before.
-    pub(crate) fn rest(mut self) -> String {
+    /// Waits until the server closes the connection, and returns the remaining bytes, escaped but not parsed.
+    pub(crate) fn read_until_closed(mut self) -> String {
         let mut rest = Vec::new();
         match self.stream.read_to_end(&mut rest) {
             Ok(_) => {}

@@ -1,9 +1,9 @@
-//! Commands with which clients hold up each other, and end what others wait for.
+//! Client management: pausing, unblocking, limiting and killing connections.
 
 use crate::Site;
 
 #[test]
-fn a_pause_holds_up_writes_until_it_ends() {
+fn a_pause_delays_writes_until_it_ends() {
     let site = Site::start("paris", "");
     let mut admin = site.client();
     let mut worker = site.client();
@@ -20,7 +20,7 @@ fn a_pause_holds_up_writes_until_it_ends() {
 }
 
 #[test]
-fn a_client_that_waits_for_sites_can_be_released() {
+fn a_client_in_wait_can_be_unblocked() {
     let site = Site::start("paris", "");
     let mut admin = site.client();
     let mut worker = site.client();
@@ -47,7 +47,7 @@ fn a_client_that_waits_for_sites_can_be_released() {
 }
 
 #[test]
-fn a_command_that_a_running_script_refuses_ends_the_transaction() {
+fn a_busy_error_aborts_the_transaction() {
     const BUSY: &str =
         "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";
     let site = Site::start("paris", "");
@@ -79,7 +79,7 @@ fn a_command_that_a_running_script_refuses_ends_the_transaction() {
 }
 
 #[test]
-fn clients_are_limited_by_address_and_by_second() {
+fn connections_per_address_and_commands_per_second_are_limited() {
     let site = Site::start(
         "paris",
         "--maxclients-per-address 2 --maxcommands-per-second 100",
@@ -90,12 +90,12 @@ fn clients_are_limited_by_address_and_by_second() {
         ["+PONG", "+PONG"]
     );
     assert_eq!(
-        site.client().rest(),
+        site.client().read_until_closed(),
         "-ERR max number of clients from this address reached\\r\\n"
     );
 
     let [client, _] = &mut clients;
-    // They take less than two seconds.
+    // These commands run in less than two seconds, so they exceed the rate limit.
     let replies = client.pipeline(&vec!["PING".to_owned(); 300]);
     let refused = "-ERR too many commands: at most 100 in a second are allowed for one client";
     assert!(replies.iter().any(|reply| reply == refused), "{replies:?}");
@@ -107,7 +107,7 @@ fn clients_are_limited_by_address_and_by_second() {
 }
 
 #[test]
-fn an_idle_client_is_disconnected_unless_it_waits_for_something() {
+fn an_idle_client_is_disconnected_unless_it_is_blocked_or_subscribed() {
     let site = Site::start("paris", "");
     let mut blocked = site.client();
     let mut subscriber = site.client();
@@ -118,7 +118,7 @@ fn an_idle_client_is_disconnected_unless_it_waits_for_something() {
         .until("INFO clients", |info| info.contains("blocked_clients:1"));
 
     idle.expect(&[("CONFIG SET timeout 1", "+OK")]);
-    assert_eq!(idle.rest(), "");
+    assert_eq!(idle.read_until_closed(), "");
     site.client().expect(&[
         ("CONFIG SET timeout 0", "+OK"),
         ("PUBLISH news x", ":1"),
@@ -180,7 +180,7 @@ fn only_old_clients_are_killed_by_age() {
         ("CLIENT KILL MAXAGE 1000", ":0"),
         ("CLIENT KILL MAXAGE 1", ":1"),
     ]);
-    assert_eq!(old.rest(), "");
+    assert_eq!(old.read_until_closed(), "");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Servers whose clocks are wrong, through libfaketime.
+//! Servers with a wrong wall clock, simulated with libfaketime.
 
 use std::path::PathBuf;
 
@@ -12,11 +12,11 @@ struct Host(TempDir);
 impl Host {
     fn new(offset: &str) -> Self {
         let host = Self(TempDir::new());
-        host.set(offset);
+        host.set_offset(offset);
         let script = format!(
             "#!/bin/sh\nexport LD_PRELOAD='{}' FAKETIME_TIMESTAMP_FILE='{}' FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1\n\
              exec '{}' \"$@\"\n",
-            library().display(),
+            faketime_library().display(),
             host.0.0.join("offset").display(),
             program().display(),
         );
@@ -24,18 +24,19 @@ impl Host {
         host
     }
 
+    /// Returns the wrapper script that runs `quipu` with this host's clock.
     fn program(&self) -> PathBuf {
         self.0.0.join("quipu")
     }
 
-    /// Sets the error of the clock, such as `+1h`.
-    fn set(&self, offset: &str) {
+    /// Sets the offset from the real time, such as `+1h`. It also applies to running servers.
+    fn set_offset(&self, offset: &str) {
         std::fs::write(self.0.0.join("next"), offset).unwrap();
         std::fs::rename(self.0.0.join("next"), self.0.0.join("offset")).unwrap();
     }
 }
 
-fn library() -> PathBuf {
+fn faketime_library() -> PathBuf {
     let name = format!(
         "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
         std::env::consts::ARCH
@@ -47,6 +48,7 @@ fn library() -> PathBuf {
     name.into()
 }
 
+/// Waits until the key exists, and checks that its TTL is still close to the 600 seconds that the tests set.
 fn expect_ttl(site: &Site, key: &str) {
     let reply = site
         .client()
@@ -66,7 +68,7 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
     let tokyo = Site::join("tokyo", &paris);
     paris.client().expect(&[("SET lock mine NX EX 600", "+OK")]);
 
-    host.set("+1h");
+    host.set_offset("+1h");
     paris
         .client()
         .expect(&[("SET lock yours NX", "$-1"), ("SET new v EX 600", "+OK")]);
@@ -82,7 +84,7 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
         reply.contains("clock_wrong_at:paris")
     });
 
-    host.set("+0");
+    host.set_offset("+0");
     paris.until_reported("the clock of this host is used again");
     for site in [&paris, &tokyo] {
         expect_ttl(site, "lock");
@@ -140,7 +142,7 @@ fn a_site_that_starts_with_a_wrong_clock_waits_for_a_slow_handshake() {
     tokyo.client().until("GET quota", |reply| reply == "\"50\"");
 
     tokyo.stop();
-    host.set("+1h");
+    host.set_offset("+1h");
     proxy.shape(1200, None);
     tokyo.restart_as(host.program().as_os_str());
     tokyo.client().expect(&[("INCR quota", ":51")]);

@@ -11,7 +11,7 @@ const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/com
 const GENERATED: &str = "<!-- Generated from the tables of commands. Do not edit. -->\n\n";
 
 /// Commands whose number of arguments has changed since Redis 7.0.
-const OTHER_ARITY: [&str; 4] = [
+const CHANGED_ARITY: [&str; 4] = [
     "command|getkeys",
     "command|getkeysandflags",
     "zrank",
@@ -19,7 +19,7 @@ const OTHER_ARITY: [&str; 4] = [
 ];
 
 /// Commands and subcommands that Redis 7.0 lacks.
-const NEWER: &[&str] = &[
+const NEWER_COMMANDS: &[&str] = &[
     "client|no-touch",
     "client|setinfo",
     "cluster|myshardid",
@@ -44,9 +44,9 @@ const NEWER: &[&str] = &[
 ];
 
 /// Subcommands for modules, which Quipu does not have.
-const MISSING: [&str; 3] = ["module|load", "module|loadex", "module|unload"];
+const UNSUPPORTED_COMMANDS: [&str; 3] = ["module|load", "module|loadex", "module|unload"];
 
-/// A reply, or a part of one.
+/// A parsed reply, or an element of one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Tree {
     /// The text of a simple reply, or the type byte of an aggregate.
@@ -55,11 +55,12 @@ struct Tree {
 }
 
 impl Tree {
-    fn of(client: &mut Client, line: &str) -> Self {
+    /// Sends a command, and parses its reply.
+    fn from_call(client: &mut Client, line: &str) -> Self {
         Self::parse(&mut client.call(line).as_str())
     }
 
-    /// Parses the beginning of a text that [`Client::reply`] has returned.
+    /// Parses one value in the notation of [`Client::reply`], and advances `rest` past it.
     fn parse(rest: &mut &str) -> Self {
         let length = match rest.strip_prefix('"') {
             Some(quoted) => quoted.replace("\\\"", "__").find('"').unwrap() + 2,
@@ -90,15 +91,18 @@ impl Tree {
     }
 }
 
-/// Returns the descriptions of all commands and subcommands, without what Quipu leaves out: tips, and notes on keys.
-/// Subcommands are replaced by their names.
+/// Returns the reply to `COMMAND` by the name of the command or subcommand, normalized for a comparison.
+///
+/// Tips and the notes of key specifications are removed, because Quipu has none. So are arities that have changed since
+/// Redis 7.0. Nested subcommands are replaced by their names.
 fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
     let mut all = BTreeMap::new();
-    let mut rest = Tree::of(client, "COMMAND").parts;
+    let mut rest = Tree::from_call(client, "COMMAND").parts;
     while let Some(Tree {
         parts: mut fields, ..
     }) = rest.pop()
     {
+        // The fields are: 0 name, 1 arity, 7 tips, 8 key specifications, 9 subcommands.
         fields[7].parts.clear();
         for keys in fields[8]
             .parts
@@ -113,11 +117,13 @@ fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
             .iter()
             .map(|subcommand| subcommand.parts[0].clone())
             .collect();
-        names.retain(|name| !NEWER.contains(&&*name.text) && !MISSING.contains(&&*name.text));
+        names.retain(|name| {
+            !NEWER_COMMANDS.contains(&&*name.text) && !UNSUPPORTED_COMMANDS.contains(&&*name.text)
+        });
         names.sort_by_key(|name| name.text.clone());
         rest.extend(std::mem::replace(&mut fields[9].parts, names));
 
-        if OTHER_ARITY.contains(&&*fields[0].text) {
+        if CHANGED_ARITY.contains(&&*fields[0].text) {
             fields[1] = Tree::default();
         }
         all.insert(fields[0].text.clone(), fields);
@@ -141,7 +147,7 @@ fn commands_are_described_as_in_redis() {
             // Redis has `SENTINEL` only when it runs as a Sentinel.
             let is_own = name.starts_with("quipu.")
                 || name.starts_with("sentinel")
-                || NEWER.contains(&&**name);
+                || NEWER_COMMANDS.contains(&&**name);
             let expected = if is_own { None } else { Some(fields) };
             assert_eq!(expected, theirs.get(name), "{version}: {name}");
         }
@@ -200,15 +206,16 @@ fn subcommands_are_listed_and_checked_like_commands() {
     ]);
 }
 
-/// Returns arguments of `COMMAND DOCS` as a line of help. A key is followed by the index of its specification.
-fn syntax(owner: &Tree, separator: &str) -> String {
+/// Formats the arguments of an entry of `COMMAND DOCS` as a usage line. A key is followed by the index of its key
+/// specification.
+fn format_syntax(owner: &Tree, separator: &str) -> String {
     let show = |argument: &Tree| {
         let field = |name| argument.get(name).unwrap();
         let has = |flag| field("flags").parts.iter().any(|part| part.text == flag);
 
         let text = match &*field("type").text {
-            "block" => format!("({})", syntax(argument, " ")),
-            "oneof" => syntax(argument, "|"),
+            "block" => format!("({})", format_syntax(argument, " ")),
+            "oneof" => format_syntax(argument, "|"),
             "pure-token" => field("token").text.clone(),
             "key" => format!("{}{}", field("name").text, field("key_spec_index").text),
             _ => field("name").text.clone(),
@@ -233,13 +240,13 @@ fn syntax(owner: &Tree, separator: &str) -> String {
 #[test]
 fn the_documentation_has_the_arguments_as_trees() {
     let site = Site::start("paris", "");
-    let all = Tree::of(&mut site.client(), "COMMAND DOCS");
+    let all = Tree::from_call(&mut site.client(), "COMMAND DOCS");
     assert_eq!(
         site.client().call("COMMAND COUNT"),
         format!(":{}", all.parts.len() / 2)
     );
     for command in all.parts.iter().skip(1).step_by(2) {
-        syntax(command, " ");
+        format_syntax(command, " ");
     }
 
     for (name, wanted) in [
@@ -259,18 +266,21 @@ fn the_documentation_has_the_arguments_as_trees() {
             "[(prefix site|NONE|REMOVE [FORCE|FIXED])|(prefix AUTO [site])]",
         ),
     ] {
-        let docs = Tree::of(&mut site.client(), &format!("COMMAND DOCS {name} none"));
+        let docs = Tree::from_call(&mut site.client(), &format!("COMMAND DOCS {name} none"));
         assert_eq!(
-            (docs.parts.len(), syntax(docs.get(name).unwrap(), " ")),
+            (
+                docs.parts.len(),
+                format_syntax(docs.get(name).unwrap(), " ")
+            ),
             (2, wanted.to_owned())
         );
     }
 }
 
-/// Generates the manual's list of commands. With `QUIPU_MANUAL=write`, it replaces an outdated one.
+/// Checks the manual's list of commands. With `QUIPU_MANUAL=write`, it rewrites the list instead.
 #[test]
 fn the_manual_lists_the_commands_of_the_tables() {
-    let docs = Tree::of(&mut Site::start("paris", "").client(), "COMMAND DOCS");
+    let docs = Tree::from_call(&mut Site::start("paris", "").client(), "COMMAND DOCS");
     let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
 
     for pair in docs.parts.chunks(2) {

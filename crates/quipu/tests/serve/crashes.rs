@@ -1,4 +1,4 @@
-//! Servers that are stopped, killed, and started again.
+//! Durability across clean stops, kills and full disks.
 
 use std::fs;
 #[cfg(target_os = "linux")]
@@ -13,7 +13,7 @@ use crate::settings::startup_error;
 use crate::{Site, wait_for};
 
 #[test]
-fn a_site_keeps_its_content_over_a_clean_stop() {
+fn a_site_keeps_its_data_across_a_clean_stop() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[
         ("INCRBY likes:42 5", ":5"),
@@ -51,7 +51,7 @@ fn a_kill_loses_nothing_that_was_acknowledged() {
 fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
     for fsync in ["always", "everysec", "no"] {
         let mut site = Site::start("paris", &format!("--fsync {fsync}"));
-        site.limit_files("2000");
+        site.limit_file_size("2000");
 
         let acknowledged = AtomicI64::new(0);
         std::thread::scope(|scope| {
@@ -89,7 +89,7 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_site_with_a_full_disk_confirms_nothing_to_others() {
+fn a_site_with_a_full_disk_acknowledges_no_replicated_write() {
     let paris = Site::start("paris", "");
     paris.client().expect(&[("SET k v", "+OK")]);
     let tokyo = Site::join("tokyo", &paris);
@@ -97,11 +97,11 @@ fn a_site_with_a_full_disk_confirms_nothing_to_others() {
         .client()
         .expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
 
-    tokyo.limit_files("0");
+    tokyo.limit_file_size("0");
     let mut client = paris.client();
     client.expect(&[("SET k w", "+OK"), ("WAIT 1 500", ":0")]);
 
-    tokyo.limit_files("unlimited");
+    tokyo.limit_file_size("unlimited");
     client.expect(&[("WAIT 1 30000", ":1")]);
 }
 
@@ -111,14 +111,14 @@ fn zeros_at_the_end_of_the_log_are_an_incomplete_write() {
     site.client().expect(&[("SET k v", "+OK")]);
 
     site.kill();
-    let log = site.newest("log");
+    let log = site.open_newest("log");
     log.set_len(log.metadata().unwrap().len() + 4096).unwrap();
     site.restart();
     site.client().expect(&[("GET k", "\"v\"")]);
 }
 
 #[test]
-fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
+fn a_missing_or_truncated_file_prevents_the_start_and_is_named() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut site = Site::join("tokyo", &paris);
@@ -152,6 +152,8 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
         .expect(&[("GET k", "\"v\""), ("GET l", "\"v\"")]);
 }
 
+/// Kills and restarts a site five times while eight clients increment a counter. Each time, the recovered value must
+/// lie between the numbers of acknowledged and of sent increments.
 fn kill_while_clients_write(options: &str) {
     let mut site = Site::start("paris", options);
     let sent = AtomicI64::new(0);
@@ -200,7 +202,7 @@ fn kill_while_clients_write(options: &str) {
 }
 
 #[test]
-fn sites_add_up_while_one_is_killed_and_returns() {
+fn counters_converge_while_a_site_is_killed_and_restarted() {
     let paris = Site::start("paris", "");
     paris.client().call("INCRBY likes 1");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -228,7 +230,7 @@ fn a_full_disk_stops_writes_and_nothing_else() {
         let mut client = site.client();
         client.expect(&[("SET k v", "+OK")]);
 
-        site.limit_files("0");
+        site.limit_file_size("0");
         // The server notices the full disk when it writes this. The reply comes when the write is durable.
         let mut writer = site.client();
         writer.send(b"INCR n\r\n");
@@ -239,7 +241,7 @@ fn a_full_disk_stops_writes_and_nothing_else() {
         );
         client.expect(&[("GET k", "\"v\""), ("PING", "+PONG")]);
 
-        site.limit_files("unlimited");
+        site.limit_file_size("unlimited");
         assert_eq!(writer.reply(), ":1");
         client.until("INCR n", |reply| reply == ":2");
     }
@@ -247,11 +249,11 @@ fn a_full_disk_stops_writes_and_nothing_else() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_server_stops_while_the_disk_is_full_and_says_what_is_lost() {
+fn a_server_that_stops_with_a_full_disk_logs_the_lost_keys() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
 
-    site.limit_files("0");
+    site.limit_file_size("0");
     let mut writer = site.client();
     writer.send(b"INCR n\r\n");
     site.client()
@@ -278,7 +280,7 @@ fn a_site_whose_disk_is_full_at_the_start_can_be_read() {
     site.client().expect(&[("SET k v", "+OK")]);
     site.kill();
 
-    // Without its signal, the limit on the size of files has the effect of a full disk.
+    // With SIGXFSZ ignored, a file size limit of 0 behaves like a full disk.
     let full = site.dir.0.join("full");
     let script = format!("trap '' XFSZ; ulimit -S -f 0; exec {:?} \"$@\"", program());
     fs::write(&full, format!("#!/bin/sh\n{script}\n")).unwrap();
@@ -287,6 +289,6 @@ fn a_site_whose_disk_is_full_at_the_start_can_be_read() {
 
     site.client().expect(&[("GET k", "\"v\"")]);
     assert!(site.client().call("SET k w").starts_with("-MISCONF"));
-    site.limit_files("unlimited");
+    site.limit_file_size("unlimited");
     site.client().until("SET k w", |reply| reply == "+OK");
 }

@@ -1,4 +1,4 @@
-//! Users and passwords in a site's files: the operator's latest change wins.
+//! Users and passwords in configuration files and ACL files: the operator's latest change wins.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,9 +9,9 @@ use crate::process::Process;
 use crate::{Site, TempDir, free_ports, wait_for};
 
 /// The SHA-256 of `old`.
-const OLD: &str = "cba06b5736faf67e54b07b561eae94395e774c517a7d910a54369e1263ccfbd4";
+const OLD_PASSWORD_HASH: &str = "cba06b5736faf67e54b07b561eae94395e774c517a7d910a54369e1263ccfbd4";
 
-const NO_LOGIN: &str = "-NOAUTH Authentication required.";
+const NOAUTH: &str = "-NOAUTH Authentication required.";
 
 fn write(dir: &TempDir, name: &str, text: &str) -> PathBuf {
     let path = dir.0.join(name);
@@ -19,22 +19,25 @@ fn write(dir: &TempDir, name: &str, text: &str) -> PathBuf {
     path
 }
 
-fn configured(dir: &TempDir, text: &str) -> Site {
+/// Writes `text` to `redis.conf` in `dir`, and starts a site with that file.
+fn start_with_config(dir: &TempDir, text: &str) -> Site {
     Site::start(
         "paris",
         &format!("--config {}", write(dir, "redis.conf", text).display()),
     )
 }
 
+/// Stops the site cleanly, and starts it again.
 fn restart(site: &mut Site) {
     assert_eq!(site.stop(), Some(0));
     site.restart();
 }
 
-fn logs_in(site: &Site, login: &str) -> bool {
+fn can_log_in(site: &Site, login: &str) -> bool {
     site.client().call(&format!("AUTH {login}")) == "+OK"
 }
 
+/// Returns a connection that has authenticated. `login` is the arguments of `AUTH`.
 fn login(site: &Site, login: &str) -> Client {
     let mut client = site.client();
     client.expect(&[(&format!("AUTH {login}"), "+OK")]);
@@ -56,7 +59,7 @@ fn the_bootstrapping_site_on_a_shared_log_has_its_users_from_the_first_command()
         &format!("{} --aclfile {}", nats.option(), file.display()),
     );
 
-    paris.client().expect(&[("SET k 1", NO_LOGIN)]);
+    paris.client().expect(&[("SET k 1", NOAUTH)]);
     login(&paris, "app pw").until("SET k 1", |reply| reply == "+OK");
 
     let tokyo = Site::start("tokyo", &nats.option());
@@ -70,7 +73,7 @@ fn the_bootstrapping_site_on_a_shared_log_has_its_users_from_the_first_command()
 }
 
 #[test]
-fn a_site_without_a_cluster_goes_by_its_own_file() {
+fn a_site_that_has_not_joined_yet_uses_its_own_acl_file() {
     let dir = TempDir::new();
     let file = write(
         &dir,
@@ -86,12 +89,12 @@ fn a_site_without_a_cluster_goes_by_its_own_file() {
         ),
     );
 
-    site.client().expect(&[("CONFIG GET port", NO_LOGIN)]);
+    site.client().expect(&[("CONFIG GET port", NOAUTH)]);
     assert!(login(&site, "app pw").call("GET k").starts_with("-LOADING"));
 }
 
 #[test]
-fn a_client_that_came_before_the_users_must_log_in() {
+fn a_client_that_connected_before_the_users_arrived_must_log_in() {
     let mut paris = Site::start("paris", &format!("--port {}", free_ports()));
     paris.client().expect(&[("ACL SETUSER default >pw", "+OK")]);
     assert_eq!(paris.stop(), Some(0));
@@ -101,8 +104,11 @@ fn a_client_that_came_before_the_users_must_log_in() {
     early.expect(&[("ACL WHOAMI", "\"default\"")]);
 
     paris.restart();
-    assert!(early.rest().is_empty(), "the client is disconnected");
-    tokyo.client().expect(&[("GET k", NO_LOGIN)]);
+    assert!(
+        early.read_until_closed().is_empty(),
+        "the client is disconnected"
+    );
+    tokyo.client().expect(&[("GET k", NOAUTH)]);
 }
 
 #[test]
@@ -185,24 +191,24 @@ fn a_restored_site_brings_no_deleted_user_back() {
 #[test]
 fn the_last_user_line_can_be_removed() {
     let dir = TempDir::new();
-    let mut site = configured(&dir, "requirepass admin\nuser visitor on >pw ~* +@all\n");
-    assert!(logs_in(&site, "visitor pw"));
+    let mut site = start_with_config(&dir, "requirepass admin\nuser visitor on >pw ~* +@all\n");
+    assert!(can_log_in(&site, "visitor pw"));
 
     write(&dir, "redis.conf", "requirepass admin\n");
     restart(&mut site);
-    assert!(!logs_in(&site, "visitor pw"));
+    assert!(!can_log_in(&site, "visitor pw"));
 
     // A file that defines no users keeps the users that `ACL SETUSER` created.
     login(&site, "admin").expect(&[("ACL SETUSER shop on >pw", "+OK")]);
     restart(&mut site);
-    assert!(logs_in(&site, "shop pw"));
+    assert!(can_log_in(&site, "shop pw"));
 }
 
 #[test]
 fn a_rewrite_saves_changed_users_only() {
     let dir = TempDir::new();
     let text = "user one on >pw ~* +@all\ntimeout 0\n";
-    let mut site = configured(&dir, text);
+    let mut site = start_with_config(&dir, text);
     let conf = || fs::read_to_string(dir.0.join("redis.conf")).unwrap();
     site.client().expect(&[("CONFIG REWRITE", "+OK")]);
     assert_eq!(conf(), text);
@@ -213,7 +219,7 @@ fn a_rewrite_saves_changed_users_only() {
         .expect(&[("ACL SETUSER unsaved on >pw", "+OK")]);
     restart(&mut site);
     assert!(
-        logs_in(&site, "unsaved pw"),
+        can_log_in(&site, "unsaved pw"),
         "the rewritten file does not count as changed"
     );
 
@@ -221,14 +227,14 @@ fn a_rewrite_saves_changed_users_only() {
     restart(&mut site);
     site.client()
         .expect(&[("ACL USERS", "*[\"default\" \"one\" \"three\" \"two\"]")]);
-    assert!(logs_in(&site, "one pw") && logs_in(&site, "two pw"));
+    assert!(can_log_in(&site, "one pw") && can_log_in(&site, "two pw"));
 }
 
 #[test]
 fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
     let dir = TempDir::new();
     let included = write(&dir, "users.conf", "user one on >pw\n");
-    let site = configured(&dir, &format!("include {}\n", included.display()));
+    let site = start_with_config(&dir, &format!("include {}\n", included.display()));
     site.client()
         .expect(&[("CONFIG REWRITE", "+OK"), ("ACL SETUSER two on >pw", "+OK")]);
     assert!(
@@ -241,12 +247,13 @@ fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
 #[test]
 fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
     let dir = TempDir::new();
-    let line = format!("user default on #{OLD} sanitize-payload ~* &* alldbs +@all\n");
-    let mut site = configured(&dir, &format!("requirepass old\n{line}"));
-    let works = |site: &Site| {
+    let line =
+        format!("user default on #{OLD_PASSWORD_HASH} sanitize-payload ~* &* alldbs +@all\n");
+    let mut site = start_with_config(&dir, &format!("requirepass old\n{line}"));
+    let valid_passwords = |site: &Site| {
         ["old", "new", "newer"]
             .into_iter()
-            .filter(|it| logs_in(site, it))
+            .filter(|it| can_log_in(site, it))
             .collect::<Vec<_>>()
     };
 
@@ -256,17 +263,17 @@ fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
             .call("CONFIG SET requirepass new timeout x")
             .starts_with("-ERR")
     );
-    assert_eq!(works(&site), ["old"]);
+    assert_eq!(valid_passwords(&site), ["old"]);
     client.expect(&[("CONFIG SET requirepass new", "+OK")]);
-    assert_eq!(works(&site), ["new"]);
+    assert_eq!(valid_passwords(&site), ["new"]);
 
     write(&dir, "redis.conf", &format!("requirepass newer\n{line}"));
     restart(&mut site);
-    assert_eq!(works(&site), ["newer"]);
+    assert_eq!(valid_passwords(&site), ["newer"]);
 }
 
 #[test]
-fn permissions_of_the_default_user_leave_the_password_to_each_site() {
+fn changing_the_permissions_of_the_default_user_keeps_the_password_of_each_site() {
     let paris = Site::start("paris", "--requirepass one");
     let tokyo = Site::start(
         "tokyo",
@@ -275,12 +282,13 @@ fn permissions_of_the_default_user_leave_the_password_to_each_site() {
     login(&tokyo, "two").until("EXISTS k", |reply| reply.starts_with(':'));
     login(&paris, "one").expect(&[("ACL SETUSER default -keys", "+OK"), ("WAIT 1 0", ":1")]);
     assert!(login(&tokyo, "two").call("KEYS *").starts_with("-NOPERM"));
-    assert!(!logs_in(&tokyo, "one"));
+    assert!(!can_log_in(&tokyo, "one"));
 }
 
 #[test]
 fn files_without_an_effect_and_replaced_users_are_reported() {
-    let other_password = format!("requirepass new\nuser default on #{OLD} ~* +@all\n");
+    let other_password =
+        format!("requirepass new\nuser default on #{OLD_PASSWORD_HASH} ~* +@all\n");
     for (flag, text, message) in [
         ("--config", "# nothing\n", "`file` has no settings"),
         ("--aclfile", "\n", "the ACL file `file` has no users"),

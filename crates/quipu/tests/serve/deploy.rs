@@ -9,6 +9,7 @@ use crate::process::Process;
 use crate::tools::root;
 use crate::{Client, TempDir, free_ports, wait_for};
 
+/// Environment variables, as pairs of name and value.
 type Variables = Vec<(String, String)>;
 
 /// The three containers of a template.
@@ -18,44 +19,47 @@ struct Template {
     /// A shell command that succeeds in a container that is ready.
     probe: String,
     dir: TempDir,
+    /// The client port of the first container. The other client ports follow, and then the metrics ports.
     first_port: u16,
 }
 
-fn read(name: &str) -> String {
+fn read_deploy_file(name: &str) -> String {
     fs::read_to_string(root().join("deploy").join(name)).unwrap()
 }
 
-/// Returns the rest of each line that begins with `start`.
-fn after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
+/// Returns the remainder of each line that begins with `start` after its indentation.
+fn lines_after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
     text.lines()
         .filter_map(move |line| line.trim().strip_prefix(start))
 }
 
-/// Reads a list such as `[serve, "a:1"]`.
-fn list(text: &str) -> Vec<String> {
+/// Parses a YAML flow sequence such as `[serve, "a:1"]`.
+fn parse_list(text: &str) -> Vec<String> {
     text.trim_matches(['[', ']'])
         .split(", ")
         .map(|word| word.trim_matches('"').to_owned())
         .collect()
 }
 
-fn pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Variables {
+fn to_variables<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Variables {
     pairs
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .collect()
 }
 
+/// Returns the environment variables that the Dockerfile sets.
 fn image_variables() -> Variables {
-    pairs(
-        after(&read("Dockerfile"), "ENV ")
+    to_variables(
+        lines_after(&read_deploy_file("Dockerfile"), "ENV ")
             .flat_map(str::split_whitespace)
             .filter_map(|pair| pair.split_once('=')),
     )
 }
 
 impl Template {
+    /// Parses `compose.yaml`. Secrets get the value `sesame`.
     fn compose() -> Self {
-        let text = read("compose.yaml");
+        let text = read_deploy_file("compose.yaml");
         let own = text
             .lines()
             .filter_map(|line| line.trim().split_once(": "))
@@ -69,14 +73,14 @@ impl Template {
             (name, value)
         });
 
-        let variables = [image_variables(), pairs(own)].concat();
-        let hosts = after(text.split("\nvolumes:").nth(1).unwrap(), "")
+        let variables = [image_variables(), to_variables(own)].concat();
+        let hosts = lines_after(text.split("\nvolumes:").nth(1).unwrap(), "")
             .filter_map(|line| line.strip_suffix(':'));
         let containers = hosts
-            .zip(after(&text, "command: "))
-            .map(|(host, command)| (host.to_owned(), list(command), variables.clone()));
+            .zip(lines_after(&text, "command: "))
+            .map(|(host, command)| (host.to_owned(), parse_list(command), variables.clone()));
 
-        let probe = format!("exec {}", after(&text, "- exec ").next().unwrap());
+        let probe = format!("exec {}", lines_after(&text, "- exec ").next().unwrap());
         Self {
             containers: containers.collect(),
             probe,
@@ -85,14 +89,21 @@ impl Template {
         }
     }
 
+    /// Parses `kubernetes.yaml`, for the namespace `shop`. Secrets get the value `sesame`.
     fn kubernetes() -> Self {
-        let text = read("kubernetes.yaml");
-        let containers =
-            (0..after(&text, "replicas: ").next().unwrap().parse().unwrap()).map(|number: u8| {
+        let text = read_deploy_file("kubernetes.yaml");
+        let containers = (0..lines_after(&text, "replicas: ")
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap())
+            .map(|number: u8| {
                 let pod = format!("quipu-{number}");
                 let mut variables = image_variables();
                 // Kubernetes adds this for the service `quipu`.
-                variables.extend(pairs([("QUIPU_PORT", "tcp://127.0.0.1:1")].into_iter()));
+                variables.extend(to_variables(
+                    [("QUIPU_PORT", "tcp://127.0.0.1:1")].into_iter(),
+                ));
 
                 let lines: Vec<_> = text.lines().map(str::trim).collect();
                 for pair in lines.windows(2) {
@@ -117,16 +128,16 @@ impl Template {
 
                 let host = format!(
                     "{pod}.{}.shop.svc",
-                    after(&text, "serviceName: ").next().unwrap()
+                    lines_after(&text, "serviceName: ").next().unwrap()
                 );
                 (
                     host,
-                    list(after(&text, "args: ").next().unwrap()),
+                    parse_list(lines_after(&text, "args: ").next().unwrap()),
                     variables,
                 )
             });
 
-        let paths = after(&text, "httpGet: { path: ")
+        let paths = lines_after(&text, "httpGet: { path: ")
             .map(|rest| rest.strip_suffix(", port: metrics }").unwrap());
         let probes: Vec<_> = paths
             .map(|path| {
@@ -149,7 +160,7 @@ impl Template {
         self.first_port + u16::try_from(index).unwrap()
     }
 
-    /// Gives a container's text the addresses and paths of a process on this machine.
+    /// Replaces the addresses and paths in an argument, variable or probe of container `index` by local ones.
     fn localize(&self, index: usize, text: &str) -> String {
         let hosts = self.containers.iter().enumerate();
         let text = hosts.fold(text.to_owned(), |text, (other, (host, ..))| {
@@ -170,6 +181,7 @@ impl Template {
         }
     }
 
+    /// Starts container `index` as a process, and waits until it listens.
     fn start(&self, index: usize) -> Process {
         let (host, arguments, variables) = &self.containers[index];
         let arguments: Vec<_> = arguments
@@ -206,7 +218,8 @@ impl Template {
         client
     }
 
-    /// Starts the sites in an order, and checks that they form one cluster with an elected home.
+    /// Starts the sites in this order, and checks that they form one cluster with an elected home. Returns the
+    /// processes in the same order. The key `lock` stays set.
     fn form_cluster(&self, order: [usize; 3]) -> Vec<Process> {
         let mut sites = Vec::from([order[0], order[1]].map(|index| self.start(index)));
         assert!(!self.is_ready(order[0]));
@@ -307,7 +320,7 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
 }
 
 #[test]
-fn a_site_without_a_majority_acknowledges_no_job_and_still_fills_carts() {
+fn a_site_without_a_majority_rejects_pushes_to_queues_and_accepts_plain_writes() {
     // The probe of Kubernetes takes the site out of the service.
     for (template, stays_ready) in [(Template::compose(), true), (Template::kubernetes(), false)] {
         let mut sites = template.form_cluster([0, 1, 2]);
@@ -325,11 +338,11 @@ fn a_site_without_a_majority_acknowledges_no_job_and_still_fills_carts() {
 #[test]
 fn the_example_of_the_manual_has_the_settings_of_the_templates() {
     let manual = fs::read_to_string(root().join("docs/server/README.md")).unwrap();
-    let modes = after(&manual, "consistency ")
+    let modes = lines_after(&manual, "consistency ")
         .next()
         .unwrap()
         .replace(' ', ",");
-    assert!(read("compose.yaml").contains(&format!("QUIPU_CONSISTENCY: {modes}\n")));
+    assert!(read_deploy_file("compose.yaml").contains(&format!("QUIPU_CONSISTENCY: {modes}\n")));
     assert!(manual.contains("\npeer 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003\nfailover yes\n"));
 }
 

@@ -1,4 +1,4 @@
-//! Errors of the disk that the server survives are still reported.
+//! Disk errors that the server survives must still be reported.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,8 +7,10 @@ use std::process::Command;
 use crate::tools::write_script;
 use crate::{Site, TempDir, program, wait_for};
 
-/// A library that makes one `fdatasync` of the log fail for each time that the file `fail` is created.
-/// All of them hang while the file `hang` exists, and fail while `broken` exists.
+/// The C source of a preloaded library that injects faults into `fdatasync` of the WAL.
+///
+/// Files in the server's working directory control it. Creating `fail` makes one call fail. All calls hang while `hang`
+/// exists, and fail while `broken` exists.
 const FAILING_SYNC: &str = r#"
 #include <errno.h>
 #include <stdio.h>
@@ -28,8 +30,8 @@ int fdatasync(int file) {
 }
 "#;
 
-/// Returns a program that runs the server with [`FAILING_SYNC`].
-fn with_failing_sync(tools: &TempDir) -> PathBuf {
+/// Compiles [`FAILING_SYNC`], and returns the path of a script that runs `quipu` with it.
+fn build_failing_sync_wrapper(tools: &TempDir) -> PathBuf {
     fs::write(tools.0.join("sync.c"), FAILING_SYNC).unwrap();
     let mut compile = Command::new("cc");
     compile
@@ -51,7 +53,7 @@ fn with_failing_sync(tools: &TempDir) -> PathBuf {
 #[test]
 fn a_failed_fsync_is_logged_and_loses_nothing() {
     let tools = TempDir::new();
-    let wrapper = with_failing_sync(&tools);
+    let wrapper = build_failing_sync_wrapper(&tools);
     let mut site = Site::start_as(wrapper.as_os_str(), "paris", "--fsync always");
 
     fs::write(site.dir.0.join("fail"), "").unwrap();
@@ -67,7 +69,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
 #[test]
 fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
     let tools = TempDir::new();
-    let wrapper = with_failing_sync(&tools);
+    let wrapper = build_failing_sync_wrapper(&tools);
     let paris = Site::start_as(wrapper.as_os_str(), "paris", "--fsync no");
     let options = format!("--fsync no --peer 127.0.0.1:{}", paris.port);
     let tokyo = Site::start_as(wrapper.as_os_str(), "tokyo", &options);
@@ -80,11 +82,11 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
         (&tokyo, "broken"),
         (&paris, "broken"),
     ] {
-        let is_here = site.port == paris.port;
+        let is_local = site.port == paris.port;
         client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
         fs::write(site.dir.0.join(fault), "").unwrap();
 
-        if !is_here {
+        if !is_local {
             client.expect(&[
                 ("WAITAOF 1 0 30000", "*[:1 :0]"),
                 ("WAITAOF 1 1 200", "*[:1 :0]"),

@@ -33,6 +33,7 @@ fn doctor(site: &Site, options: &str) -> (i32, Vec<Value>) {
     )
 }
 
+/// Returns one line for each finding about races: its severity, its prefix and the kind of its first race.
 fn races(findings: &[Value]) -> Vec<String> {
     let races = findings.iter().filter(|finding| finding["check"] == "race");
     let line = |race: &Value| {
@@ -45,12 +46,12 @@ fn races(findings: &[Value]) -> Vec<String> {
 }
 
 /// Two sites behind proxies.
-struct Distant {
+struct ProxiedPair {
     sites: [Site; 2],
     proxies: [Proxy; 2],
 }
 
-impl Distant {
+impl ProxiedPair {
     fn start() -> Self {
         let proxies = [Proxy::start(), Proxy::start()];
         let [one, two] = proxies
@@ -67,10 +68,10 @@ impl Distant {
         }
     }
 
-    /// Runs commands at both sites while they have no link. `$` stands for the site's name.
+    /// Runs the commands at both sites during a partition, heals it, and waits until the doctor reports only races.
     fn race(&self, commands: &[&str]) {
         self.proxies.iter().for_each(Proxy::cut);
-        self.run(commands);
+        self.run_at_both_sites(commands);
         self.proxies.iter().for_each(Proxy::heal);
         self.sync();
 
@@ -84,7 +85,8 @@ impl Distant {
         });
     }
 
-    fn run(&self, commands: &[&str]) {
+    /// Runs the commands at each site in turn, and checks that none fails. `$` stands for the site's name.
+    fn run_at_both_sites(&self, commands: &[&str]) {
         for site in &self.sites {
             let mut client = site.client();
             for command in commands {
@@ -94,6 +96,7 @@ impl Distant {
         }
     }
 
+    /// Waits until each site has all writes of the other one.
     fn sync(&self) {
         for (from, to) in [(0, 1), (1, 0)] {
             let token = self.sites[from]
@@ -110,8 +113,8 @@ impl Distant {
 }
 
 #[test]
-fn the_doctor_finds_races_and_its_command_ends_them() {
-    let mut cluster = Distant::start();
+fn the_doctor_finds_races_and_its_suggested_command_prevents_them() {
+    let mut cluster = ProxiedPair::start();
     let batch = [
         "MULTI",
         "ZADD batch-7f9c2ba4.parts 1 $",
@@ -175,7 +178,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         .proxies
         .iter()
         .for_each(|proxy| proxy.shape(40, None));
-    cluster.run(&[
+    cluster.run_at_both_sites(&[
         "INCR $",
         "ZADD tick:report:done 2 night",
         "INCR tick:count",
@@ -189,7 +192,7 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         .iter()
         .for_each(|site| site.client().expect(&[("QUIPU.RACES", "*[]")]));
 
-    // The WAL has the frames that raced.
+    // The WAL contains the frames that raced. Replaying them must not count the races again.
     cluster.sites[1].kill();
     cluster.sites[1].restart();
     let error = "-ERR syntax error: the only option of QUIPU.RACES is RESET";
@@ -199,8 +202,8 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
 }
 
 #[test]
-fn a_plain_write_beside_a_watch_at_the_home_is_a_race() {
-    let cluster = Distant::start();
+fn a_plain_write_concurrent_with_a_watch_at_the_home_is_a_race() {
+    let cluster = ProxiedPair::start();
     let [mut paris, mut tokyo] = cluster.sites.each_ref().map(Site::client);
     paris.expect(&[("SET k 1", "+OK")]);
     cluster.sync();
@@ -252,7 +255,7 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
 }
 
 #[test]
-fn the_doctor_logs_in_and_says_what_it_may_not_ask() {
+fn the_doctor_logs_in_and_reports_checks_that_it_has_no_permission_for() {
     let site = Site::start("paris", "--fsync no");
     site.client()
         .expect(&[("ACL SETUSER guest on >pass +info +quipu.members", "+OK")]);

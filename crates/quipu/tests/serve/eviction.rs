@@ -1,10 +1,10 @@
-//! Full memory.
+//! `maxmemory`: the eviction of keys, and the memory that counts against the limit.
 
 use crate::client::Client;
 use crate::{Site, wait_for};
 
-/// Returns a metric of `INFO`.
-fn metric(client: &mut Client, name: &str) -> u64 {
+/// Returns a numeric field of `INFO`.
+fn info_number(client: &mut Client, name: &str) -> u64 {
     let info = client.call("INFO all");
     let value = info
         .split(&format!("\\n{name}:"))
@@ -14,7 +14,7 @@ fn metric(client: &mut Client, name: &str) -> u64 {
 }
 
 #[test]
-fn a_cache_makes_room_for_new_keys_and_refuses_none() {
+fn a_cache_evicts_old_keys_and_rejects_no_write() {
     const LIMIT: u64 = 12 << 20;
     let site = Site::start("paris", "--maxmemory 12 --maxmemory-policy allkeys-lru");
     let mut client = site.client();
@@ -34,11 +34,11 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
         client.expect(&[("GET hot", "\"1\"")]);
     }
 
-    assert!(metric(&mut client, "used_memory") < LIMIT + (1 << 20));
-    let evicted = metric(&mut client, "evicted_keys");
+    assert!(info_number(&mut client, "used_memory") < LIMIT + (1 << 20));
+    let evicted = info_number(&mut client, "evicted_keys");
     assert!(evicted > 5000, "{evicted}");
 
-    // One large value needs the room of a thousand small ones.
+    // One large value evicts hundreds of small ones.
     for number in 0..60 {
         client.send(
             format!("*3\r\n$3\r\nSET\r\n$3\r\n{number:03}\r\n$300000\r\n{large}\r\n").as_bytes(),
@@ -46,7 +46,7 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
         assert_eq!(client.reply(), "+OK");
     }
     wait_for("room", || {
-        (metric(&mut client, "used_memory") <= LIMIT).then_some(())
+        (info_number(&mut client, "used_memory") <= LIMIT).then_some(())
     });
 
     client.expect(&[
@@ -106,7 +106,7 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("SETRANGE k 999999 x", ":1000000")]);
-    let before = metric(&mut client, "used_memory");
+    let before = info_number(&mut client, "used_memory");
 
     let mut readers: Vec<Client> = (0..10).map(|_| site.client()).collect();
     assert!(
@@ -115,21 +115,21 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
             .all(|reader| reader.call("GET k").ends_with("x\""))
     );
     wait_for("the memory", || {
-        (metric(&mut client, "used_memory") < before + 1_000_000).then_some(())
+        (info_number(&mut client, "used_memory") < before + 1_000_000).then_some(())
     });
 }
 
 #[test]
-fn room_that_the_log_keeps_for_later_does_not_count() {
+fn spare_capacity_of_the_wal_buffer_does_not_count_as_used_memory() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("SET k v", "+OK")]);
-    let before = metric(&mut client, "used_memory");
+    let before = info_number(&mut client, "used_memory");
 
     let lines: Vec<String> = (0..20_000).map(|value| format!("SET k {value}")).collect();
     site.client().pipeline(&lines);
     wait_for("the sync", || {
-        (metric(&mut client, "used_memory") < before + 100_000).then_some(())
+        (info_number(&mut client, "used_memory") < before + 100_000).then_some(())
     });
 }
 
@@ -142,7 +142,7 @@ fn a_range_without_old_keys_gets_the_memory_of_the_others() {
     let mut client = site.client();
     let value = "v".repeat(5000);
 
-    // The tags are of the second and of the first range.
+    // The hash tag `foo` belongs to the second range, and `bar` to the first.
     for (tag, keys) in [("foo", 3000), ("bar", 500)] {
         for batch in 0..keys / 100 {
             let lines: Vec<String> = (0..100)

@@ -1,11 +1,11 @@
-//! Events that count exactly once, although clients repeat them and consumers are killed.
+//! Exactly-once counting with `QUIPU.INCRBY … ID` and `QUIPU.FROM`, although clients retry and sites are killed.
 
 use crate::client::Client;
 use crate::proxy::Proxy;
 use crate::{Site, wait_for};
 
 /// Starts two sites whose link the proxies can cut.
-fn apart() -> ([Site; 2], [Proxy; 2]) {
+fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
     let proxies = [Proxy::start(), Proxy::start()];
     let options = proxies
         .each_ref()
@@ -25,7 +25,7 @@ fn apart() -> ([Site; 2], [Proxy; 2]) {
 
 #[test]
 fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
-    let ([paris, tokyo], proxies) = apart();
+    let ([paris, tokyo], proxies) = start_proxied_sites();
     let mut clients = [paris.client(), tokyo.client()];
     clients[0].expect(&[
         ("QUIPU.INCRBY likes 5 ID a", ":5"),
@@ -47,7 +47,7 @@ fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
 }
 
 #[test]
-fn an_id_counts_again_after_its_time() {
+fn an_id_counts_again_after_it_expires() {
     let site = Site::start("paris", "--remember-ids 1");
     let mut client = site.client();
     client.expect(&[
@@ -62,19 +62,19 @@ fn an_id_counts_again_after_its_time() {
 }
 
 #[test]
-fn a_wrong_call_is_answered_with_the_right_one() {
+fn a_malformed_call_gets_an_error_with_the_usage() {
     let site = Site::start("paris", "");
-    let step = "-ERR QUIPU.INCRBY is called with key n ID id";
-    let window = "-ERR QUIPU.WINDOW is called with ADD key n [AT ms] [LAST seconds] or COUNT key [LAST seconds]";
+    let incrby_usage = "-ERR QUIPU.INCRBY is called with key n ID id";
+    let window_usage = "-ERR QUIPU.WINDOW is called with ADD key n [AT ms] [LAST seconds] or COUNT key [LAST seconds]";
     site.client().expect(&[
-        ("QUIPU.INCRBY likes 1 xyz", step),
-        ("QUIPU.INCRBY likes 1 NR xyz", step),
+        ("QUIPU.INCRBY likes 1 xyz", incrby_usage),
+        ("QUIPU.INCRBY likes 1 NR xyz", incrby_usage),
         ("QUIPU.FROM log 30 BEFORE 40", "-ERR QUIPU.FROM is called with source [position [AFTER previous]]"),
         ("QUIPU.HOME ids:", "-ERR QUIPU.HOME is called with [prefix site|NONE|REMOVE [FORCE|FIXED] or prefix AUTO [site]]"),
         ("QUIPU.READ-AFTER 00", "-ERR QUIPU.READ-AFTER is called with token milliseconds"),
-        ("QUIPU.WINDOW ADD views", window),
-        ("QUIPU.WINDOW COUNT", window),
-        ("QUIPU.WINDOW ADD views 1 AT", window),
+        ("QUIPU.WINDOW ADD views", window_usage),
+        ("QUIPU.WINDOW COUNT", window_usage),
+        ("QUIPU.WINDOW ADD views 1 AT", window_usage),
         (
             "QUIPU.WINDOW HELP",
             "*[+QUIPU.WINDOW <subcommand> [<arg> ...]. Subcommands are: +ADD key n [AT ms] [LAST seconds] +COUNT key [LAST seconds]]",
@@ -118,25 +118,26 @@ fn a_batch_is_counted_once_or_not_at_all() {
     ]);
 }
 
-/// Counts the next events of a log, unless another consumer has done that. Returns false after the last one, which is number `last`.
-fn consume(client: &mut Client, last: u64, max_batch: u64) -> std::io::Result<bool> {
-    let known = client.try_call("QUIPU.FROM log")?;
-    if known.starts_with('-') {
-        // The home is away.
+/// Counts the next batch of an imaginary log with `last` events. The transaction aborts if another consumer has counted
+/// them first. Returns false once all events are counted.
+fn consume_batch(client: &mut Client, last: u64, max_batch: u64) -> std::io::Result<bool> {
+    let position = client.try_call("QUIPU.FROM log")?;
+    if position.starts_with('-') {
+        // The home is unreachable, so the caller must retry.
         return Ok(true);
     }
 
-    let known = known.trim_matches('"').parse().unwrap_or(0);
-    let next = last.min(known + max_batch);
-    if next == known {
+    let position = position.trim_matches('"').parse().unwrap_or(0);
+    let next = last.min(position + max_batch);
+    if next == position {
         return Ok(false);
     }
 
     for line in [
         "MULTI",
-        &format!("QUIPU.FROM log {next} AFTER {known}"),
-        &format!("INCRBY views {}", next - known),
-        &format!("HINCRBY hours 14 {}", next - known),
+        &format!("QUIPU.FROM log {next} AFTER {position}"),
+        &format!("INCRBY views {}", next - position),
+        &format!("HINCRBY hours 14 {}", next - position),
         &format!("RPUSH batches {next}"),
         "EXEC",
     ] {
@@ -148,14 +149,15 @@ fn consume(client: &mut Client, last: u64, max_batch: u64) -> std::io::Result<bo
 #[test]
 fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
     const LAST: u64 = 20_000;
-    let ([mut paris, mut tokyo], proxies) = apart();
+    let ([mut paris, mut tokyo], proxies) = start_proxied_sites();
     for round in 0..6 {
         std::thread::scope(|scope| {
             for (max_batch, site) in [(7, &paris), (11, &tokyo), (13, &paris)] {
                 let mut client = site.client();
-                // A killed site ends its consumers.
-                scope
-                    .spawn(move || while consume(&mut client, LAST, max_batch).unwrap_or(false) {});
+                // A consumer exits when its site is killed.
+                scope.spawn(
+                    move || while consume_batch(&mut client, LAST, max_batch).unwrap_or(false) {},
+                );
             }
 
             let mut client = tokyo.client();
@@ -194,7 +196,7 @@ fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
     }
 
     let mut client = tokyo.client();
-    while consume(&mut client, LAST, 1000).unwrap() {}
+    while consume_batch(&mut client, LAST, 1000).unwrap() {}
     for site in [&paris, &tokyo] {
         let mut client = site.client();
         client.until("GET views", |reply| reply == format!("\"{LAST}\""));

@@ -1,4 +1,4 @@
-//! An elected home: its clients see no failure of a site, and no job or lock is handed out twice.
+//! Failover of an elected home: clients see no error when a site fails, and no job or lock is handed out twice.
 
 mod clients;
 mod memory;
@@ -17,7 +17,7 @@ use crate::{Client, Site};
 
 const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
 
-/// The promised time within which decisions resume.
+/// The documented time within which coordinated commands resume after the leader fails.
 const FAILOVER_TIME: Duration = Duration::from_secs(3);
 
 /// Three voters that reach each other only through their proxies.
@@ -35,10 +35,11 @@ impl Voters {
     /// Starts the sites with their options, and waits until they have a leader.
     pub(crate) fn start_with(options: [&str; 3]) -> Self {
         let voters = Self::launch(options);
-        voters.until_whole();
+        voters.until_healthy();
         voters
     }
 
+    /// Starts the sites with their options, and does not wait for an election.
     fn launch(options: [&str; 3]) -> Self {
         let proxies: [Proxy; 3] = std::array::from_fn(|_| Proxy::start());
         let sites = std::array::from_fn(|index| {
@@ -59,38 +60,44 @@ impl Voters {
     }
 
     /// Waits until every site reaches all voters, and names the same leader. Returns the leader's index.
-    fn until_whole(&self) -> usize {
+    fn until_healthy(&self) -> usize {
         wait_for("a leader and all voters", || {
-            let leaders = self.sites.each_ref().map(|site| field(site, "home_leader"));
-            let is_whole = self.sites.iter().all(|site| {
+            let leaders = self
+                .sites
+                .each_ref()
+                .map(|site| replication_field(site, "home_leader"));
+            let is_healthy = self.sites.iter().all(|site| {
                 // `home_problem` is only updated by the next tick.
-                field(site, "home_spare_voters") == "1" && field(site, "home_problem").is_empty()
+                replication_field(site, "home_spare_voters") == "1"
+                    && replication_field(site, "home_problem").is_empty()
             });
             NAMES
                 .iter()
-                .position(|name| is_whole && leaders == [*name; 3])
+                .position(|name| is_healthy && leaders == [*name; 3])
         })
     }
 
     /// Returns the indexes of the leader and of the two other sites.
     pub(crate) fn roles(&self) -> [usize; 3] {
-        let leader = self.until_whole();
+        let leader = self.until_healthy();
         [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
 
+    /// Sets the round-trip time and the bandwidth of all links.
     fn shape(&self, round_trip_ms: u64, bytes_per_second: Option<u32>) {
         self.proxies
             .iter()
             .for_each(|proxy| proxy.shape(round_trip_ms / 2, bytes_per_second));
     }
 
+    /// Starts a site again after it has exited, and points its proxy to the new port.
     fn restart(&mut self, index: usize) {
         self.sites[index].restart();
         self.proxies[index].set_target(self.sites[index].port);
     }
 }
 
-/// Calls `attempt` until it returns something. It pauses in between, because elections take a while.
+/// Like [`crate::wait_for`], but polls less often, because elections take a while.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     crate::wait_for(what, || {
@@ -101,8 +108,8 @@ fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     })
 }
 
-/// Returns a field of `INFO replication`, or an empty text.
-fn field(site: &Site, name: &str) -> String {
+/// Returns a field of `INFO replication`, or an empty string if it is missing.
+fn replication_field(site: &Site, name: &str) -> String {
     let info = String::from_utf8(site.client().call_for_bytes("INFO replication")).unwrap();
     info.lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
@@ -110,9 +117,10 @@ fn field(site: &Site, name: &str) -> String {
         .to_owned()
 }
 
+/// Waits until a field of `INFO replication` has this value.
 fn until_field(site: &Site, name: &str, value: &str) {
     wait_for(&format!("{name}:{value} at {}", site.name), || {
-        (field(site, name) == value).then_some(())
+        (replication_field(site, name) == value).then_some(())
     });
 }
 
@@ -138,6 +146,7 @@ fn quipu(site: &Site, line: &str) -> String {
     output
 }
 
+/// Sends a signal such as `-STOP` to the site's process.
 fn signal(site: &Site, name: &str) {
     assert!(
         Command::new("kill")
@@ -148,14 +157,15 @@ fn signal(site: &Site, name: &str) {
     );
 }
 
-/// Calls a command until the site has its content and knows a leader.
-fn decided(client: &mut Client, line: &str) -> String {
+/// Repeats a command while it fails with `LOADING`, as it does until the site has its data and knows a leader. Returns
+/// the first other reply.
+fn retry_while_loading(client: &mut Client, line: &str) -> String {
     wait_for(line, || {
         Some(client.call(line)).filter(|reply| !reply.starts_with("-LOADING "))
     })
 }
 
-/// Fills the list `jobs` with numbers from 0 on. The decision makes them durable.
+/// Fills the list `jobs` with the numbers `0..count`. A coordinated command follows, which makes them durable.
 fn add_jobs(site: &Site, count: usize) {
     let jobs = (0..count)
         .map(|job| job.to_string())
@@ -163,13 +173,13 @@ fn add_jobs(site: &Site, count: usize) {
         .join(" ");
     let mut client = site.client();
     assert_eq!(
-        decided(&mut client, &format!("RPUSH jobs {jobs}")),
+        retry_while_loading(&mut client, &format!("RPUSH jobs {jobs}")),
         format!(":{count}")
     );
-    assert_eq!(decided(&mut client, "LPOP none"), "$-1");
+    assert_eq!(retry_while_loading(&mut client, "LPOP none"), "$-1");
 }
 
-/// Runs `change` while a worker at each site pops jobs. Checks that no worker gets an error, and that they get
+/// Runs `change` while each of the `workers` pops jobs. Checks that no worker gets an error, and that together they get
 /// the first jobs of [`add_jobs`], each once.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
@@ -212,10 +222,10 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
     assert_eq!(jobs, (0..jobs.len()).collect::<Vec<_>>());
 }
 
-/// Lets the leader fail while it holds a lock and has pending pops. Returns the time until the next decision,
-/// without the delays of a busy machine.
+/// Starts a cluster, and sends a signal to its leader while one client holds a lock and others pop jobs. Checks that
+/// the lock survives. Returns the time until the next decision, minus the delays of a busy machine.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
-fn lose_leader(round_trip_ms: u64, how: &str) -> Duration {
+fn measure_failover(round_trip_ms: u64, signal_name: &str) -> Duration {
     let voters = Voters::start();
     add_jobs(&voters.sites[0], 500);
     voters.shape(round_trip_ms, None);
@@ -235,7 +245,7 @@ fn lose_leader(round_trip_ms: u64, how: &str) -> Duration {
     let mut time = Duration::ZERO;
     with_workers(vec![one.client(), other.client()], || {
         let delay = time_rejection().saturating_sub(Duration::from_millis(round_trip_ms));
-        signal(leader, how);
+        signal(leader, signal_name);
         // The pre-vote, the vote, the first entry and the decision are each delayed like an ordinary decision.
         time = time_rejection().saturating_sub(4 * delay);
     });
@@ -246,8 +256,9 @@ fn lose_leader(round_trip_ms: u64, how: &str) -> Duration {
     time
 }
 
-/// Checks the time of a failover. A busy machine can delay some attempts, but no attempt may lose a job.
-fn check_time(fail_over: impl Fn() -> Duration) {
+/// Checks that one of at most three calls of `fail_over` stays within [`FAILOVER_TIME`]. The retries allow for a busy
+/// machine. A failed assertion in `fail_over` is not retried.
+fn check_failover_time(fail_over: impl Fn() -> Duration) {
     let mut times = Vec::new();
     while times.last().is_none_or(|time| *time > FAILOVER_TIME) {
         assert!(times.len() < 3, "the failovers took {times:?}");
@@ -257,12 +268,12 @@ fn check_time(fail_over: impl Fn() -> Duration) {
 
 #[test]
 fn clients_get_one_reply_within_three_seconds_of_a_kill() {
-    check_time(|| lose_leader(80, "-KILL"));
+    check_failover_time(|| measure_failover(80, "-KILL"));
 }
 
 #[test]
-fn clients_get_one_reply_within_three_seconds_of_silence_at_a_long_distance() {
-    check_time(|| lose_leader(200, "-STOP"));
+fn clients_get_one_reply_within_three_seconds_when_a_distant_leader_freezes() {
+    check_failover_time(|| measure_failover(200, "-STOP"));
 }
 
 #[test]
@@ -293,7 +304,7 @@ fn decisions_survive_the_kill_of_all_sites() {
     voters.restart(2);
 
     let mut client = voters.sites[2].client();
-    assert_eq!(decided(&mut client, "LPOP jobs"), "\"1\"");
+    assert_eq!(retry_while_loading(&mut client, "LPOP jobs"), "\"1\"");
     client.expect(&[("SET lock other NX", "$-1")]);
 }
 
@@ -318,7 +329,7 @@ fn a_deposed_leader_hands_out_nothing_twice() {
 fn a_large_value_on_a_slow_link_causes_no_election() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
-    let term = field(leader, "home_term");
+    let term = replication_field(leader, "home_term");
 
     voters.shape(80, Some(500_000));
     // The request and the proposal each take two election timeouts.
@@ -335,7 +346,7 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
 
     assert_eq!(client.reply(), ":1");
     client.expect(&[("STRLEN large", ":1000000")]);
-    assert_eq!(field(leader, "home_term"), term);
+    assert_eq!(replication_field(leader, "home_term"), term);
 }
 
 #[test]
@@ -348,17 +359,17 @@ fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
         .collect::<Vec<_>>()
         .join(" ");
     assert_eq!(
-        decided(&mut client, &format!("SADD large {members}")),
+        retry_while_loading(&mut client, &format!("SADD large {members}")),
         ":10000"
     );
 
     // A busy machine can cause an election too, but not in each attempt.
     wait_for("a script without an election", || {
-        let term = field(&voters.sites[voters.until_whole()], "home_term");
+        let term = replication_field(&voters.sites[voters.until_healthy()], "home_term");
         let reply = client
             .call("EVAL \"while true do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end\" 1 large");
         (reply.contains("runs too long")
-            && field(&voters.sites[voters.until_whole()], "home_term") == term)
+            && replication_field(&voters.sites[voters.until_healthy()], "home_term") == term)
             .then_some(())
     });
 }
@@ -373,7 +384,7 @@ fn election_is_switched_on_and_off_under_load() {
         site.client().until("INFO replication", |info| {
             info.matches("link=up").count() == 2
         });
-        assert_eq!(decided(&mut site.client(), "LPOP none"), "$-1");
+        assert_eq!(retry_while_loading(&mut site.client(), "LPOP none"), "$-1");
     }
 
     with_workers(voters.sites.iter().map(Site::client).collect(), || {
@@ -384,7 +395,7 @@ fn election_is_switched_on_and_off_under_load() {
                 "{report}"
             );
 
-            voters.until_whole();
+            voters.until_healthy();
             assert!(quipu(paris, "home oslo").starts_with("oslo leads in term"));
             let report = quipu(tokyo, &format!("home {fixed} --fixed"));
             assert_eq!(

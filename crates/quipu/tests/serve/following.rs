@@ -1,4 +1,7 @@
-//! Following a server that the test plays, so that each moment is chosen.
+//! `REPLICAOF` against a fake Redis, so that each test controls the timing of the replication stream.
+//!
+//! *Promotion* is `REPLICAOF NO ONE`. It asks the Redis for its offset with `INFO`, waits for the changes up to there,
+//! and reports anything that may be missing.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -6,22 +9,24 @@ use std::net::{TcpListener, TcpStream};
 use crate::ranges::Machine;
 use crate::{Client, Site, wait_for};
 
-/// A file without a checksum, up to its keys and after them.
-const BEGIN: &[u8] = b"REDIS0010\xfe\x00";
-const END: &[u8] = b"\xff\0\0\0\0\0\0\0\0";
+/// The bytes of an RDB file before its keys, and after them. The checksum is disabled.
+const RDB_HEADER: &[u8] = b"REDIS0010\xfe\x00";
+const RDB_FOOTER: &[u8] = b"\xff\0\0\0\0\0\0\0\0";
 
-/// The end of a copy over the network.
-const MARK: &[u8] = b"0123456789012345678901234567890123456789";
+/// The delimiter of a snapshot in diskless replication.
+const EOF_MARK: &[u8] = b"0123456789012345678901234567890123456789";
 
-struct Source(TcpListener);
+/// A listener that stands in for the primary that a site replicates.
+struct FakeRedis(TcpListener);
 
-impl Source {
-    /// Lets a site follow this source.
-    fn follow(site: &Site) -> (Self, Client) {
-        Self::follow_at(site.client())
+impl FakeRedis {
+    /// Starts a fake Redis, and makes `site` its replica. Also returns the client that has sent `REPLICAOF`.
+    fn attach(site: &Site) -> (Self, Client) {
+        Self::attach_through(site.client())
     }
 
-    fn follow_at(mut client: Client) -> (Self, Client) {
+    /// Like [`Self::attach`], but sends `REPLICAOF` through `client`.
+    fn attach_through(mut client: Client) -> (Self, Client) {
         let source = Self(TcpListener::bind("127.0.0.1:0").unwrap());
         source.0.set_nonblocking(true).unwrap();
         let port = source.0.local_addr().unwrap().port();
@@ -29,7 +34,7 @@ impl Source {
         (source, client)
     }
 
-    /// Accepts a connection, and answers its commands until one has this word.
+    /// Accepts a connection, and replies `+OK` to its commands until one contains `word`. That one is left unanswered.
     fn accept(&self, word: &str) -> TcpStream {
         let (mut stream, _) = wait_for(word, || match self.0.accept() {
             Err(error) if error.kind() == ErrorKind::WouldBlock => None,
@@ -48,17 +53,24 @@ impl Source {
         }
     }
 
-    /// Accepts the link, and sends a copy with some keys.
-    fn copy(&self, keys: &[u8]) -> TcpStream {
+    /// Accepts the replication connection, and sends a snapshot. `keys` are entries in RDB encoding.
+    fn full_sync(&self, keys: &[u8]) -> TcpStream {
         let mut link = self.accept("PSYNC");
-        let head = [b"+FULLRESYNC name 0\r\n$EOF:", MARK, b"\r\n", BEGIN].concat();
-        link.write_all(&[&head, keys, END, MARK].concat()).unwrap();
+        let head = [
+            b"+FULLRESYNC name 0\r\n$EOF:",
+            EOF_MARK,
+            b"\r\n",
+            RDB_HEADER,
+        ]
+        .concat();
+        link.write_all(&[&head, keys, RDB_FOOTER, EOF_MARK].concat())
+            .unwrap();
         link
     }
 }
 
-/// Returns a command as a server sends it.
-pub(crate) fn request(line: &str) -> String {
+/// Encodes a command, whose arguments are separated by spaces, as a RESP array.
+pub(crate) fn encode_command(line: &str) -> String {
     let args: Vec<String> = line
         .split(' ')
         .map(|word| format!("${}\r\n{word}\r\n", word.len()))
@@ -67,12 +79,12 @@ pub(crate) fn request(line: &str) -> String {
 }
 
 #[test]
-fn the_end_waits_for_changes_that_are_on_their_way() {
+fn promotion_waits_for_changes_in_transit() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let mut link = source.copy(b"");
-    let before = request("SET a 1");
-    let after = request("SET b 2");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let mut link = source.full_sync(b"");
+    let before = encode_command("SET a 1");
+    let after = encode_command("SET b 2");
     link.write_all(before.as_bytes()).unwrap();
     client.until("GET a", |reply| reply == "\"1\"");
 
@@ -88,10 +100,10 @@ fn the_end_waits_for_changes_that_are_on_their_way() {
 }
 
 #[test]
-fn the_end_says_so_if_the_redis_does_not_report_its_offset() {
+fn promotion_warns_if_the_redis_does_not_report_its_offset() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let _link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let _link = source.full_sync(b"");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
@@ -102,11 +114,11 @@ fn the_end_says_so_if_the_redis_does_not_report_its_offset() {
 }
 
 #[test]
-fn the_shown_offset_is_that_of_executed_changes() {
+fn the_reported_offset_counts_only_executed_changes() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let mut link = source.copy(b"");
-    let change = request("SET a 1");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let mut link = source.full_sync(b"");
+    let change = encode_command("SET a 1");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
@@ -119,14 +131,22 @@ fn the_shown_offset_is_that_of_executed_changes() {
 }
 
 #[test]
-fn the_first_snapshot_can_be_ended_at_any_time() {
+fn promotion_can_interrupt_the_first_snapshot() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
+    let (source, mut client) = FakeRedis::attach(&site);
     let mut link = source.accept("PSYNC");
-    link.write_all(&[b"+FULLRESYNC name 0\r\n$EOF:", MARK, b"\r\n", BEGIN].concat())
-        .unwrap();
+    link.write_all(
+        &[
+            b"+FULLRESYNC name 0\r\n$EOF:",
+            EOF_MARK,
+            b"\r\n",
+            RDB_HEADER,
+        ]
+        .concat(),
+    )
+    .unwrap();
 
-    // The copy has no end.
+    // The snapshot never ends.
     let writer = std::thread::spawn(move || while link.write_all(b"\x00\x01k\x01v").is_ok() {});
     client.until("INFO replication", |reply| {
         reply.contains("master_sync_in_progress:1")
@@ -143,14 +163,14 @@ fn the_first_snapshot_can_be_ended_at_any_time() {
 }
 
 #[test]
-fn a_second_copy_comes_into_the_same_databases() {
+fn a_second_full_sync_loads_into_the_same_databases() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let mut link = source.copy(b"\x00\x01k\x011");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let mut link = source.full_sync(b"\x00\x01k\x011");
     // The link is lost within a transaction.
     link.write_all(
         ["SELECT 3", "SET a 1", "MULTI"]
-            .map(request)
+            .map(encode_command)
             .concat()
             .as_bytes(),
     )
@@ -160,24 +180,24 @@ fn a_second_copy_comes_into_the_same_databases() {
     client.until("GET a", |reply| reply == "\"1\"");
 
     drop(link);
-    let _link = source.copy(b"\x00\x01k\x012");
+    let _link = source.full_sync(b"\x00\x01k\x012");
     client.expect(&[("SELECT 0", "+OK")]);
     client.until("GET k", |reply| reply == "\"2\"");
     client.until("DBSIZE", |reply| reply == ":1");
 }
 
 #[test]
-fn a_second_copy_does_not_undo_the_writes_of_another_site() {
+fn a_second_full_sync_does_not_undo_the_writes_of_another_site() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let (source, mut client) = Source::follow(&paris);
-    let link = source.copy(b"\x00\x01k\x011");
+    let (source, mut client) = FakeRedis::attach(&paris);
+    let link = source.full_sync(b"\x00\x01k\x011");
     tokyo.client().until("GET k", |reply| reply == "\"1\"");
     tokyo.client().expect(&[("SET own 1", "+OK")]);
     client.until("GET own", |reply| reply == "\"1\"");
 
     drop(link);
-    let _link = source.copy(b"\x00\x01k\x012");
+    let _link = source.full_sync(b"\x00\x01k\x012");
     client.until("INFO replication", |reply| {
         reply.contains("would undo what clients have written")
     });
@@ -191,10 +211,10 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
 }
 
 #[test]
-fn the_end_names_a_missing_permission() {
+fn promotion_reports_a_missing_permission() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let _link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let _link = source.full_sync(b"");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
@@ -212,7 +232,7 @@ fn the_end_names_a_missing_permission() {
 }
 
 #[test]
-fn deletions_count_only_if_another_site_can_evict() {
+fn deletions_are_reported_only_if_another_site_can_evict() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let warning = "+OK, but left out: 1 (another site has evicted or deleted keys)";
@@ -225,39 +245,39 @@ fn deletions_count_only_if_another_site_can_evict() {
             info.contains(&format!("evicting_peers:{peers}"))
         });
 
-        let (source, mut client) = Source::follow(&paris);
-        let mut link = source.copy(b"");
-        let info = stream(&mut link, "SET k 1");
+        let (source, mut client) = FakeRedis::attach(&paris);
+        let mut link = source.full_sync(b"");
+        let info = send_changes(&mut link, "SET k 1");
         tokyo.client().until("DEL k", |reply| reply == ":1");
         client.until("EXISTS k", |reply| reply == ":0");
-        assert_eq!(end(&source, &mut client, &info), reply);
+        assert_eq!(promote(&source, &mut client, &info), reply);
     }
 }
 
 #[test]
-fn the_end_names_a_site_that_is_down_and_may_evict_later() {
+fn promotion_reports_a_site_that_is_down_and_may_evict_later() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
 
-    let (source, mut client) = Source::follow(&paris);
-    let mut link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach(&paris);
+    let mut link = source.full_sync(b"");
     tokyo.kill();
     client.until("INFO replication", |info| {
         info.contains("name=tokyo,link=down")
     });
 
-    let info = stream(&mut link, "SET k 1");
+    let info = send_changes(&mut link, "SET k 1");
     let warning =
         "+OK, but left out: 1 (sites that do not have all data yet, and may evict keys): tokyo";
-    assert_eq!(end(&source, &mut client, &info), warning);
+    assert_eq!(promote(&source, &mut client, &info), warning);
 }
 
 #[test]
-fn a_group_continues_after_what_the_source_has_handed_out() {
+fn a_consumer_group_continues_after_the_entries_that_the_redis_has_delivered() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let mut link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let mut link = source.full_sync(b"");
 
     let claim = |id| {
         format!("XCLAIM x g ann 0 {id} TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID LASTID {id}")
@@ -270,7 +290,7 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
         &claim("1-1"),
         &claim("2-1"),
     ] {
-        link.write_all(request(line).as_bytes()).unwrap();
+        link.write_all(encode_command(line).as_bytes()).unwrap();
     }
 
     client.until("XINFO GROUPS x", |reply| {
@@ -283,7 +303,7 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
 }
 
 /// Sends `REPLICAOF NO ONE`, answers the site's `INFO` request with `info`, and returns the command's reply.
-fn end(source: &Source, client: &mut Client, info: &str) -> String {
+fn promote(source: &FakeRedis, client: &mut Client, info: &str) -> String {
     client.send(b"REPLICAOF NO ONE\r\n");
     source
         .accept("INFO")
@@ -292,28 +312,29 @@ fn end(source: &Source, client: &mut Client, info: &str) -> String {
     client.reply()
 }
 
-/// Sends commands, and returns the line of `INFO` with the offset after them.
-fn stream(link: &mut TcpStream, lines: &str) -> String {
-    let bytes: String = lines.split("; ").map(request).collect();
+/// Sends commands, separated by `; `, as the replication stream. Returns the line of `INFO` with the offset after them,
+/// assuming that they are the first ones after the snapshot.
+fn send_changes(link: &mut TcpStream, lines: &str) -> String {
+    let bytes: String = lines.split("; ").map(encode_command).collect();
     link.write_all(bytes.as_bytes()).unwrap();
     format!("master_repl_offset:{}\r\n", bytes.len())
 }
 
-/// The keys `k` and `old`, which have expired in 1970.
-const EXPIRED: &[u8] =
+/// RDB entries for the keys `k` and `old`, which expired in 1970.
+const EXPIRED_KEYS: &[u8] =
     b"\xfc\x05\0\0\0\0\0\0\0\x00\x01k\x011\xfc\x05\0\0\0\0\0\0\0\x00\x03old\x011";
 
 #[test]
-fn no_site_expires_a_key_before_the_end_or_a_crash() {
+fn no_site_expires_a_key_before_the_promotion_or_a_crash() {
     for crashes in [false, true] {
         let mut paris = Site::start("paris", "");
         let tokyo = Site::join("tokyo", &paris);
-        let (source, mut client) = Source::follow(&paris);
-        let mut link = source.copy(EXPIRED);
+        let (source, mut client) = FakeRedis::attach(&paris);
+        let mut link = source.full_sync(EXPIRED_KEYS);
         let mut other = tokyo.client();
         other.until("EXISTS k old", |reply| reply == ":2");
 
-        let info = stream(&mut link, "PEXPIREAT k 9000000000000");
+        let info = send_changes(&mut link, "PEXPIREAT k 9000000000000");
         other.until("PEXPIRETIME k", |reply| reply == ":9000000000000");
         other.expect(&[("TTL old", ":0")]);
 
@@ -327,7 +348,7 @@ fn no_site_expires_a_key_before_the_end_or_a_crash() {
                 "{reply}"
             );
         } else {
-            assert_eq!(end(&source, &mut client, &info), "+OK");
+            assert_eq!(promote(&source, &mut client, &info), "+OK");
         }
 
         other.until("KEYS *", |reply| reply == "*[\"k\"]");
@@ -339,12 +360,12 @@ fn no_site_expires_a_key_before_the_end_or_a_crash() {
 }
 
 #[test]
-fn the_end_names_what_is_left_out_and_the_rest_is_applied() {
+fn promotion_reports_skipped_commands_and_the_others_are_applied() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let mut link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let mut link = source.full_sync(b"");
     let lines = "SET a 1; MULTI; INCR a; ARSET array 0 x; SELECT 20; SET far 1; FLUSHDB; SELECT 0; INCR a; EXEC";
-    let info = stream(&mut link, lines);
+    let info = send_changes(&mut link, lines);
 
     client.until("INFO replication", |reply| {
         reply.contains("master_sync_left_out:2")
@@ -352,7 +373,7 @@ fn the_end_names_what_is_left_out_and_the_rest_is_applied() {
     site.until_reported("1 (there is no database 20): far");
 
     let reply = "+OK, but left out: 1 (ERR unknown command 'ARSET'): ARSET array; left out: 1 (there is no database 20): far";
-    assert_eq!(end(&source, &mut client, &info), reply);
+    assert_eq!(promote(&source, &mut client, &info), reply);
     client.expect(&[("GET a", "\"3\""), ("DBSIZE", ":1")]);
     assert!(
         client
@@ -362,17 +383,17 @@ fn the_end_names_what_is_left_out_and_the_rest_is_applied() {
 }
 
 #[test]
-fn the_end_is_not_ok_without_a_snapshot_or_a_confirmation() {
+fn promotion_warns_without_a_snapshot_or_a_confirmed_offset() {
     let site = Site::start("paris", "");
-    let (_source, mut client) = Source::follow(&site);
+    let (_source, mut client) = FakeRedis::attach(&site);
     assert!(
         client
             .call("REPLICAOF NO ONE")
             .starts_with("+OK, but the snapshot is incomplete")
     );
 
-    let (source, mut client) = Source::follow(&site);
-    let _link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let _link = source.full_sync(b"");
     client.until("INFO replication", |reply| {
         reply.contains("master_link_status:up")
     });
@@ -393,29 +414,29 @@ fn the_end_is_not_ok_without_a_snapshot_or_a_confirmation() {
 }
 
 #[test]
-fn a_transaction_that_a_lost_link_has_cut_is_requested_again() {
+fn a_transaction_that_a_disconnect_has_interrupted_is_requested_again() {
     let site = Site::start("paris", "");
-    let (source, mut client) = Source::follow(&site);
-    let mut link = source.copy(b"");
-    stream(&mut link, "INCR n; MULTI; INCR n");
+    let (source, mut client) = FakeRedis::attach(&site);
+    let mut link = source.full_sync(b"");
+    send_changes(&mut link, "INCR n; MULTI; INCR n");
     client.until("GET n", |reply| reply == "\"1\"");
 
     drop(link);
-    let mut link = source.accept(&format!("\\n{}\\r", request("INCR n").len() + 1));
+    let mut link = source.accept(&format!("\\n{}\\r", encode_command("INCR n").len() + 1));
     link.write_all(b"+CONTINUE\r\n").unwrap();
-    stream(&mut link, "MULTI; INCR n; INCR n; EXEC; SET done 1");
+    send_changes(&mut link, "MULTI; INCR n; INCR n; EXEC; SET done 1");
     client.until("EXISTS done", |reply| reply == ":1");
     client.expect(&[("GET n", "\"3\"")]);
 }
 
 #[test]
-fn a_shard_takes_its_part_of_commands_on_several_keys() {
+fn a_shard_applies_its_part_of_commands_on_several_keys() {
     let machine = Machine::start("--cores 2");
-    let (source, mut client) = Source::follow_at(machine.client(0));
-    let mut link = source.copy(b"");
+    let (source, mut client) = FakeRedis::attach_through(machine.client(0));
+    let mut link = source.full_sync(b"");
 
     // The first process has `b`, `c` and `f`, and the second one `a` and `d`.
-    let info = stream(
+    let info = send_changes(
         &mut link,
         "MSET a 1 b 2 c 3 d 4; MULTI; DEL a b; RENAME c f; EXEC; RENAME d c",
     );
@@ -423,7 +444,7 @@ fn a_shard_takes_its_part_of_commands_on_several_keys() {
         reply.contains("master_sync_left_out:1")
     });
 
-    let reply = end(&source, &mut client, &info);
+    let reply = promote(&source, &mut client, &info);
     assert!(
         reply.contains("1 (ERR the command reads a key of another shard): RENAME c;"),
         "{reply}"

@@ -1,15 +1,16 @@
-//! Stored data of earlier releases. Every later release opens it whole.
+//! Stored data of earlier releases. Every later release must read all of it.
 //!
-//! `tests/formats/N` holds the fixtures that the release with format N recorded, each with the replies to some commands:
+//! `tests/formats/N` holds the fixtures of the release with format N, each with the replies to some commands:
 //!
 //! | fixture | content |
 //! |---|---|
-//! | `folder` | a data directory with a snapshot, several incarnations, conflicts, and a torn write at the end of its log |
+//! | `folder` | a data directory with a snapshot, several incarnations, conflicts, and a torn write in its WAL |
 //! | `link-accepted`, `link-dialled` | both directions of a replication link |
 //! | `backup`, `ranges`, `shared-log` | since format 5: a backup, a directory with three ranges, the files of NATS |
 //! | `elected` | since format 6: the directories of two voters and a witness, with decisions, a lock and an outbox |
 //!
-//! Each has all types of its release. A set never changes; `cargo xtask record` adds one.
+//! The fixtures of one format are a *set*. Each fixture contains all data types of its release. A set never changes;
+//! `cargo xtask record` adds one.
 
 mod elected;
 mod link;
@@ -21,31 +22,31 @@ use std::path::{Path, PathBuf};
 
 use crate::nats::Nats;
 use crate::{Site, TempDir, wait_for};
-use link::{play_accepted, play_dialled};
+use link::{replay_accepted, replay_dialled};
 
-/// An address that nobody can connect to, so that a recorded site looks for no other one.
-const NOWHERE: &str = "--announce 127.0.0.1:0";
+/// Announces an address that nobody can connect to, so that sites started from a fixture dial no recorded peer.
+const ANNOUNCE_NOTHING: &str = "--announce 127.0.0.1:0";
 
 /// Keeps the recorded ids of increments from expiring.
 const KEEP_IDS: &str = "--remember-ids 4000000000";
 
 #[test]
-fn directories_of_earlier_releases_open_whole() {
+fn directories_of_earlier_releases_are_read_completely() {
     check_sets_with("folder", check_directory);
 }
 
 #[test]
-fn links_of_earlier_releases_bring_everything() {
+fn links_of_earlier_releases_replicate_all_data() {
     check_sets_with("link-accepted", check_link);
 }
 
 #[test]
-fn backups_of_earlier_releases_open_whole() {
+fn backups_of_earlier_releases_are_read_completely() {
     check_sets_with("backup", check_backup);
 }
 
 #[test]
-fn ranges_of_earlier_releases_open_whole() {
+fn ranges_of_earlier_releases_are_read_completely() {
     check_sets_with("ranges", check_ranges);
 }
 
@@ -56,16 +57,16 @@ fn elected_homes_of_earlier_releases_keep_their_decisions() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn shared_logs_of_earlier_releases_are_read_whole() {
+fn shared_logs_of_earlier_releases_are_read_completely() {
     check_sets_with("shared-log", check_shared_log);
 }
 
-/// With `QUIPU_RECORD=release`, the set is then added to the repository.
+/// With `QUIPU_RECORD=release`, this test also adds the set to the repository.
 #[test]
 #[ignore = "needs nats-server"]
-fn a_set_that_this_release_records_opens_whole() {
+fn a_set_that_this_release_records_is_read_completely() {
     let set = TempDir::new();
-    let format = record::all(&set.0);
+    let format = record::record_set(&set.0);
     for check in [
         check_directory,
         check_link,
@@ -78,7 +79,7 @@ fn a_set_that_this_release_records_opens_whole() {
     }
 
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
-        let recorded = formats().join(format.to_string());
+        let recorded = formats_dir().join(format.to_string());
         // A release that keeps the format adds no set.
         if !recorded.exists() {
             copy_directory(&set.0, &recorded);
@@ -86,13 +87,13 @@ fn a_set_that_this_release_records_opens_whole() {
     }
 }
 
-fn formats() -> PathBuf {
+fn formats_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats")
 }
 
 /// Checks every recorded set that has this fixture.
 fn check_sets_with(fixture: &str, check: fn(&Path)) {
-    let sets = fs::read_dir(formats())
+    let sets = fs::read_dir(formats_dir())
         .unwrap()
         .map(|set| set.unwrap().path());
     let sets: Vec<PathBuf> = sets.filter(|set| set.join(fixture).exists()).collect();
@@ -103,10 +104,10 @@ fn check_sets_with(fixture: &str, check: fn(&Path)) {
 }
 
 fn check_directory(set: &Path) {
-    let mut site = open(&set.join("folder"), "");
+    let mut site = start_from_fixture(&set.join("folder"), "");
     expect_replies(&site, &set.join("replies"));
 
-    // What this program has added to the directory is there after the next start.
+    // New writes to the old directory survive a restart.
     site.client().expect(&[("SET new here", "+OK")]);
     site.kill();
     site.restart();
@@ -114,18 +115,22 @@ fn check_directory(set: &Path) {
         .expect(&[("GET new", "\"here\""), ("SCARD tags", ":4")]);
 }
 
+/// Replays both recorded ends of the link to a new site, and compares its replies with the recorded ones.
 fn check_link(set: &Path) {
     let accepted = fs::read(set.join("link-accepted")).unwrap();
     let dialled = fs::read(set.join("link-dialled")).unwrap();
 
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    let site = Site::start("rome", &format!("{NOWHERE} --peer 127.0.0.1:{port}"));
+    let site = Site::start(
+        "rome",
+        &format!("{ANNOUNCE_NOTHING} --peer 127.0.0.1:{port}"),
+    );
 
-    let _paris = play_accepted(&listener.accept().unwrap().0, &accepted);
+    let _paris = replay_accepted(&listener.accept().unwrap().0, &accepted);
     site.client()
         .until("EXISTS k", |reply| reply.starts_with(':'));
-    let _tokyo = play_dialled(site.port, &dialled);
+    let _tokyo = replay_dialled(site.port, &dialled);
 
     // This is the last change of the link.
     site.client()
@@ -144,12 +149,15 @@ fn check_link(set: &Path) {
 }
 
 fn check_backup(set: &Path) {
-    expect_replies(&open(&set.join("backup"), ""), &set.join("backup-replies"));
+    expect_replies(
+        &start_from_fixture(&set.join("backup"), ""),
+        &set.join("backup-replies"),
+    );
 }
 
 fn check_ranges(set: &Path) {
     expect_replies(
-        &open(&set.join("ranges"), "--ranges 3"),
+        &start_from_fixture(&set.join("ranges"), "--ranges 3"),
         &set.join("ranges-replies"),
     );
 }
@@ -159,11 +167,11 @@ fn check_shared_log(set: &Path) {
     let dir = TempDir::new();
     copy_directory(&set.join("shared-log"), &dir.0.join("jetstream"));
     let nats = Nats::start_in(dir);
-    let site = Site::start("rome", &format!("{NOWHERE} {}", nats.option()));
+    let site = Site::start("rome", &format!("{ANNOUNCE_NOTHING} {}", nats.option()));
 
     // The last change of the log moves the content to this database.
     wait_for("the end of the log", || {
-        replies(&site, ["SELECT 2", "GET likes"].into_iter())
+        run_commands(&site, ["SELECT 2", "GET likes"].into_iter())
             .ends_with("\"42\"\n")
             .then_some(())
     });
@@ -173,8 +181,9 @@ fn check_shared_log(set: &Path) {
 /// Commands whose replies are lists in any order.
 const UNORDERED: [&str; 6] = ["SMEMBERS", "SINTER", "SDIFF", "HKEYS", "HGETALL", "KEYS"];
 
-/// Returns the replies to commands, one on each line after its command. Lists in any order are sorted.
-fn replies<'a>(site: &Site, commands: impl Iterator<Item = &'a str>) -> String {
+/// Runs commands on one connection, and returns a line for each: the command, a tab and the reply. The replies of
+/// [`UNORDERED`] commands are sorted.
+fn run_commands<'a>(site: &Site, commands: impl Iterator<Item = &'a str>) -> String {
     let mut client = site.client();
     let answer = |command: &str| {
         let mut reply = client.call(command);
@@ -201,11 +210,12 @@ fn expect_replies(site: &Site, path: &Path) {
         path.display()
     );
 
-    for (line, recorded_line) in replies(site, commands).lines().zip(recorded.lines()) {
+    for (line, recorded_line) in run_commands(site, commands).lines().zip(recorded.lines()) {
         assert_eq!(line, recorded_line, "{}", path.display());
     }
 }
 
+/// Copies a directory recursively.
 pub(crate) fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
@@ -221,8 +231,12 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
 }
 
 /// Starts a server with a copy of a recorded directory.
-fn open(recorded: &Path, options: &str) -> Site {
+fn start_from_fixture(recorded: &Path, options: &str) -> Site {
     let dir = TempDir::new();
     copy_directory(recorded, &dir.0.join("data"));
-    Site::start_in(dir, "tokyo", &format!("{NOWHERE} {KEEP_IDS} {options}"))
+    Site::start_in(
+        dir,
+        "tokyo",
+        &format!("{ANNOUNCE_NOTHING} {KEEP_IDS} {options}"),
+    )
 }

@@ -1,4 +1,4 @@
-//! Commands that one site, the home, runs for the clients of all sites.
+//! Coordinated commands, which one site, the home, runs for the clients of all sites.
 
 mod differential;
 mod modes;
@@ -13,12 +13,12 @@ use crate::Site;
 use crate::client::Client;
 
 /// The null reply.
-const NOTHING: &str = "$-1";
+const NULL: &str = "$-1";
 
-/// The reply while the home, paris, is away.
+/// The reply while the home, paris, is unreachable.
 const UNREACHABLE: &str = "-LOADING paris decides about this key and cannot be reached: try again, or move the home with `quipu home`";
 
-/// Runs `quipu home` for a site.
+/// Runs `quipu home` with these arguments against `site`, and checks that it succeeds.
 fn move_home(site: &Site, options: &[&str]) {
     let server = format!("127.0.0.1:{}", site.port);
     let output = Command::new(env!("CARGO_BIN_EXE_quipu"))
@@ -33,21 +33,25 @@ fn move_home(site: &Site, options: &[&str]) {
     );
 }
 
-/// Calls a command until the home can be reached.
-fn decided(client: &mut Client, line: &str) -> String {
+/// Repeats a command while it fails with `LOADING`, as it does while the home is unreachable. Returns the first other
+/// reply.
+fn retry_while_loading(client: &mut Client, line: &str) -> String {
     client.until(line, |reply| !reply.starts_with("-LOADING "))
 }
 
-/// Returns the fencing token of the lock.
-fn fence(client: &mut Client) -> u64 {
-    decided(client, "QUIPU.FENCE lock")
+/// Returns the fencing token of the key `lock`.
+fn fencing_token(client: &mut Client) -> u64 {
+    retry_while_loading(client, "QUIPU.FENCE lock")
         .trim_start_matches(':')
         .parse()
         .unwrap()
 }
 
-/// Lets each client do something at the same time.
-fn at_once<T: Send>(clients: &mut [Client], act: impl Fn(&mut Client) -> T + Sync) -> Vec<T> {
+/// Runs `act` for each client on a thread of its own, and returns the results in the order of the clients.
+fn run_concurrently<T: Send>(
+    clients: &mut [Client],
+    act: impl Fn(&mut Client) -> T + Sync,
+) -> Vec<T> {
     let act = &act;
     std::thread::scope(|scope| {
         let threads: Vec<_> = clients
@@ -79,27 +83,28 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
             client.until("SCARD jobs", |reply| reply == ":60");
         }
 
-        let taken = at_once(&mut clients, |client| {
-            let next = || Some(decided(client, "SPOP jobs")).filter(|job| job != NOTHING);
+        let popped = run_concurrently(&mut clients, |client| {
+            let next = || Some(retry_while_loading(client, "SPOP jobs")).filter(|job| job != NULL);
             std::iter::from_fn(next).collect::<Vec<String>>()
         });
-        let taken = taken.concat();
+        let popped = popped.concat();
         assert_eq!(
-            (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+            (popped.len(), popped.iter().collect::<BTreeSet<_>>().len()),
             (60, 60)
         );
 
-        for way in ["ZPOPMIN queue", "MULTI"] {
+        for pop_command in ["ZPOPMIN queue", "MULTI"] {
             let members: Vec<_> = (0..30).map(|job| format!("{job} {job}")).collect();
             clients[0].call(&format!("ZADD queue {}", members.join(" ")));
             for client in &mut clients {
                 client.until("ZCARD queue", |reply| reply == ":30");
             }
 
-            let taken = at_once(&mut clients, |client| {
+            let popped = run_concurrently(&mut clients, |client| {
                 let next = || {
-                    if way != "MULTI" {
-                        return Some(decided(client, way)).filter(|job| job != "*[]");
+                    if pop_command != "MULTI" {
+                        return Some(retry_while_loading(client, pop_command))
+                            .filter(|job| job != "*[]");
                     }
                     client.expect(&[
                         ("MULTI", "+OK"),
@@ -111,16 +116,16 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
                 std::iter::from_fn(next).collect::<Vec<String>>()
             });
 
-            let taken = taken.concat();
+            let popped = popped.concat();
             assert_eq!(
-                (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+                (popped.len(), popped.iter().collect::<BTreeSet<_>>().len()),
                 (30, 30),
-                "{way}: {taken:?}"
+                "{pop_command}: {popped:?}"
             );
         }
 
-        let locks = at_once(&mut clients, |client| {
-            decided(client, "SET lock mine NX PX 60000")
+        let locks = run_concurrently(&mut clients, |client| {
+            retry_while_loading(client, "SET lock mine NX PX 60000")
         });
         assert_eq!(
             locks.iter().filter(|reply| *reply == "+OK").count(),
@@ -149,7 +154,7 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
             ("FLUSHDB", "+QUEUED"),
         ]);
         assert_eq!(clients[1].call("EXEC"), "*[:1 +OK]");
-        clients[1].expect(&[("GET a", NOTHING), ("EXISTS b", ":0")]);
+        clients[1].expect(&[("GET a", NULL), ("EXISTS b", ":0")]);
     }
 }
 
@@ -158,8 +163,8 @@ const RELEASE: &str = r#""local token = redis.call('get', KEYS[1])
 if not token or token ~= ARGV[1] then return 0 end
 redis.call('del', KEYS[1]) redis.call('publish', 'released', KEYS[1]) return 1""#;
 
-/// Returns the number after that under a key.
-fn next(client: &mut Client, key: &str) -> u32 {
+/// Returns the number in `key` plus one. A missing key counts as 0.
+fn read_plus_one(client: &mut Client, key: &str) -> u32 {
     client
         .call(&format!("GET {key}"))
         .trim_matches('"')
@@ -181,15 +186,15 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
             client.expect(&[(&format!("SELECT {database}"), "+OK")]);
         }
 
-        // Only the holder of the lock counts.
+        // Only the holder of the lock increments `count`, with a read and a write.
         let holders = AtomicU32::new(0);
-        at_once(&mut clients, |client| {
+        run_concurrently(&mut clients, |client| {
             for _ in 0..10 {
                 let me = holders.fetch_add(1, Ordering::Relaxed);
                 client.until(&format!("SET lock {me} NX PX 30000"), |reply| {
                     reply == "+OK"
                 });
-                let next = next(client, "count");
+                let next = read_plus_one(client, "count");
                 client.expect(&[(&format!("SET count {next}"), "+OK")]);
                 assert_eq!(client.call(&format!("EVAL {release} 1 lock {me}")), ":1");
             }
@@ -198,11 +203,11 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
         assert_eq!(listener.reply(), "*[\"message\" \"released\" \"lock\"]");
 
         // Without a lock: the transaction fails if the key has changed at the home.
-        at_once(&mut clients, |client| {
+        run_concurrently(&mut clients, |client| {
             let mut counted = 0;
             while counted < 10 {
                 client.expect(&[("WATCH watched", "+OK")]);
-                let next = next(client, "watched");
+                let next = read_plus_one(client, "watched");
                 client.expect(&[
                     ("MULTI", "+OK"),
                     (&format!("SET watched {next}"), "+QUEUED"),
@@ -219,11 +224,11 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
     assert_eq!(clients[1].call(&load), "\"l\"");
     assert_eq!(clients[0].call(&load), "-ERR Library 'l' already exists");
     clients[1].expect(&[
-        ("FCALL swap 1 swapped a", NOTHING),
+        ("FCALL swap 1 swapped a", NULL),
         ("FCALL swap 1 swapped b", "\"a\""),
     ]);
 
-    // Every site runs scripts on its own if the prefix says so, and scripts that only read.
+    // A site runs a script locally if its keys have no home, or if it only reads.
     clients[0].expect(&[("QUIPU.HOME rate: NONE", "+OK")]);
     clients[1].until("QUIPU.HOME", |homes| homes.contains("NONE"));
 
@@ -251,16 +256,16 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
 fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
-    let is_home = |site: &Site, name: &str| {
+    let until_home_is = |site: &Site, name: &str| {
         site.client().until("QUIPU.HOME", |homes| {
             homes.contains(&format!("[\"*\" \"{name}\"]"))
         });
     };
 
-    is_home(&tokyo, "paris");
+    until_home_is(&tokyo, "paris");
     let mut client = tokyo.client();
-    assert_eq!(decided(&mut client, "SET lock zero NX"), "+OK");
-    let first = fence(&mut client);
+    assert_eq!(retry_while_loading(&mut client, "SET lock zero NX"), "+OK");
+    let first = fencing_token(&mut client);
 
     // After its restart, paris has another port, and must know tokyo.
     client.expect(&[("DEL lock", ":1"), ("SET k 1", "+OK"), ("WAIT 1 0", ":1")]);
@@ -274,28 +279,34 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
     client.expect(&[("SETNX cache:1 v", ":1")]);
 
     move_home(&tokyo, &["tokyo", "--force"]);
-    assert_eq!(decided(&mut client, "SET lock two NX"), "+OK");
-    let second = fence(&mut client);
+    assert_eq!(retry_while_loading(&mut client, "SET lock two NX"), "+OK");
+    let second = fencing_token(&mut client);
     assert!(second > first, "{first} {second}");
 
     paris.restart();
-    is_home(&paris, "tokyo");
-    assert_eq!(decided(&mut paris.client(), "SET lock three NX"), NOTHING);
+    until_home_is(&paris, "tokyo");
+    assert_eq!(
+        retry_while_loading(&mut paris.client(), "SET lock three NX"),
+        NULL
+    );
 
     move_home(&paris, &["paris"]);
-    is_home(&tokyo, "paris");
-    assert_eq!(decided(&mut client, "SET lock four NX"), NOTHING);
+    until_home_is(&tokyo, "paris");
+    assert_eq!(retry_while_loading(&mut client, "SET lock four NX"), NULL);
 
     move_home(&paris, &["tokyo"]);
     // Only a site that already decides can pass the home on.
-    is_home(&tokyo, "tokyo");
-    assert_eq!(decided(&mut client, "SET lock five NX"), NOTHING);
+    until_home_is(&tokyo, "tokyo");
+    assert_eq!(retry_while_loading(&mut client, "SET lock five NX"), NULL);
 
     assert_eq!(tokyo.stop(), Some(0));
-    is_home(&paris, "paris");
+    until_home_is(&paris, "paris");
     let mut client = paris.client();
     assert_eq!(
-        (fence(&mut client), decided(&mut client, "GETDEL lock")),
+        (
+            fencing_token(&mut client),
+            retry_while_loading(&mut client, "GETDEL lock")
+        ),
         (second, "\"two\"".to_owned())
     );
 

@@ -5,8 +5,8 @@ use std::net::{TcpListener, TcpStream};
 
 use crate::{Client, Site, wait_for};
 
-/// Returns the server's memory in megabytes.
-fn memory(client: &mut Client) -> u64 {
+/// Returns the server's `used_memory`, in megabytes.
+fn used_memory_mb(client: &mut Client) -> u64 {
     let info = client.call("INFO memory");
     let used = info
         .split("used_memory:")
@@ -16,7 +16,7 @@ fn memory(client: &mut Client) -> u64 {
 }
 
 #[test]
-fn nonsense_gets_an_error_and_ends_the_connection() {
+fn a_protocol_error_is_reported_and_closes_the_connection() {
     let site = Site::start("paris", "");
     for (bytes, error) in [
         (&b"*1000000000\r\n"[..], "invalid multibulk length"),
@@ -31,13 +31,16 @@ fn nonsense_gets_an_error_and_ends_the_connection() {
     ] {
         let mut client = site.client();
         client.send(bytes);
-        assert_eq!(client.rest(), format!("-ERR Protocol error: {error}\\r\\n"));
+        assert_eq!(
+            client.read_until_closed(),
+            format!("-ERR Protocol error: {error}\\r\\n")
+        );
     }
 
-    // The request of a browser that a malicious page has sent here.
+    // A malicious page can make a browser send this request to the port for RESP.
     let mut client = site.client();
     client.send(b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\nSET k v\r\n");
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_until_closed(), "");
     assert_eq!(site.client().call("EXISTS k"), ":0");
 }
 
@@ -57,10 +60,10 @@ fn random_bytes_do_not_stop_the_server() {
 }
 
 #[test]
-fn announced_lengths_take_no_memory() {
+fn a_declared_length_allocates_no_memory() {
     let site = Site::start("paris", "");
     let mut client = site.client();
-    let before = memory(&mut client);
+    let before = used_memory_mb(&mut client);
 
     let waiting: Vec<Client> = (0..50)
         .map(|_| {
@@ -73,7 +76,7 @@ fn announced_lengths_take_no_memory() {
     client.until("CLIENT LIST", |list| {
         list.matches(" qbuf=41 ").count() == waiting.len()
     });
-    assert!(memory(&mut client) < before + 20);
+    assert!(used_memory_mb(&mut client) < before + 20);
 
     drop(waiting);
     assert_eq!(client.call("EXISTS k"), ":0");
@@ -91,11 +94,11 @@ fn a_request_may_come_in_chunks() {
 }
 
 #[test]
-fn a_client_that_does_not_read_is_held_back() {
+fn a_client_that_does_not_read_gets_backpressure() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.call(&format!("SET k {}", "x".repeat(60_000)));
-    let before = memory(&mut client);
+    let before = used_memory_mb(&mut client);
 
     let mut greedy = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
     greedy.set_nonblocking(true).unwrap();
@@ -106,14 +109,14 @@ fn a_client_that_does_not_read_is_held_back() {
     for _ in 0..100 {
         assert_eq!(client.call("PING"), "+PONG");
     }
-    assert!(memory(&mut client) < before + 50);
+    assert!(used_memory_mb(&mut client) < before + 50);
 }
 
 #[test]
 fn a_subscriber_that_does_not_read_is_disconnected() {
     let site = Site::start("paris", "");
     let mut publisher = site.client();
-    let before = memory(&mut publisher);
+    let before = used_memory_mb(&mut publisher);
     let mut lazy = site.client();
     lazy.call("SUBSCRIBE news");
 
@@ -125,11 +128,11 @@ fn a_subscriber_that_does_not_read_is_disconnected() {
         publisher.send(message.as_bytes());
         (publisher.reply() == ":0").then_some(())
     });
-    assert!(memory(&mut publisher) < before + 100);
+    assert!(used_memory_mb(&mut publisher) < before + 100);
 }
 
 #[test]
-fn a_false_site_cannot_send_much() {
+fn an_unauthenticated_peer_cannot_send_a_large_message() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let site = Site::start(
         "paris",
@@ -185,7 +188,7 @@ fn a_site_with_full_memory_can_be_emptied_and_written_again() {
 }
 
 #[test]
-fn a_write_right_after_a_removal_finds_the_room() {
+fn a_write_right_after_a_deletion_can_use_the_freed_memory() {
     let site = Site::start("paris", "--maxmemory 8mb");
     let mut client = site.client();
     let value = "x".repeat(500);

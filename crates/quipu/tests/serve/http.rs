@@ -1,4 +1,5 @@
-//! JSON over HTTP.
+//! The HTTP API: typed paths, raw commands, server-sent events, CORS and authentication. Other test files use its small
+//! HTTP client.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -6,10 +7,10 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::tls::{certificates, says_hello};
+use crate::tls::{create_certificates, expect_hello};
 use crate::{Site, TIMEOUT, TempDir, wait_for};
 
-/// The status, the head and the body of a response.
+/// An HTTP response. A body that is not JSON is stored as a JSON string.
 pub(crate) struct Response {
     pub(crate) status: u16,
     head: String,
@@ -17,7 +18,8 @@ pub(crate) struct Response {
 }
 
 impl Site {
-    /// Returns the port for HTTP, or that for metrics.
+    /// Waits until the server has logged a URL that ends with `path`, and returns its port. `openapi.json` selects the
+    /// port of the HTTP API, and `metrics` that for metrics.
     pub(crate) fn http_port(&self, path: &str) -> u16 {
         let port = |log: &str| {
             let line = log
@@ -28,20 +30,21 @@ impl Site {
         wait_for("the address for HTTP", || port(&self.log.lock().unwrap()))
     }
 
-    /// Sends a request such as `GET /health`, with more lines of its head and a body.
+    /// Sends a request such as `GET /health` to the HTTP API. `head` has extra headers, each ending in CRLF.
     pub(crate) fn request(&self, line: &str, head: &str, body: &str) -> Response {
         request(self.http_port("openapi.json"), line, head, body)
     }
 
     /// Sends a request, checks the status, and returns the body.
-    pub(crate) fn ask(&self, line: &str, body: &str, status: u16) -> Value {
+    pub(crate) fn call_http(&self, line: &str, body: &str, status: u16) -> Value {
         let response = self.request(line, "", body);
         assert_eq!(response.status, status, "{line} {body}: {}", response.body);
         response.body
     }
 }
 
-pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
+/// Sends a request on a new connection, and returns the connection without reading the response.
+pub(crate) fn send_request(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let host = if head.contains("Host:") {
@@ -58,9 +61,10 @@ pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<T
     BufReader::new(stream)
 }
 
+/// Sends a request on a new connection, and reads the response.
 pub(crate) fn request(port: u16, line: &str, head: &str, body: &str) -> Response {
     let mut text = String::new();
-    open(port, line, head, body)
+    send_request(port, line, head, body)
         .read_to_string(&mut text)
         .unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap();
@@ -73,7 +77,7 @@ pub(crate) fn request(port: u16, line: &str, head: &str, body: &str) -> Response
     }
 }
 
-/// The events of a stream.
+/// A stream of server-sent events from `/v1/events`.
 pub(crate) struct Events(BufReader<TcpStream>);
 
 impl Events {
@@ -81,10 +85,17 @@ impl Events {
         Self::at(site.http_port("openapi.json"), query)
     }
 
+    /// Like [`Self::open`], but for the HTTP API at `port`.
     pub(crate) fn at(port: u16, query: &str) -> Self {
-        Self(open(port, &format!("GET /v1/events?{query}"), "", ""))
+        Self(send_request(
+            port,
+            &format!("GET /v1/events?{query}"),
+            "",
+            "",
+        ))
     }
 
+    /// Waits for the next event, and returns its data.
     pub(crate) fn next(&mut self) -> Value {
         let mut line = String::new();
         let mut keepalives = 0;
@@ -101,7 +112,7 @@ impl Events {
         serde_json::from_str(&line["data: ".len()..]).unwrap()
     }
 
-    /// Waits for an event with this value.
+    /// Skips events until one has this `value` field.
     fn until(&mut self, value: &Value) {
         while self.next()["value"] != *value {}
     }
@@ -229,10 +240,10 @@ fn every_type_has_paths_of_its_own() {
             json!({ "left": 2, "here": 2, "others": {}, "lost": 0 }),
         ),
     ] {
-        assert_eq!(site.ask(line, body, status), reply, "{line}");
+        assert_eq!(site.call_http(line, body, status), reply, "{line}");
     }
 
-    // They are the keys of all other clients.
+    // The paths operate on the same keys as RESP clients do.
     site.client()
         .expect(&[("GET likes:42", "$-1"), ("ZSCORE game ada", "\"7\"")]);
     let seconds: u64 = site.client().call("TTL greeting")[1..].parse().unwrap();
@@ -303,13 +314,17 @@ fn any_command_works_over_http() {
                 { "result": "PONG" },
             ]),
         ),
-        // A transaction does not last until the next request.
+        // The transaction above has pushed an element, so this does not block.
         (
             r#"["BLPOP", "l", "none", 0]"#,
             json!({ "result": ["l", "a"] }),
         ),
     ] {
-        assert_eq!(site.ask("POST /v1/commands", body, 200), reply, "{body}");
+        assert_eq!(
+            site.call_http("POST /v1/commands", body, 200),
+            reply,
+            "{body}"
+        );
     }
 }
 
@@ -330,7 +345,7 @@ fn a_command_without_a_reply_is_refused_with_a_hint() {
             "the Quipu manual",
         ),
     ] {
-        let error = site.ask("POST /v1/commands", body, 400);
+        let error = site.call_http("POST /v1/commands", body, 400);
         assert_eq!(error["detail"], detail);
         assert!(error["cure"].as_str().unwrap().contains(hint), "{error}");
     }
@@ -348,7 +363,7 @@ fn integers_and_decimals_add_up() {
         ] {
             let body = format!(r#"{{"by": {by}}}"#);
             assert_eq!(
-                site.ask(&format!("POST {path}"), &body, 200),
+                site.call_http(&format!("POST {path}"), &body, 200),
                 json!({ "value": value }),
                 "{path} {by}"
             );
@@ -365,14 +380,14 @@ fn integers_and_decimals_add_up() {
         (400, &json!("send an integer, or omit the header"))
     );
 
-    site.ask("PUT /v1/strings/s", r#"{"value": "seven"}"#, 204);
-    site.ask("POST /v1/counters/s", "", 409);
+    site.call_http("PUT /v1/strings/s", r#"{"value": "seven"}"#, 204);
+    site.call_http("POST /v1/counters/s", "", 409);
 }
 
 #[test]
 fn keys_can_have_any_bytes() {
     let site = Site::start("paris", "--http 0");
-    site.ask("POST /v1/counters/a%2Fb%20%FF%00", "", 200);
+    site.call_http("POST /v1/counters/a%2Fb%20%FF%00", "", 200);
     site.client().expect(&[("GET \"a/b \\xff\\x00\"", "\"1\"")]);
     let mut events = Events::open(&site, "key=a%2Fb%20%FF%00&key=a+b");
     assert_eq!(
@@ -449,7 +464,7 @@ fn errors_have_a_status_a_cause_and_a_hint() {
 }
 
 #[test]
-fn events_begin_with_the_present_value_and_show_changes_of_all_sites() {
+fn events_begin_with_the_current_value_and_show_changes_of_all_sites() {
     let paris = Site::start("paris", "--http 0");
     paris.client().expect(&[
         ("SET k 1", "+OK"),
@@ -542,7 +557,7 @@ fn only_pages_of_allowed_origins_can_use_the_server() {
         ("Origin: https://evil.example\r\n", 403),
         ("Origin: null\r\n", 403),
         ("Origin: https://shop.example.evil.example\r\n", 403),
-        // A name of the page's owner that leads to this machine.
+        // DNS rebinding: a name of the page's owner that resolves to this machine.
         (
             "Host: evil.example:8080\r\nOrigin: http://evil.example:8080\r\n",
             403,
@@ -572,17 +587,17 @@ fn only_pages_of_allowed_origins_can_use_the_server() {
 
     assert_eq!(site.client().call("GET n"), "\"4\"");
 
-    let ask = |origin| {
+    let passes_preflight = |origin| {
         let head = format!("Origin: {origin}\r\nAccess-Control-Request-Method: POST\r\n");
         site.request("OPTIONS /v1/counters/n", &head, "")
             .head
             .contains("access-control-allow-methods:")
     };
-    assert!(ask("https://shop.example") && !ask("https://evil.example"));
+    assert!(passes_preflight("https://shop.example") && !passes_preflight("https://evil.example"));
 }
 
 #[test]
-fn a_password_is_needed_for_everything_but_the_state() {
+fn a_password_is_needed_except_for_probes_and_the_openapi_document() {
     let site = Site::start("paris", "--http 0 --metrics 0 --requirepass sesame");
     for (line, head, status) in [
         ("GET /health", "", 200),
@@ -600,7 +615,7 @@ fn a_password_is_needed_for_everything_but_the_state() {
             "Authorization: Bearer sesame\r\n",
             200,
         ),
-        // A page cannot know the password, so names of all kinds are fine.
+        // A foreign page cannot know the password, so any `Host` is accepted with it.
         (
             "GET /v1/counters/n",
             "Host: quipu.example\r\nAuthorization: Basic OnNlc2FtZQ==\r\n",
@@ -652,7 +667,7 @@ fn users_have_their_permissions_over_http_too() {
         assert_eq!(site.request(line, login, "").status, status, "{line}");
     }
 
-    let mut events = Events(open(
+    let mut events = Events(send_request(
         site.http_port("openapi.json"),
         "GET /v1/events?prefix=",
         login,
@@ -667,18 +682,18 @@ fn users_have_their_permissions_over_http_too() {
 #[ignore = "needs curl and openssl"]
 fn the_certificate_of_the_server_serves_https_too() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server"]);
+    create_certificates(&dir.0, &["server"]);
     let files = dir.0.display();
     let flags =
         format!("--http 0 --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let site = Site::start("paris", &flags);
-    site.ask("PUT /v1/strings/greeting", r#"{"value": "hello"}"#, 204);
+    site.call_http("PUT /v1/strings/greeting", r#"{"value": "hello"}"#, 204);
 
     let url = format!(
         "https://localhost:{}/v1/strings/greeting",
         site.http_port("openapi.json")
     );
-    says_hello(
+    expect_hello(
         Command::new("curl")
             .args(["--silent", "--show-error", "--cacert"])
             .arg(dir.0.join("ca.crt"))
@@ -691,24 +706,24 @@ fn the_certificate_of_the_server_serves_https_too() {
 fn a_site_that_cannot_write_is_alive_and_not_ready() {
     let site = Site::start("paris", "--http 0");
 
-    site.limit_files("1");
+    site.limit_file_size("1");
     site.client().send(b"SET k v\r\n");
     wait_for("a full disk", || {
         (site.request("GET /ready", "", "").status == 503).then_some(())
     });
 
-    let error = site.ask("GET /ready", "", 503);
+    let error = site.call_http("GET /ready", "", 503);
     assert_eq!(error["code"], "MISCONF");
-    site.ask("GET /health", "", 200);
+    site.call_http("GET /health", "", 200);
 
-    site.limit_files("unlimited");
+    site.limit_file_size("unlimited");
     wait_for("free space", || {
         (site.request("GET /ready", "", "").status == 200).then_some(())
     });
 }
 
 #[test]
-fn a_request_that_is_given_up_takes_nothing_and_jobs_come_from_the_home() {
+fn an_abandoned_request_pops_nothing_and_pops_go_to_the_home() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k 1");
     let tokyo = Site::start(
@@ -718,7 +733,7 @@ fn a_request_that_is_given_up_takes_nothing_and_jobs_come_from_the_home() {
     tokyo.client().until("EXISTS k", |reply| reply == ":1");
 
     let port = tokyo.http_port("openapi.json");
-    let waiting = open(port, "POST /v1/commands", "", r#"["BLPOP", "jobs", 0]"#);
+    let waiting = send_request(port, "POST /v1/commands", "", r#"["BLPOP", "jobs", 0]"#);
     paris.client().until("INFO clients", |info| {
         info.contains("clients_waiting_at_home:1")
     });
@@ -730,15 +745,15 @@ fn a_request_that_is_given_up_takes_nothing_and_jobs_come_from_the_home() {
 
     paris.client().expect(&[("RPUSH jobs a", ":1")]);
     assert_eq!(
-        tokyo.ask("POST /v1/commands", r#"["LPOP", "jobs"]"#, 200),
+        tokyo.call_http("POST /v1/commands", r#"["LPOP", "jobs"]"#, 200),
         json!({ "result": "a" })
     );
 }
 
 #[test]
-fn the_description_is_valid_and_names_paths_that_exist() {
+fn the_openapi_document_is_valid_and_its_paths_exist() {
     let site = Site::start("paris", "--http 0");
-    let text = site.ask("GET /openapi.json", "", 200).to_string();
+    let text = site.call_http("GET /openapi.json", "", 200).to_string();
     let description = oas3::from_json(&text).unwrap();
     description.validate_version().unwrap();
 

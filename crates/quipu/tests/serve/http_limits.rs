@@ -1,11 +1,11 @@
-//! HTTP clients that are too slow, or ask for too much.
+//! Limits for HTTP clients that are too slow, or whose requests or responses are too large.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use serde_json::json;
 
-use crate::http::open;
+use crate::http::send_request;
 use crate::{Site, TIMEOUT, wait_for};
 
 #[test]
@@ -38,7 +38,7 @@ fn a_client_that_does_not_read_its_response_is_disconnected() {
     ]);
 
     let command = format!("[\"MGET\"{}]", ",\"k\"".repeat(300));
-    let _unread = open(
+    let _unread = send_request(
         site.http_port("openapi.json"),
         "POST /v1/commands",
         "",
@@ -63,7 +63,7 @@ fn the_replies_of_a_batch_are_limited_together() {
     ]);
 
     let get = ["GET", "k"];
-    let results = site.ask(
+    let results = site.call_http(
         "POST /v1/commands",
         &json!([get, get, get, ["DEL", "k"]]).to_string(),
         200,
@@ -75,7 +75,7 @@ fn the_replies_of_a_batch_are_limited_together() {
     );
     assert_eq!(results[3]["error"], "ERR this command was not executed");
 
-    let error = site.ask("POST /v1/commands", r#"["MGET", "k", "k", "k"]"#, 507);
+    let error = site.call_http("POST /v1/commands", r#"["MGET", "k", "k", "k"]"#, 507);
     assert!(
         error["cure"]
             .as_str()
@@ -87,12 +87,12 @@ fn the_replies_of_a_batch_are_limited_together() {
 #[test]
 fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
     let site = Site::start("paris", "--http 0");
-    site.ask(
+    site.call_http(
         "POST /v1/commands",
         &format!("[\"EXISTS\"{}]", ",1".repeat(2_000_000)),
         413,
     );
-    site.ask(
+    site.call_http(
         "POST /v1/commands",
         &format!("[\"EXISTS\",\"\\\"{}\"]", ",".repeat(2_000_001)),
         200,
@@ -101,7 +101,7 @@ fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
     let limit = "CONFIG SET client-output-buffer-limit \"normal 1mb 0 0\"";
     site.client()
         .expect(&[(limit, "+OK"), ("SETRANGE zeros 499999 x", ":500000")]);
-    let error = site.ask("POST /v1/commands", r#"[["GET", "zeros"], ["PING"]]"#, 507);
+    let error = site.call_http("POST /v1/commands", r#"[["GET", "zeros"], ["PING"]]"#, 507);
     assert!(
         error["detail"]
             .as_str()
@@ -111,15 +111,16 @@ fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
 }
 
 #[test]
-fn unread_events_count_against_the_budget() {
+fn unread_events_count_against_maxmemory_clients() {
     let site = Site::start("paris", "--http 0");
     let mut client = site.client();
     // In JSON, the value has 12 MB, of which the kernel's buffers take about 4.
     client.expect(&[("SETRANGE zeros 1999999 x", ":2000000")]);
 
-    // The first event is ready before or after the head of its response, by chance. Each stream must count.
+    // The first event can be ready before or after the response headers. Eight streams make both orders likely, and
+    // each stream must be counted.
     let unread = [(); 8].map(|()| {
-        open(
+        send_request(
             site.http_port("openapi.json"),
             "GET /v1/events?key=zeros",
             "",

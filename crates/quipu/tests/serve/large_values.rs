@@ -1,24 +1,25 @@
-//! A large value takes at most twice its size in each process, whatever happens to it.
+//! Memory use for large values: a process holds at most two copies while it writes, replicates, saves or recovers one.
 
-use crate::buffers::peak;
+use crate::buffers::peak_memory_mb;
 use crate::proxy::Proxy;
 use crate::{Client, Site, wait_for};
 
-/// The size of a value in megabytes. Two of them cause a snapshot.
+/// The size of a value in megabytes. Writing two of them triggers a snapshot.
 const SIZE: u64 = 40;
 
 /// The maximum number of megabytes that a server may use beyond its idle size. A third copy would exceed it.
 const LIMIT: u64 = SIZE * 5 / 2;
 
+/// Returns a value of [`SIZE`] megabytes that is filled with `byte`.
 fn value(byte: u8) -> Vec<u8> {
     let mut value = vec![byte; usize::try_from(SIZE << 20).unwrap()];
-    // A shifted value would be noticed.
+    // The first byte differs, so that a wrong offset is noticed.
     value[0] = b'<';
     value
 }
 
 /// Sends a command in which `#` stands for the value.
-fn send(client: &mut Client, line: &str, value: &[u8]) {
+fn send_with_value(client: &mut Client, line: &str, value: &[u8]) {
     client.send(format!("*{}\r\n", line.split(' ').count()).as_bytes());
     for word in line
         .split(' ')
@@ -30,18 +31,19 @@ fn send(client: &mut Client, line: &str, value: &[u8]) {
     }
 }
 
-/// Reads the value at a site, and checks the site's peak memory so far.
+/// Checks that the command `read` returns `value`, and that the site's peak memory is at most [`LIMIT`] megabytes above
+/// `idle`.
 #[track_caller]
-fn check(site: &Site, idle: u64, read: &str, value: &[u8]) {
+fn check_value_and_memory(site: &Site, idle: u64, read: &str, value: &[u8]) {
     assert!(
         site.client().call_for_bytes(read) == value,
         "{read} at {}",
         site.name
     );
     assert!(
-        peak(site) - idle <= LIMIT,
+        peak_memory_mb(site) - idle <= LIMIT,
         "{} MB at {}",
-        peak(site) - idle,
+        peak_memory_mb(site) - idle,
         site.name
     );
 }
@@ -51,33 +53,33 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
-    let idle = peak(&paris);
+    let idle = peak_memory_mb(&paris);
     let mut client = paris.client();
     let [first, second] = [b'a', b'b'].map(value);
 
     for (line, value) in [("SET k #", &first), ("SET k # EX 1000", &second)] {
-        send(&mut client, line, value);
+        send_with_value(&mut client, line, value);
         assert_eq!(client.reply(), "+OK");
-        check(&paris, idle, "GET k", value);
+        check_value_and_memory(&paris, idle, "GET k", value);
         client.expect(&[("WAITAOF 1 1 0", "*[:1 :1]")]);
-        check(&tokyo, idle, "GET k", value);
+        check_value_and_memory(&tokyo, idle, "GET k", value);
     }
 
     wait_for("a snapshot", || {
         paris.files().find(|name| name.starts_with("copy-0"))
     });
-    check(&paris, idle, "GET k", &second);
-    check(&Site::join("oslo", &paris), idle, "GET k", &second);
+    check_value_and_memory(&paris, idle, "GET k", &second);
+    check_value_and_memory(&Site::join("oslo", &paris), idle, "GET k", &second);
 
     for site in [&mut paris, &mut tokyo] {
         site.kill();
         site.restart();
-        check(site, idle, "GET k", &second);
+        check_value_and_memory(site, idle, "GET k", &second);
     }
 }
 
 #[test]
-fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_without_a_copy() {
+fn a_string_is_not_copied_when_it_is_received_sent_or_skipped_for_a_restarted_site() {
     let proxy = Proxy::start();
     let announce = format!("--announce 127.0.0.1:{}", proxy.port);
     let paris = Site::start("paris", &announce);
@@ -88,13 +90,13 @@ fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_wit
     );
     tokyo.until_member();
 
-    let idle = peak(&paris);
+    let idle = peak_memory_mb(&paris);
     let value = value(b'a');
-    let has_one_copy = |step| {
+    let expect_one_copy = |step| {
         assert!(
-            peak(&paris) - idle <= SIZE * 7 / 5,
+            peak_memory_mb(&paris) - idle <= SIZE * 7 / 5,
             "{step}: {} MB",
-            peak(&paris) - idle
+            peak_memory_mb(&paris) - idle
         );
     };
 
@@ -105,66 +107,66 @@ fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_wit
         ("SET other #", &value[..5 << 20]),
         ("SET k # EX 1000", &value),
     ] {
-        send(&mut client, line, value);
+        send_with_value(&mut client, line, value);
         assert_eq!(client.reply(), "+OK");
     }
     assert!(client.call("WAITAOF 1 0 0").starts_with("*[:1"));
     client.expect(&[("INCR n", ":1")]);
-    has_one_copy("received");
+    expect_one_copy("received");
 
     proxy.shape(0, None);
     client.expect(&[("WAITAOF 1 1 0", "*[:1 :1]")]);
     assert!(tokyo.client().call_for_bytes("GET k") == value);
-    has_one_copy("sent");
+    expect_one_copy("sent");
 
     // Paris searches its WAL from the beginning for what the new process lacks.
     tokyo.kill();
     tokyo.restart();
     client.expect(&[("INCR n", ":2"), ("WAIT 1 0", ":1")]);
-    has_one_copy("skipped");
+    expect_one_copy("skipped");
 }
 
 #[test]
 fn a_field_is_written_in_a_transaction_and_recovered() {
     let mut site = Site::start("paris", "");
-    let idle = peak(&site);
+    let idle = peak_memory_mb(&site);
     let value = value(b'a');
     let mut client = site.client();
     client.expect(&[("HSET k small 1", ":1"), ("MULTI", "+OK")]);
-    send(&mut client, "HSET k large #", &value);
+    send_with_value(&mut client, "HSET k large #", &value);
     assert_eq!([client.reply(), client.call("EXEC")], ["+QUEUED", "*[:1]"]);
-    check(&site, idle, "HGET k large", &value);
+    check_value_and_memory(&site, idle, "HGET k large", &value);
 
     site.kill();
     site.restart();
-    check(&site, idle, "HGET k large", &value);
+    check_value_and_memory(&site, idle, "HGET k large", &value);
 }
 
 #[test]
 fn a_list_element_is_pushed_replaced_saved_and_recovered() {
     let mut site = Site::start("paris", "");
-    let idle = peak(&site);
+    let idle = peak_memory_mb(&site);
     let mut client = site.client();
     let [first, second] = [b'a', b'b'].map(value);
 
     for (line, value) in [("RPUSH k before # after", &first), ("LSET k 1 #", &second)] {
-        send(&mut client, line, value);
+        send_with_value(&mut client, line, value);
         assert!(!client.reply().starts_with('-'));
-        // A list has a copy beside the frame, until that is on disk.
+        // The list and the frame each hold a copy, until the frame is on disk.
         wait_for("the sync", || {
             (site.info("mem_aof_buffer") < SIZE << 19).then_some(())
         });
-        check(&site, idle, "LINDEX k 1", value);
+        check_value_and_memory(&site, idle, "LINDEX k 1", value);
     }
 
     wait_for("a snapshot", || {
         site.files().find(|name| name.starts_with("copy-0"))
     });
-    check(&site, idle, "LINDEX k 1", &second);
+    check_value_and_memory(&site, idle, "LINDEX k 1", &second);
 
     site.stop();
     site.restart();
-    check(&site, idle, "LINDEX k 1", &second);
+    check_value_and_memory(&site, idle, "LINDEX k 1", &second);
     let all = "*[\"before\" \"short\" \"after\"]";
     site.client()
         .expect(&[("LSET k 1 short", "+OK"), ("LRANGE k 0 -1", all)]);
@@ -174,7 +176,7 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
 fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
     let site = Site::start("paris", "");
     let mut client = site.client();
-    send(&mut client, "SET k #", &value(b'a'));
+    send_with_value(&mut client, "SET k #", &value(b'a'));
     // These commands are in the same buffer as the value.
     client.send(b"GETRANGE k 0 1\r\nAPPEND k !\r\nGETRANGE k -2 -1\r\n");
     let length = format!(":{}", (SIZE << 20) + 1);
@@ -183,7 +185,7 @@ fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
         ["+OK", "\"<a\"", &length, "\"a!\""]
     );
 
-    send(&mut client, "SET k #", &value(b'b'));
+    send_with_value(&mut client, "SET k #", &value(b'b'));
     assert_eq!(client.reply(), "+OK");
     let used = site.info("used_memory") >> 20;
     assert!((SIZE..SIZE + 5).contains(&used), "{used} MB");

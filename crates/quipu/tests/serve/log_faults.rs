@@ -1,4 +1,4 @@
-//! Faults of NATS, and of the way to it.
+//! Faults of the shared log: NATS loses data or has unsafe limits, or the connection to it breaks.
 
 use std::fs;
 use std::path::Path;
@@ -9,8 +9,9 @@ use crate::proxy::Proxy;
 use crate::shared_log::until_all;
 use crate::{Site, TempDir, wait_for};
 
-/// Starts a site that can find the content only in the log, and waits until it shows a value.
-fn until_in_log<const N: usize>(nats: &Nats, sites: [Site; N], command: &str, value: &str) {
+/// Kills each site once it has caught up with the shared log. Then starts a new site, which can get the data only from
+/// the log, and waits until it replies to `command` with `value`.
+fn check_log_alone<const N: usize>(nats: &Nats, sites: [Site; N], command: &str, value: &str) {
     for site in sites {
         site.client().until("INFO replication", |info| {
             info.contains("shared_log:link=up,lag_bytes=0")
@@ -19,9 +20,9 @@ fn until_in_log<const N: usize>(nats: &Nats, sites: [Site; N], command: &str, va
     until_all(&[&Site::start("new", &nats.option())], command, value);
 }
 
-/// Returns how often the log has a text.
+/// Returns the number of occurrences of `text` in the files of the shared log.
 fn count_in_log(nats: &Nats, text: &str) -> usize {
-    let files = fs::read_dir(nats.messages("shop-0"))
+    let files = fs::read_dir(nats.messages_dir("shop-0"))
         .unwrap()
         .map(|file| file.unwrap().path());
     let blocks = files.filter(|path| path.extension().is_some_and(|extension| extension == "blk"));
@@ -34,7 +35,8 @@ fn count_in_log(nats: &Nats, text: &str) -> usize {
         .sum()
 }
 
-fn copy_directory(from: &Path, to: &Path) {
+/// Replaces the directory `to` by a copy of `from`.
+fn replace_directory(from: &Path, to: &Path) {
     fs::remove_dir_all(to).unwrap();
     assert!(
         Command::new("cp")
@@ -74,7 +76,7 @@ fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
         proxy.heal();
     }
 
-    until_in_log(&nats, sites, "LLEN l", ":5");
+    check_log_alone(&nats, sites, "LLEN l", ":5");
     wait_for("the files of the log", || {
         (count_in_log(&nats, "element-5") > 0).then_some(())
     });
@@ -83,7 +85,7 @@ fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn sites_append_again_what_nats_loses_with_an_older_directory() {
+fn sites_append_their_changes_again_after_nats_is_restored_from_an_older_directory() {
     let mut nats = Nats::start();
     let sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let count = |times: usize, sum: usize| {
@@ -98,16 +100,16 @@ fn sites_append_again_what_nats_loses_with_an_older_directory() {
 
     let older = TempDir::new();
     nats.stop();
-    copy_directory(&nats.dir.0, &older.0);
+    replace_directory(&nats.dir.0, &older.0);
     nats.restart();
 
     count(20, 30);
     nats.stop();
-    copy_directory(&older.0, &nats.dir.0);
+    replace_directory(&older.0, &nats.dir.0);
     nats.restart();
 
     count(2, 32);
-    until_in_log(&nats, sites, "GET n", "\"32\"");
+    check_log_alone(&nats, sites, "GET n", "\"32\"");
 }
 
 #[test]
@@ -140,7 +142,7 @@ fn a_change_that_is_larger_than_a_message_travels_in_parts() {
     let value = "x".repeat(3_000_000);
     client.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3000000\r\n{value}\r\n").as_bytes());
     assert_eq!(client.reply(), "+OK");
-    until_in_log(&nats, [paris], "STRLEN k", ":3000000");
+    check_log_alone(&nats, [paris], "STRLEN k", ":3000000");
 }
 
 fn until_info(site: &Site, text: &str) {
@@ -178,7 +180,7 @@ fn a_silent_connection_is_reported_and_replaced() {
 
     assert!(
         sites[1]
-            .ask("GET /ready", "", 503)
+            .call_http("GET /ready", "", 503)
             .to_string()
             .contains("no answer from NATS")
     );
@@ -229,10 +231,10 @@ fn a_snapshot_replaces_unfinished_and_corrupt_ones() {
     until_info(&paris, "shared_log:link=up,lag_bytes=0");
 
     nats.request("$O.shop.C.unfinished", "chunk");
-    // The loss of a message calls for a snapshot.
+    // The loss of a message triggers a snapshot.
     nats.request("$JS.API.STREAM.MSG.DELETE.shop-0", r#"{"seq":2}"#);
 
-    let only_other_than = |old: &str| {
+    let until_only_a_new_snapshot = |old: &str| {
         wait_for("a new snapshot", || {
             let mut all = nats.snapshots();
             let is_done = paris
@@ -244,11 +246,11 @@ fn a_snapshot_replaces_unfinished_and_corrupt_ones() {
         })
     };
 
-    let first = only_other_than("$O.shop.C.unfinished");
+    let first = until_only_a_new_snapshot("$O.shop.C.unfinished");
     nats.request(
         "$JS.API.STREAM.PURGE.OBJ_shop",
         &format!(r#"{{"filter":"{first}","keep":1}}"#),
     );
-    only_other_than(&first);
-    until_in_log(&nats, [paris], "GET k", "\"v\"");
+    until_only_a_new_snapshot(&first);
+    check_log_alone(&nats, [paris], "GET k", "\"v\"");
 }

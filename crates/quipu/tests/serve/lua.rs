@@ -9,7 +9,7 @@ use crate::{Site, TempDir};
 
 #[test]
 #[ignore = "needs redis-server-7.4"]
-fn doubles_are_written_as_redis_writes_them() {
+fn doubles_are_formatted_as_in_redis() {
     let redis = Redis::launch("redis-server-7.4", TempDir::new(), &[]);
     compare_files(
         &redis,

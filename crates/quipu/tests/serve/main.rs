@@ -1,4 +1,7 @@
-//! `quipu serve` as a process, with clients that speak the protocol of Redis.
+//! End-to-end tests of `quipu serve`, with real processes, sockets and disks.
+//!
+//! Most tests start a [`Site`] and talk to it through a [`Client`]. The first site of a cluster, usually paris, is its
+//! home. A [`proxy::Proxy`] between sites adds delays and partitions.
 //!
 //! A test that needs another program is marked `ignore`, and fails if it runs without that program. `cargo xtask setup`
 //! provides the programs, and `cargo xtask test` runs the tests whose programs are present.
@@ -80,17 +83,19 @@ use std::time::{Duration, Instant};
 use client::Client;
 use tools::{tool, tool_command};
 
-/// Time limit of every wait.
+/// The timeout of every wait and of every socket.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A running server with a directory of its own.
+/// A `quipu serve` process. Dropping it kills the process and removes its directory.
 struct Site {
     child: Child,
     port: u16,
+    /// The working directory. The data directory is its subdirectory `data`.
     dir: TempDir,
     name: String,
+    /// More arguments, separated by spaces. A test can change them before a restart.
     options: String,
-    /// The messages for the operator since the latest start.
+    /// The server's stderr since its latest start, without the lines up to "listens on".
     log: Log,
 }
 
@@ -102,7 +107,7 @@ impl Site {
         Self::start_as(&program(), name, options)
     }
 
-    /// Starts a server of any release.
+    /// Like [`Self::start`], but runs `program`, such as another release or a wrapper script.
     fn start_as(program: &OsStr, name: &str, options: &str) -> Self {
         Self::launch(program, TempDir::new(), name, options)
     }
@@ -124,7 +129,7 @@ impl Site {
         }
     }
 
-    /// Starts a server that joins the cluster of another one, and waits until it has the cluster's content.
+    /// Starts a server that joins the cluster of `other`, and waits until it has loaded the cluster's data.
     fn join(name: &str, other: &Self) -> Self {
         let site = Self::start(name, &format!("--peer 127.0.0.1:{}", other.port));
         site.client()
@@ -132,18 +137,20 @@ impl Site {
         site
     }
 
-    /// Waits until this site is a member, and another site has that in its log.
+    /// Waits until this site accepts writes and another site has acknowledged one, so that the cluster knows it as a
+    /// member. Sets and deletes the key `member`.
     fn until_member(&self) {
         let mut client = self.client();
         client.until("SET member 1", |reply| reply == "+OK");
         client.expect(&[("DEL member", ":1"), ("WAIT 1 0", ":1")]);
     }
 
+    /// Opens a new connection.
     fn client(&self) -> Client {
         Client::connect(self.port)
     }
 
-    /// Waits until the server reports something, and checks that it does so once.
+    /// Waits until the server has logged `text`, and checks that it has done so only once.
     fn until_reported(&self, text: &str) {
         let count = || self.log.lock().unwrap().matches(text).count();
         wait_for(text, || (count() > 0).then_some(()));
@@ -166,16 +173,16 @@ impl Site {
     fn metric(&self, name: &str) -> u64 {
         let mut scraper = self.client();
         scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
-        let text = scraper.rest().replace("\\\"", "\"");
+        let text = scraper.read_until_closed().replace("\\\"", "\"");
         let value = text
             .split("\\n")
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
         value.unwrap_or_else(|| panic!("no metric `{name}` in {text}"))
     }
 
-    /// Limits the size of the server's files, which has the effect of a full disk.
+    /// Limits the size of the server's files to simulate a full disk. `bytes` is a number or `unlimited`.
     #[cfg(target_os = "linux")]
-    fn limit_files(&self, bytes: &str) {
+    fn limit_file_size(&self, bytes: &str) {
         let arguments = [
             format!("--pid={}", self.child.id()),
             format!("--fsize={bytes}:unlimited"),
@@ -189,13 +196,13 @@ impl Site {
         );
     }
 
-    /// Kills the process, which has no chance to clean up.
+    /// Sends SIGKILL, and waits until the process has exited.
     fn kill(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
 
-    /// Asks the process to end, and returns its exit code.
+    /// Sends SIGTERM, waits until the process has exited, and returns its exit code.
     fn stop(&mut self) -> Option<i32> {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").arg(&id).status().unwrap().success());
@@ -212,18 +219,20 @@ impl Site {
         names.into_iter()
     }
 
-    /// Opens the newest file of a kind.
-    fn newest(&self, kind: &str) -> File {
+    /// Opens the newest file of the data directory whose name starts with `prefix`, for reading and writing. WAL
+    /// segments start with `log-`, and snapshots with `copy-`.
+    fn open_newest(&self, prefix: &str) -> File {
         let name = self
             .files()
-            .filter(|name| name.starts_with(kind))
+            .filter(|name| name.starts_with(prefix))
             .last()
             .unwrap();
         let path = self.dir.0.join("data").join(name);
         File::options().read(true).write(true).open(path).unwrap()
     }
 
-    /// Starts the server again with the same directory and options.
+    /// Starts the server again with the same directory and options. The previous process must have exited. The port
+    /// changes, unless the options set one.
     fn restart(&mut self) {
         self.restart_as(&program());
     }
@@ -253,6 +262,7 @@ fn program() -> OsString {
     std::env::var_os("QUIPU_PROGRAM").unwrap_or_else(|| env!("CARGO_BIN_EXE_quipu").into())
 }
 
+/// Starts `quipu serve` in `dir`, and waits until it listens. Returns the process, its port and its log.
 fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, u16, Log) {
     let mut command = Command::new(program);
     command
@@ -278,12 +288,14 @@ fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, 
 
     // The rest of the output must be read, or the server could block on writing it.
     let log = Log::default();
-    let copy = Arc::clone(&log);
-    std::thread::spawn(move || lines.for_each(|line| *copy.lock().unwrap() += &(line + "\n")));
+    let log_writer = Arc::clone(&log);
+    std::thread::spawn(move || {
+        lines.for_each(|line| *log_writer.lock().unwrap() += &(line + "\n"));
+    });
     (child, port, log)
 }
 
-/// A temporary directory for one server.
+/// A temporary directory that is removed on drop.
 struct TempDir(PathBuf);
 
 impl TempDir {
@@ -304,7 +316,7 @@ impl Drop for TempDir {
     }
 }
 
-/// Returns the first of ten free ports. The system gives none of them to a program that asks for any port.
+/// Reserves ten consecutive free ports below the ephemeral range, and returns the first one.
 ///
 /// Tests may run in several processes, so a file lock reserves the ports until this process ends.
 fn free_ports() -> u16 {
@@ -329,7 +341,7 @@ fn free_ports() -> u16 {
     })
 }
 
-/// Calls `attempt` until it returns something.
+/// Polls `attempt` until it returns `Some`. Panics after [`TIMEOUT`], with `what` in the message.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let begin = Instant::now();

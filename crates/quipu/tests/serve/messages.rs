@@ -1,4 +1,4 @@
-//! Messages for the operator, and settings that are written back.
+//! The server's log messages, and `CONFIG REWRITE`.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -65,7 +65,7 @@ fn messages_have_time_and_level_and_go_to_a_file() {
 }
 
 #[test]
-fn settings_that_clients_have_changed_can_be_kept() {
+fn config_rewrite_saves_changed_settings() {
     let dir = TempDir::new();
     let path = dir.0.join("quipu.conf");
     fs::write(

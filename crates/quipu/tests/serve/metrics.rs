@@ -1,4 +1,4 @@
-//! The metrics that dashboards read.
+//! The statistics in `INFO` and in the Prometheus metrics.
 
 use crate::Site;
 
@@ -62,7 +62,7 @@ fn info_and_metrics_count_what_clients_do() {
 
     let mut scraper = site.client();
     scraper.send(b"GET /metrics HTTP/1.0\r\n\r\n");
-    let text = scraper.rest();
+    let text = scraper.read_until_closed();
     for line in [
         "quipu_keys_found_total 2",
         "quipu_calls_total{command=\"get\"} 2",

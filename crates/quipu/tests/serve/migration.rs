@@ -1,4 +1,4 @@
-//! Moving from Redis and to it, with the installed Redis 7.0, and backups.
+//! Migration from and to Redis 7.0 (`quipu import`, `REPLICAOF`, RDB export), and backups.
 
 mod commands;
 
@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::process::{Command, Output};
 
-use crate::redis::{Redis, parts};
+use crate::redis::{Redis, sorted_tokens};
 #[cfg(target_os = "linux")]
 use crate::wait_for;
 use crate::{Client, Site, TempDir, program};
@@ -19,7 +19,8 @@ use crate::{Client, Site, TempDir, program};
 /// Number of keys of each kind in each database.
 const KEYS: usize = 60;
 
-/// Writes keys of all types. Every tenth collection is large.
+/// Flushes the server, and writes keys of all types into two databases, and a function. Every tenth collection is
+/// large.
 fn fill(client: &mut Client) {
     let mut lines = vec!["FLUSHALL".to_owned()];
     for database in [0, 3] {
@@ -84,14 +85,15 @@ fn fill(client: &mut Client) {
     assert_eq!(failed, None);
 }
 
-/// Returns what clients see of each key.
-fn content(port: u16) -> BTreeMap<String, String> {
+/// Returns the type, the value and the expiry time of each key in the databases 0 to 3, and the result of the function
+/// `f`. Streams have their pending entries in place of the expiry time.
+fn read_dataset(port: u16) -> BTreeMap<String, String> {
     let mut client = Client::connect(port);
     let mut content = BTreeMap::new();
     for database in 0..4 {
         client.call(&format!("SELECT {database}"));
         let keys = client.call("KEYS *");
-        for key in parts(&keys).into_iter().filter(|key| *key != "*") {
+        for key in sorted_tokens(&keys).into_iter().filter(|key| *key != "*") {
             let kind = client.call(&format!("TYPE {key}"));
             let read = match &*kind {
                 "+string" if key.contains("sketch") => format!("PFCOUNT {key}"),
@@ -105,7 +107,7 @@ fn content(port: u16) -> BTreeMap<String, String> {
 
             let mut shown = client.call(&read);
             if ["+set", "+hash"].contains(&&*kind) {
-                shown = parts(&shown).join(" ");
+                shown = sorted_tokens(&shown).join(" ");
             }
 
             let more = if kind == "+stream" {
@@ -125,7 +127,7 @@ fn content(port: u16) -> BTreeMap<String, String> {
 }
 
 /// Runs a command of `quipu`, and returns its exit code and its output.
-fn run(args: &[&str]) -> (i32, String) {
+fn quipu(args: &[&str]) -> (i32, String) {
     let Output {
         status,
         stdout,
@@ -137,13 +139,16 @@ fn run(args: &[&str]) -> (i32, String) {
     )
 }
 
+/// Runs `quipu import` for `path` against the site, and returns its exit code and its output.
 fn import(path: &Path, site: &Site, options: &[&str]) -> (i32, String) {
     let server = format!("127.0.0.1:{}", site.port);
-    run(&[
-        &["import", path.to_str().unwrap(), "--server", &server],
-        options,
-    ]
-    .concat())
+    quipu(
+        &[
+            &["import", path.to_str().unwrap(), "--server", &server],
+            options,
+        ]
+        .concat(),
+    )
 }
 
 #[test]
@@ -160,7 +165,7 @@ fn a_file_of_redis_is_imported() {
         code == 0 && output.contains("1 function libraries"),
         "{code}: {output}"
     );
-    assert_eq!(content(site.port), content(redis.port));
+    assert_eq!(read_dataset(site.port), read_dataset(redis.port));
 
     // Quipu hashes the elements of a `HyperLogLog` as Redis does, so known elements change nothing.
     site.client()
@@ -173,7 +178,7 @@ fn a_file_of_redis_is_imported() {
     site.client().expect(&[("GET text1", "\"new\"")]);
 
     assert_eq!(import(&file, &site, &["--replace"]).0, 0);
-    assert_eq!(content(site.port), content(redis.port));
+    assert_eq!(read_dataset(site.port), read_dataset(redis.port));
 
     let mut truncated = fs::read(&file).unwrap();
     let middle = truncated.len() / 2;
@@ -220,7 +225,7 @@ fn the_commands_of_an_append_only_file_are_imported() {
     site.client().call("DEL k");
     let (code, output) = import(&dir, &site, &[]);
     assert_eq!(code, 0, "{output}");
-    assert_eq!(content(site.port), content(redis.port));
+    assert_eq!(read_dataset(site.port), read_dataset(redis.port));
 }
 
 #[cfg(target_os = "linux")]
@@ -233,7 +238,7 @@ fn an_import_says_that_the_server_cannot_write() {
     // The writes of the start must not fail, or the import would be refused before it has begun.
     site.client()
         .expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
-    site.limit_files("0");
+    site.limit_file_size("0");
 
     let mut import = Command::new(program());
     import
@@ -253,14 +258,14 @@ fn an_import_says_that_the_server_cannot_write() {
             .then_some(())
     });
 
-    site.limit_files("unlimited");
+    site.limit_file_size("unlimited");
     assert_eq!(import.wait().unwrap().code(), Some(0));
     site.client().expect(&[("GET k", "\"v\"")]);
 }
 
 #[test]
 #[ignore = "needs redis-server"]
-fn the_end_of_following_resumes_a_lost_link_first() {
+fn promotion_first_resumes_a_lost_replication_link() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     let mut source = Client::connect(redis.port);
@@ -285,10 +290,10 @@ fn redis_loads_what_is_saved_while_clients_write() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     fill(&mut site.client());
-    let before = content(site.port);
+    let before = read_dataset(site.port);
     let mut client = site.client();
 
-    // The file has the content of the moment at which the command began.
+    // The file has the data as it was when `BGSAVE` began.
     client.send(b"BGSAVE\r\nFLUSHALL\r\n");
     assert_eq!(
         [client.reply(), client.reply()],
@@ -302,7 +307,7 @@ fn redis_loads_what_is_saved_while_clients_write() {
     let dir = TempDir::new();
     fs::copy(site.dir.0.join("data/dump.rdb"), dir.0.join("dump.rdb")).unwrap();
     let redis = Redis::start_in(dir, &[]);
-    assert_eq!(content(redis.port), before);
+    assert_eq!(read_dataset(redis.port), before);
 
     site.client().call("SET k v");
     let file = redis.dir.0.join("copy.rdb");
@@ -348,15 +353,15 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
         (&format!("REPLICAOF 127.0.0.1 {}", redis.port), "+OK"),
     ]);
 
-    let follows = |client: &mut Client, source: &mut Client| {
+    let until_replicated = |client: &mut Client, source: &mut Client| {
         source.call("INCR last");
         let last = source.call("GET last");
         client.until("GET last", |reply| reply == last);
         client.until("ROLE", |reply| reply.contains("\"connected\""));
     };
 
-    follows(&mut client, &mut source);
-    assert_eq!(content(site.port), content(redis.port));
+    until_replicated(&mut client, &mut source);
+    assert_eq!(read_dataset(site.port), read_dataset(redis.port));
 
     for round in 0..3 {
         source.expect(&[
@@ -365,9 +370,9 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
             ("SELECT 0", "+OK"),
         ]);
         source.call("CLIENT KILL TYPE replica");
-        follows(&mut client, &mut source);
+        until_replicated(&mut client, &mut source);
     }
-    assert_eq!(content(site.port), content(redis.port));
+    assert_eq!(read_dataset(site.port), read_dataset(redis.port));
 
     client.expect(&[("INCR last", ":5"), ("REPLICAOF NO ONE", "+OK")]);
     source.call("SET late 1");
@@ -376,7 +381,7 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
 }
 
 #[test]
-fn a_backup_has_the_content_of_a_moment() {
+fn a_backup_is_a_consistent_snapshot() {
     let mut site = Site::start("paris", "");
     let mut client = site.client();
     client.pipeline(
@@ -400,12 +405,12 @@ fn a_backup_has_the_content_of_a_moment() {
             client.call(&format!("MSET a {n} b {n}"));
         }
     });
-    let (code, output) = run(&args);
+    let (code, output) = quipu(&args);
     assert_eq!(code, 0, "{output}");
     writer.join().unwrap();
-    assert_eq!(run(&args).0, 255, "the directory is not empty");
+    assert_eq!(quipu(&args).0, 255, "the directory is not empty");
 
-    // The mistake that needs the backup.
+    // An operator's mistake, which the backup undoes.
     site.client().call("FLUSHALL");
     site.stop();
     fs::rename(&data, site.dir.0.join("flushed")).unwrap();
@@ -431,7 +436,7 @@ fn a_site_that_lost_its_directory_returns_with_a_backup() {
     let data = tokyo.dir.0.join("data");
     let backup = tokyo.dir.0.join("backup");
     assert_eq!(
-        run(&[
+        quipu(&[
             "backup",
             backup.to_str().unwrap(),
             "--data",

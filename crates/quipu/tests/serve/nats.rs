@@ -1,4 +1,4 @@
-//! A server of NATS, which keeps the log that sites share.
+//! A NATS server for the tests of the shared log. The log is named `shop`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -41,12 +41,14 @@ impl Nats {
         self.child = launch(&self.program, self.port, &self.dir);
     }
 
+    /// Kills the server, if it still runs.
     pub(crate) fn stop(&mut self) {
         // It may have ended by itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
+    /// Returns the flag that makes a site use the shared log on this server.
     pub(crate) fn option(&self) -> String {
         Self::option_at(self.port)
     }
@@ -56,7 +58,7 @@ impl Nats {
         format!("--log nats://ann:s3cret@127.0.0.1:{port}/shop")
     }
 
-    /// Sends a request, and returns the reply.
+    /// Sends a NATS request, and returns the JSON reply. Panics if the reply is an error.
     pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -87,7 +89,7 @@ impl Nats {
         );
     }
 
-    /// Returns the subjects of the snapshots' chunks.
+    /// Returns one subject for each snapshot: the one that holds its chunks.
     pub(crate) fn snapshots(&self) -> Vec<String> {
         let info = self.request(
             "$JS.API.STREAM.INFO.OBJ_shop",
@@ -101,7 +103,7 @@ impl Nats {
     }
 
     /// Returns the directory with the messages of a stream.
-    pub(crate) fn messages(&self, stream: &str) -> PathBuf {
+    pub(crate) fn messages_dir(&self, stream: &str) -> PathBuf {
         self.dir
             .0
             .join("jetstream/$G/streams")
@@ -116,6 +118,7 @@ impl Drop for Nats {
     }
 }
 
+/// Starts `nats-server`, with the configuration file `conf` in `dir` if it exists. Does not wait until it listens.
 fn launch(program: &PathBuf, port: u16, dir: &TempDir) -> Child {
     let mut command = Command::new(program);
     let settings = dir.0.join("conf");

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::process::Process;
-use crate::tls::certificates;
+use crate::tls::create_certificates;
 use crate::{TempDir, free_ports};
 
 /// An nkey that exists only for this test.
@@ -11,10 +11,10 @@ const SEED: &str = "SUALOF4ABWEQVFEXUA272QRFPRO2PADK3MXIEKND5EUWPZOGPNGB2EKICY";
 const PUBLIC_KEY: &str = "UDS6PV4JLWNQ6VYL72GYTVYSVE5ASBZX4CX63HKQGAK23PKLDUYSTOBN";
 
 /// Starts a NATS server with a configuration, and returns it with its port.
-fn nats(dir: &TempDir, conf: &str) -> (Process, u16) {
+fn start_nats(dir: &TempDir, conf: &str) -> (Process, u16) {
     let port = free_ports();
     fs::write(dir.0.join(format!("{port}.conf")), conf).unwrap();
-    let mut server = Process::of_tool(
+    let mut server = Process::spawn_tool(
         dir,
         "nats-server",
         &format!("-a 127.0.0.1 -p {port} -c {port}.conf"),
@@ -23,8 +23,9 @@ fn nats(dir: &TempDir, conf: &str) -> (Process, u16) {
     (server, port)
 }
 
-/// Checks that a write reaches a second site, and that a command from there reaches the home.
-fn replicates(dir: &TempDir, options: &str) {
+/// Starts two sites with `options`. Checks that a write reaches the second site, that a command from there reaches the
+/// home, and that the first site does not log the password.
+fn check_replication(dir: &TempDir, options: &str) {
     let port = free_ports();
     let start = |name: &str, port: u16| {
         let line = format!("serve --site {name} --data {name}-{port} --port {port} {options}");
@@ -46,11 +47,11 @@ fn replicates(dir: &TempDir, options: &str) {
 #[ignore = "needs nats-server"]
 fn sites_log_in_with_a_token_or_an_nkey() {
     let dir = TempDir::new();
-    let (_nats, port) = nats(
+    let (_nats, port) = start_nats(
         &dir,
         "jetstream { store_dir: one }\nauthorization { token: \"hunter2/\" }",
     );
-    replicates(
+    check_replication(
         &dir,
         &format!("--shared-log nats://hunter2%2F@127.0.0.1:{port}"),
     );
@@ -58,9 +59,9 @@ fn sites_log_in_with_a_token_or_an_nkey() {
     let conf = format!(
         "jetstream {{ store_dir: two }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}"
     );
-    let (_nats, port) = nats(&dir, &conf);
+    let (_nats, port) = start_nats(&dir, &conf);
     fs::write(dir.0.join("user.nk"), format!("{SEED}\r\n{PUBLIC_KEY}\r\n")).unwrap();
-    replicates(
+    check_replication(
         &dir,
         &format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk"),
     );
@@ -70,9 +71,9 @@ fn sites_log_in_with_a_token_or_an_nkey() {
 #[ignore = "needs nats-server and openssl"]
 fn sites_trust_a_private_authority_and_present_certificates() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server", "client"]);
+    create_certificates(&dir.0, &["server", "client"]);
     let tls = "tls { cert_file: server.crt, key_file: server.key, ca_file: ca.crt, verify: true }";
-    let (_nats, port) = nats(&dir, &format!("jetstream {{ store_dir: one }}\n{tls}"));
+    let (_nats, port) = start_nats(&dir, &format!("jetstream {{ store_dir: one }}\n{tls}"));
 
     let log = format!("--shared-log tls://localhost:{port}");
     Process::serve(&dir, &format!("--port 0 {log}"))
@@ -83,7 +84,7 @@ fn sites_trust_a_private_authority_and_present_certificates() {
     )
     .until_reported("NATS requires a client certificate");
 
-    replicates(
+    check_replication(
         &dir,
         &format!(
             "{log} --tls-ca-cert-file ca.crt --tls-client-cert-file client.crt --tls-client-key-file client.key"
@@ -96,7 +97,7 @@ fn sites_trust_a_private_authority_and_present_certificates() {
 fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
     let dir = TempDir::new();
     let leaves = free_ports();
-    let _hub = nats(
+    let _hub = start_nats(
         &dir,
         &format!(
             "jetstream {{ store_dir: hub, domain: hub }}\nleafnodes {{ listen: \"127.0.0.1:{leaves}\" }}"
@@ -104,13 +105,13 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
     );
 
     let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{leaves}\" }}] }}");
-    let (_leaf, port) = nats(
+    let (_leaf, port) = start_nats(
         &dir,
         &format!("server_name: edge\njetstream {{ store_dir: edge, domain: edge }}\n{remote}"),
     );
 
-    replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port}/near"));
-    replicates(
+    check_replication(&dir, &format!("--shared-log nats://127.0.0.1:{port}/near"));
+    check_replication(
         &dir,
         &format!("--shared-log nats://127.0.0.1:{port}/far --shared-log-domain hub"),
     );
@@ -132,7 +133,7 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
 fn streams_get_a_size_if_the_account_requires_one() {
     let dir = TempDir::new();
     let account = "jetstream { max_file: 800MB, max_bytes_required: true }, users: [{ user: ann, password: hunter2 }]";
-    let (_nats, port) = nats(
+    let (_nats, port) = start_nats(
         &dir,
         &format!(
             "jetstream {{ store_dir: one, max_file: 1GB }}\naccounts {{ shop {{ {account} }} }}"
@@ -142,8 +143,8 @@ fn streams_get_a_size_if_the_account_requires_one() {
     let log = format!("--shared-log nats://ann:hunter2@127.0.0.1:{port}");
     Process::serve(&dir, &format!("--port 0 {log} --shared-log-max-bytes 5gb"))
         .until_reported("see --shared-log-max-bytes");
-    replicates(&dir, &log);
-    replicates(&dir, &format!("{log}/second --shared-log-max-bytes 128mb"));
+    check_replication(&dir, &log);
+    check_replication(&dir, &format!("{log}/second --shared-log-max-bytes 128mb"));
 }
 
 /// NATS 2.9 lacks `handshake_first`, so OpenSSL plays a server that waits for TLS.
@@ -152,10 +153,10 @@ fn streams_get_a_size_if_the_account_requires_one() {
 fn a_site_begins_with_tls_if_nats_does_not_greet() {
     let dir = TempDir::new();
     let port = free_ports();
-    certificates(&dir.0, &["server"]);
+    create_certificates(&dir.0, &["server"]);
     let options =
         format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
-    let mut silent = Process::of_tool(&dir, "openssl", &options);
+    let mut silent = Process::spawn_tool(&dir, "openssl", &options);
     silent.client(port);
 
     let options = format!("--port 0 --shared-log tls://localhost:{port} --tls-ca-cert-file ca.crt");

@@ -1,4 +1,5 @@
-//! Every pair of features, under every operation: one set of invariants holds before and after it.
+//! Pairwise testing: each combination from [`table`] gets a cluster and an operation, such as a restart. The same
+//! invariants must hold before and after the operation.
 //!
 //! `QUIPU_COMBINATIONS` limits the number of clusters for each operation.
 
@@ -11,10 +12,10 @@ use table::{Combination, Home, Operation, Topology};
 use crate::settings::startup_error;
 use crate::{Client, TempDir, http, wait_for};
 
-/// The keys that no operation is about. With shards, they are in both ranges.
+/// Keys that are written once and must survive. With shards, both ranges have some.
 const BYSTANDERS: [&str; 4] = ["bar", "foo", "session:1", "session:2"];
 
-/// The queue has this many jobs of a kilobyte.
+/// The initial length of the list `jobs`. Each job has 1,000 bytes.
 const JOBS: usize = 4000;
 
 #[test]
@@ -68,7 +69,7 @@ fn check_all(operation: Operation) {
         println!("{features:?}");
         let mut trial = Trial::start(features);
         trial.check_invariants();
-        trial.operate();
+        trial.apply_operation();
         trial.check_invariants();
         trial.check_failover();
         trial.call_every_command();
@@ -78,8 +79,11 @@ fn check_all(operation: Operation) {
 /// A cluster, and what it has acknowledged to its clients.
 struct Trial {
     cluster: Cluster,
+    /// The expected value of the key `count`.
     count: u64,
+    /// The number of jobs that were popped.
     popped: usize,
+    /// The number of locks that are held.
     locks: usize,
 }
 
@@ -91,11 +95,12 @@ impl Trial {
             popped: 0,
             locks: 0,
         };
-        trial.until_protected();
+        trial.until_spare_voters();
         trial.fill();
         trial
     }
 
+    /// Writes the bystanders and the jobs into an empty cluster, and resets the expected state.
     fn fill(&mut self) {
         let cluster = &self.cluster;
         let port = self.cluster.sites[0].port;
@@ -120,7 +125,7 @@ impl Trial {
         self.locks = 0;
     }
 
-    fn operate(&mut self) {
+    fn apply_operation(&mut self) {
         let cluster = &mut self.cluster;
         let last = cluster.sites.len() - 1;
         match cluster.features.operation {
@@ -156,8 +161,9 @@ impl Trial {
         }
     }
 
+    /// Runs more increments, locks and pops, and checks them against everything that was acknowledged before.
     fn check_invariants(&mut self) {
-        self.until_protected();
+        self.until_spare_voters();
         self.check_counts();
         self.check_locks();
         self.check_queue();
@@ -168,8 +174,8 @@ impl Trial {
         }
     }
 
-    /// Waits until every range of every site could lose a voter.
-    fn until_protected(&self) {
+    /// Waits until every range of every site could lose a voter. Returns at once if the home is fixed.
+    fn until_spare_voters(&self) {
         if self.cluster.features.home == Home::Fixed {
             return;
         }
@@ -184,7 +190,8 @@ impl Trial {
         }
     }
 
-    /// Adds at every site. A caching client must receive an invalidation.
+    /// Increments `count` at every site, and over HTTP if that is on, and waits for the sum everywhere. With tracking,
+    /// a caching client must receive an invalidation.
     fn check_counts(&mut self) {
         let cluster = &self.cluster;
         cluster.until_everywhere("EXISTS count", if self.count == 0 { ":0" } else { ":1" });
@@ -222,10 +229,10 @@ impl Trial {
         client
     }
 
-    /// Lets all sites race for a new lock, and for all earlier ones.
+    /// Lets the sites race for a new lock, which exactly one must get, and for all earlier ones, which none may get.
     fn check_locks(&mut self) {
         let cluster = &self.cluster;
-        // In the local mode, each site decides for itself.
+        // In local mode, each site would grant the lock, so only one site takes part.
         let sites = if cluster.features.mode == "local" {
             &cluster.sites[1..2]
         } else {
@@ -286,6 +293,7 @@ impl Trial {
         cluster.until_everywhere("CONFIG SET maxmemory 0", "+OK");
     }
 
+    /// Checks that every site enforces the ACL, if the combination has one.
     fn check_users(&self) {
         if !self.cluster.features.has_acl {
             return;
@@ -307,7 +315,7 @@ impl Trial {
         }
     }
 
-    /// Kills a site, which is usually the leader. The others must still know the locks.
+    /// With an elected home, kills the first site, which is usually the leader. The others must still know the locks.
     fn check_failover(&mut self) {
         if self.cluster.features.home != Home::Fixed {
             self.cluster.sites.remove(0);

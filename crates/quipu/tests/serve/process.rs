@@ -1,4 +1,7 @@
-//! A server with exactly the given arguments and environment, which may not start or may have no port.
+//! Child processes whose output goes to a file.
+//!
+//! Unlike [`crate::Site`], a [`Process`] gets only the given arguments, and its start does not wait for a port. This
+//! suits servers that may fail to start or have no TCP port.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -6,13 +9,15 @@ use std::process::{Child, Command};
 
 use crate::{Client, TempDir, program, tool_command, wait_for};
 
+/// A child process. Dropping it kills the process.
 pub(crate) struct Process {
     child: Child,
+    /// The file that receives its stderr.
     output: PathBuf,
 }
 
 impl Process {
-    /// Starts `quipu` in a directory. `name` names the file for its output.
+    /// Starts `quipu` in `dir`. Its stderr goes to the file `{name}.out` there.
     pub(crate) fn spawn(
         dir: &TempDir,
         name: &str,
@@ -43,8 +48,9 @@ impl Process {
         Self::spawn(dir, "serve", &arguments, &[])
     }
 
-    /// Starts another program, with arguments that are separated by spaces.
-    pub(crate) fn of_tool(dir: &TempDir, name: &str, arguments: &str) -> Self {
+    /// Starts the external program `name` in `dir`, with arguments that are separated by spaces. Its stdout and stderr
+    /// are appended to the file `{name}.out` there.
+    pub(crate) fn spawn_tool(dir: &TempDir, name: &str, arguments: &str) -> Self {
         let output = dir.0.join(format!("{name}.out"));
         let file = File::options()
             .create(true)
@@ -63,7 +69,7 @@ impl Process {
         }
     }
 
-    /// Runs a command of `quipu` to its end, and returns its exit code and its output.
+    /// Runs `quipu` in `dir` until it exits. Returns its exit code, and its stdout followed by its stderr.
     pub(crate) fn run(dir: &TempDir, line: &str) -> (Option<i32>, String) {
         let mut command = Command::new(program());
         // Replace the system's certificate authorities by the test's.
@@ -88,14 +94,14 @@ impl Process {
         fs::read_to_string(&self.output).unwrap()
     }
 
-    /// Waits until the output has a text, and returns all of it.
+    /// Waits until the output contains `text`, and returns the whole output.
     pub(crate) fn until_reported(&self, text: &str) -> String {
         wait_for(text, || {
             Some(self.output()).filter(|output| output.contains(text))
         })
     }
 
-    /// Waits until the server listens on a port, and connects.
+    /// Waits until the server listens on `port`, and connects. Panics if the process exits first.
     pub(crate) fn client(&mut self, port: u16) -> Client {
         wait_for("the port", || {
             assert_eq!(self.child.try_wait().unwrap(), None, "{}", self.output());
@@ -103,7 +109,7 @@ impl Process {
         })
     }
 
-    /// Sends SIGTERM, and waits for a clean end.
+    /// Sends SIGTERM, and checks that the process exits successfully.
     pub(crate) fn stop(&mut self) {
         assert!(
             Command::new("kill")

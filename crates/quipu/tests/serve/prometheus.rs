@@ -1,4 +1,4 @@
-//! The dashboard and the alerts of `deploy`, with a real Prometheus that reads real servers.
+//! The dashboard and the alerts in `deploy/`, with a real Prometheus that scrapes real servers.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::tools::{self, tool};
 use crate::{Site, TempDir, wait_for};
 
-/// A running Prometheus that reads some sites every second.
+/// A running Prometheus that scrapes some sites every second.
 struct Prometheus {
     child: Child,
     port: u16,
@@ -61,7 +61,7 @@ impl Prometheus {
         }
     }
 
-    /// Returns the value of a query for each of its series.
+    /// Returns the value of each series that a query selects, or `None` if Prometheus does not answer yet.
     fn query(&self, query: &str) -> Option<Vec<f64>> {
         let query = query
             .bytes()

@@ -1,4 +1,4 @@
-//! Commands and replies at one server.
+//! The Redis protocol at a single server: transactions, RESP3, Pub/Sub, `MONITOR` and pipelines.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -6,7 +6,7 @@ use std::net::{Shutdown, TcpStream};
 use crate::{Site, TIMEOUT};
 
 #[test]
-fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
+fn a_transaction_runs_completely_or_not_at_all() {
     let site = Site::start("paris", "");
     let mut one = site.client();
     let mut other = site.client();
@@ -47,7 +47,7 @@ fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
 }
 
 #[test]
-fn a_watched_key_that_has_changed_stops_a_transaction() {
+fn a_watched_key_that_has_changed_aborts_the_transaction() {
     let site = Site::start("paris", "");
     let mut one = site.client();
     let mut other = site.client();
@@ -57,7 +57,7 @@ fn a_watched_key_that_has_changed_stops_a_transaction() {
     one.expect(&add);
     one.expect(&[("EXEC", "*-1"), ("EXISTS sum", ":0")]);
 
-    // Adding a member that is there changes nothing.
+    // Adding an existing member changes nothing, so it does not abort the transaction.
     one.expect(&[("SADD set x", ":1"), ("WATCH set", "+OK")]);
     other.expect(&[("SADD set x", ":0")]);
     one.expect(&[
@@ -112,7 +112,7 @@ fn resp3_has_types_of_its_own_and_messages_between_replies() {
 }
 
 #[test]
-fn no_message_follows_the_reply_that_ends_it() {
+fn no_push_message_follows_the_reply_to_reset_or_unsubscribe() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.send(b"MONITOR\r\nPING\r\nRESET\r\nPING\r\n");
@@ -219,14 +219,14 @@ fn a_client_can_stop_the_server() {
     ]);
 
     client.send(b"SHUTDOWN\r\n");
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_until_closed(), "");
     assert_eq!(site.child.wait().unwrap().code(), Some(0));
     site.restart();
     assert_eq!(site.client().call("GET k"), "\"v\"");
 }
 
 #[test]
-fn people_can_see_and_end_what_clients_do() {
+fn clients_can_be_monitored_listed_and_killed() {
     let site = Site::start("paris", "");
     let mut watcher = site.client();
     let mut worker = site.client();
@@ -265,7 +265,7 @@ fn people_can_see_and_end_what_clients_do() {
         "{list}"
     );
     assert_eq!(admin.call("CLIENT KILL TYPE normal"), ":2");
-    assert_eq!(worker.rest(), "");
+    assert_eq!(worker.read_until_closed(), "");
 }
 
 #[test]

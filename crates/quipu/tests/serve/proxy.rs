@@ -1,4 +1,4 @@
-//! A proxy that behaves like a long-distance link: it has a delay and a bandwidth, and can be partitioned.
+//! A TCP proxy that simulates a long-distance link: it adds a delay, limits the bandwidth, and can be cut.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
-/// The size of one read.
+/// The maximum size of one read, in bytes.
 const CHUNK: usize = 16 << 10;
 
 /// The maximum number of chunks in flight in one direction. Beyond it, the sender blocks.
@@ -25,11 +25,12 @@ struct State {
     is_cut: bool,
     /// True if the open connections drop what the server sends.
     drops_replies: Arc<AtomicBool>,
+    /// Both sockets of each connection since the last cut.
     open: Vec<TcpStream>,
     shape: Arc<Mutex<Shape>>,
 }
 
-/// The speed of each direction of each connection.
+/// The delay and the bandwidth limit. They apply to each direction of each connection separately.
 #[derive(Clone, Copy, Default)]
 struct Shape {
     delay: Duration,
@@ -37,6 +38,7 @@ struct Shape {
 }
 
 impl Proxy {
+    /// Starts a proxy on a free port. It forwards nothing until [`Self::set_target`] is called.
     pub(crate) fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -60,7 +62,7 @@ impl Proxy {
         proxy
     }
 
-    /// Sets the one-way delay and the bandwidth, also of open connections.
+    /// Sets the one-way delay and the bandwidth, also for open connections. `None` means unlimited.
     pub(crate) fn shape(&self, delay_ms: u64, bytes_per_second: Option<u32>) {
         let shape = Shape {
             delay: Duration::from_millis(delay_ms),
@@ -74,7 +76,7 @@ impl Proxy {
         self.state.lock().unwrap().target = port;
     }
 
-    /// Drops what the server sends, until the next cut.
+    /// Discards everything that the server sends, until the next cut.
     pub(crate) fn drop_replies(&self) {
         self.state
             .lock()
@@ -83,7 +85,7 @@ impl Proxy {
             .store(true, Ordering::SeqCst);
     }
 
-    /// Breaks all connections and accepts no more.
+    /// Closes all connections, and closes new ones at once until [`Self::heal`] is called.
     pub(crate) fn cut(&self) {
         let mut state = self.state.lock().unwrap();
         state.is_cut = true;
@@ -95,11 +97,13 @@ impl Proxy {
         }
     }
 
+    /// Forwards new connections again after a cut.
     pub(crate) fn heal(&self) {
         self.state.lock().unwrap().is_cut = false;
     }
 }
 
+/// Forwards an accepted connection to the server, or closes it if the proxy is cut.
 fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
     if state.is_cut {
@@ -111,13 +115,13 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     to.set_nodelay(true)?;
     state.open.extend([from.try_clone()?, to.try_clone()?]);
 
-    pass(
+    spawn_relay(
         from.try_clone()?,
         to.try_clone()?,
         Arc::default(),
         Arc::clone(&state.shape),
     );
-    pass(
+    spawn_relay(
         to,
         from,
         Arc::clone(&state.drops_replies),
@@ -126,8 +130,15 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     Ok(())
 }
 
+/// Starts two threads that copy one direction of a connection. One reads at the limited rate, and the other writes each
+/// chunk after the delay.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
-fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>, shape: Arc<Mutex<Shape>>) {
+fn spawn_relay(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    discards_data: Arc<AtomicBool>,
+    shape: Arc<Mutex<Shape>>,
+) {
     let (sender, in_flight) = mpsc::sync_channel(WINDOW);
 
     // Either end may close the connection at any time.
@@ -142,7 +153,7 @@ fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>, shape: A
                 std::thread::sleep(Duration::from_secs_f64(length as f64 / f64::from(rate)));
             }
             let chunk = (Instant::now() + delay, bytes[..length].to_vec());
-            if !drops.load(Ordering::SeqCst) && sender.send(chunk).is_err() {
+            if !discards_data.load(Ordering::SeqCst) && sender.send(chunk).is_err() {
                 break;
             }
         }

@@ -72,6 +72,7 @@ impl<const N: usize> Cluster<N> {
     }
 }
 
+/// Returns a published message as a RESP2 subscriber receives it.
 fn message(channel: &str, payload: &str) -> String {
     format!("*[\"message\" \"{channel}\" \"{payload}\"]")
 }

@@ -1,4 +1,6 @@
-//! Keys that are spread over several processes.
+//! Sharded servers: ranges of hash slots in one or several processes, and their moves between servers.
+//!
+//! A server *holds* the ranges whose keys it stores.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -8,13 +10,13 @@ use crate::client::Client;
 use crate::nats::Nats;
 use crate::{Site, TempDir, free_ports, program, wait_for};
 
-/// Keys of the ranges 0, 1 and 2 of 3.
+/// One key from each of three ranges, in the order of the ranges.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
 
-/// A machine with a process for each range that it holds.
+/// A `quipu serve` on fixed ports. With `--cores N`, it supervises N processes on consecutive ports.
 pub(crate) struct Machine {
     child: Child,
-    /// The port of range 0.
+    /// The port of the first process.
     pub(crate) port: u16,
     dir: TempDir,
     options: String,
@@ -41,19 +43,20 @@ impl Machine {
         self.child.id()
     }
 
-    /// Starts a machine with some of three ranges.
-    pub(crate) fn holding(nats: &Nats, name: &str, held: &str) -> Self {
+    /// Starts a machine that holds some of three ranges, such as `0,2` or `1-2`.
+    pub(crate) fn holding(nats: &Nats, name: &str, ranges: &str) -> Self {
         Self::start(&format!(
-            "--ranges 3 --hold {held} --site {name} {}",
+            "--ranges 3 --hold {ranges} --site {name} {}",
             nats.option()
         ))
     }
 
-    pub(crate) fn client(&self, range: u16) -> Client {
-        Client::connect(self.port + range)
+    /// Connects to the process with this index.
+    pub(crate) fn client(&self, process: u16) -> Client {
+        Client::connect(self.port + process)
     }
 
-    /// Asks all processes to end, and checks that they do so without an error.
+    /// Sends SIGTERM, and checks that the machine exits with 0.
     fn stop(&mut self) {
         terminate(self.child.id());
         assert_eq!(self.child.wait().unwrap().code(), Some(0));
@@ -91,7 +94,7 @@ fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
         let mut client = machine.client(0);
         client.expect(&[(&format!("REPLCONF {filter}"), "+OK")]);
         client.send(b"SYNC\r\n");
-        let file = client.rest();
+        let file = client.read_until_closed();
         assert_eq!(
             ["value", "name=shop"].map(|part| file.matches(part).count()),
             counts,
@@ -119,6 +122,7 @@ fn terminate(process: u32) {
     );
 }
 
+/// Starts `quipu serve`, and waits for its startup banner. Its log is discarded.
 fn launch(dir: &TempDir, port: u16, options: &str) -> Child {
     let mut command = Command::new(program());
     command
@@ -138,17 +142,17 @@ fn launch(dir: &TempDir, port: u16, options: &str) -> Child {
     child
 }
 
-/// Calls a command as a client of a cluster does: at a server that it knows, and then where that sends it. While a server is missing,
-/// it tries again.
-fn call(mut port: u16, command: &str) -> String {
-    let known = port;
+/// Sends a command as a Redis Cluster client does: to the given port, and then wherever `MOVED` redirects it. Retries
+/// from the first port while a server is unreachable or loading.
+fn cluster_call(mut port: u16, command: &str) -> String {
+    let seed_port = port;
     wait_for(command, || {
         let reply = Client::try_connect(port).and_then(|mut client| client.try_call(command));
         let moved = reply
             .as_deref()
             .ok()
             .and_then(|reply| reply.strip_prefix("-MOVED ")?.rsplit_once(':'));
-        port = moved.map_or(known, |(_, port)| port.parse().unwrap());
+        port = moved.map_or(seed_port, |(_, port)| port.parse().unwrap());
         reply.ok().filter(|reply| {
             !["-MOVED", "-CLUSTERDOWN", "-LOADING"]
                 .iter()
@@ -250,7 +254,7 @@ fn a_server_with_several_ranges_works_as_one() {
         assert_eq!(cache.call(&format!("GET {key}")), "_");
     }
 
-    // Replies keep their order, although each command has a log of its own.
+    // Replies keep their order, although consecutive commands go to the WALs of different ranges.
     let lines: Vec<String> = (0..30)
         .map(|index| format!("INCR {}", KEYS[index % 3]))
         .collect();
@@ -281,7 +285,7 @@ fn a_server_with_several_ranges_works_as_one() {
     assert_eq!(machine.client(0).call("RPUSH {c}list one"), ":1");
     assert_eq!(client.reply(), "*[\"{c}list\" \"one\"]");
 
-    // A watched key of one range does not hold up a transaction of it.
+    // A transaction may use the slot of its watched key, but no other slot.
     client.expect(&[
         ("WATCH c", "+OK"),
         ("GET foo", "\"12\""),
@@ -335,15 +339,15 @@ fn a_killed_process_starts_again() {
     assert_eq!(value, "\"1\"");
 }
 
-/// Increments a key of each range until `moves` is over, and compares the values.
-fn count_while(known: u16, moves: impl FnOnce()) {
+/// Increments a key of each range while `moves` runs, and checks that no increment is lost or repeated.
+fn count_while(seed_port: u16, moves: impl FnOnce()) {
     let is_over = &AtomicBool::new(false);
     std::thread::scope(|scope| {
         let count = move |key: &'static str| {
             let mut count = 0;
             while !is_over.load(Ordering::Relaxed) {
                 count += 1;
-                assert!(call(known, &format!("INCR {key}")).starts_with(':'));
+                assert!(cluster_call(seed_port, &format!("INCR {key}")).starts_with(':'));
             }
             (key, count)
         };
@@ -353,7 +357,7 @@ fn count_while(known: u16, moves: impl FnOnce()) {
         is_over.store(true, Ordering::Relaxed);
         for (key, count) in writers.map(|writer| writer.join().unwrap()) {
             assert_eq!(
-                call(known, &format!("GET {key}")),
+                cluster_call(seed_port, &format!("GET {key}")),
                 format!("\"{count}\""),
                 "{key}"
             );
@@ -361,7 +365,7 @@ fn count_while(known: u16, moves: impl FnOnce()) {
     });
 }
 
-/// Runs `quipu move`. Fails with its message.
+/// Runs `quipu move` between the servers at two ports. The error is its stderr.
 pub(crate) fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
     let moved = Command::new(program())
         .args([
@@ -385,9 +389,9 @@ pub(crate) fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
 fn a_move_outlives_a_restart_with_the_same_flags() {
     let nats = Nats::start();
     let mut machines =
-        [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
+        [("ann", "0,2"), ("bob", "1")].map(|(name, ranges)| Machine::holding(&nats, name, ranges));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
-    assert_eq!(call(ann, "INCR foo"), ":1");
+    assert_eq!(cluster_call(ann, "INCR foo"), ":1");
 
     let mut waiting = Client::connect(ann);
     waiting.send(b"BLPOP {foo}jobs 0\r\n");
@@ -399,12 +403,12 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
 
     machines.iter_mut().for_each(Machine::stop);
     machines.iter_mut().for_each(Machine::restart);
-    let held = [ann, bob].map(|port| Client::connect(port).call("CONFIG GET hold"));
-    assert_eq!(held, ["*[\"hold\" \"0\"]", "*[\"hold\" \"1,2\"]"]);
-    assert_eq!(call(ann, "INCR foo"), ":2");
+    let ranges = [ann, bob].map(|port| Client::connect(port).call("CONFIG GET hold"));
+    assert_eq!(ranges, ["*[\"hold\" \"0\"]", "*[\"hold\" \"1,2\"]"]);
+    assert_eq!(cluster_call(ann, "INCR foo"), ":2");
 
     // Each range has a stream of its own, so that no reader needs a filter.
-    assert!((0..3).all(|range| nats.messages(&format!("shop-3-{range}-0")).exists()));
+    assert!((0..3).all(|range| nats.messages_dir(&format!("shop-3-{range}-0")).exists()));
 }
 
 #[test]
@@ -412,7 +416,7 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
 fn a_server_with_another_number_of_ranges_serves_nothing() {
     let nats = Nats::start();
     let ann = Machine::holding(&nats, "ann", "0-2");
-    assert_eq!(call(ann.port, "INCR foo"), ":1");
+    assert_eq!(cluster_call(ann.port, "INCR foo"), ":1");
     for flags in ["", "--ranges 4", "--read-only"] {
         let site = Site::start("bob", &format!("{} {flags}", nats.option()));
         wait_for("the reason", || {
@@ -435,7 +439,7 @@ fn the_home_of_ranges_whose_server_is_lost_moves_by_force() {
     let nats = Nats::start();
     let mut ann = Machine::holding(&nats, "ann", "1-2");
     for key in &KEYS[1..] {
-        assert_eq!(call(ann.port, &format!("SET {key} ann NX")), "+OK");
+        assert_eq!(cluster_call(ann.port, &format!("SET {key} ann NX")), "+OK");
     }
 
     let bob = Machine::holding(&nats, "bob", "1-2");
@@ -455,7 +459,7 @@ fn the_home_of_ranges_whose_server_is_lost_moves_by_force() {
 fn a_backup_has_all_ranges() {
     let mut machine = Machine::start("--ranges 3");
     for key in KEYS {
-        assert_eq!(call(machine.port, &format!("INCR {key}")), ":1");
+        assert_eq!(cluster_call(machine.port, &format!("INCR {key}")), ":1");
     }
 
     let mut backup = Command::new(program());
@@ -475,7 +479,7 @@ fn a_backup_has_all_ranges() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_move_ends_if_the_other_server_cannot_take_the_range() {
+fn a_move_fails_if_the_other_server_cannot_take_the_range() {
     let nats = Nats::start();
     let machine = Machine::start(&format!("--ranges 4 --cores 2 {}", nats.option()));
     // The processes share the directory of the range.
@@ -487,13 +491,13 @@ fn a_move_ends_if_the_other_server_cannot_take_the_range() {
 #[ignore = "needs nats-server"]
 fn ranges_move_between_servers_without_losing_a_write() {
     let nats = Nats::start();
-    let start = |name, held| Machine::holding(&nats, name, held);
+    let start = |name, ranges| Machine::holding(&nats, name, ranges);
     let ann = start("ann", "0,2");
     let bob = start("bob", "1");
     let ann = ann.port;
     let bob = bob.port;
 
-    assert_eq!(call(ann, "QUIPU.STOCK ADD {foo}tickets 5"), ":5");
+    assert_eq!(cluster_call(ann, "QUIPU.STOCK ADD {foo}tickets 5"), ":5");
     count_while(ann, || {
         for (range, from, to) in [
             (2, ann, bob),
@@ -507,7 +511,7 @@ fn ranges_move_between_servers_without_losing_a_write() {
     });
 
     // The units of a stock have moved with their range.
-    assert_eq!(call(ann, "QUIPU.STOCK TAKE {foo}tickets 5"), ":0");
+    assert_eq!(cluster_call(ann, "QUIPU.STOCK TAKE {foo}tickets 5"), ":0");
     // Servers that have given a range up are no longer members.
     Client::connect(bob).until("QUIPU.MEMBERS", |members| !members.contains("away"));
 
@@ -529,10 +533,10 @@ fn ranges_move_between_servers_without_losing_a_write() {
 #[ignore = "needs nats-server"]
 fn a_server_is_replaced_without_losing_a_write() {
     let nats = Nats::start();
-    let start = |name, held| Machine::holding(&nats, name, held);
+    let start = |name, ranges| Machine::holding(&nats, name, ranges);
     let ann = start("ann", "0,2");
     let mut old = start("bob", "1");
-    assert_eq!(call(ann.port, "QUIPU.STOCK ADD {c}tickets 5"), ":5");
+    assert_eq!(cluster_call(ann.port, "QUIPU.STOCK ADD {c}tickets 5"), ":5");
 
     count_while(ann.port, || {
         for name in ["cem", "dan"] {
@@ -546,15 +550,18 @@ fn a_server_is_replaced_without_losing_a_write() {
             old = new;
         }
     });
-    assert_eq!(call(ann.port, "QUIPU.STOCK TAKE {c}tickets 5"), ":0");
+    assert_eq!(
+        cluster_call(ann.port, "QUIPU.STOCK TAKE {c}tickets 5"),
+        ":0"
+    );
 }
 
 #[test]
 #[ignore = "needs nats-server"]
-fn older_users_and_functions_do_not_return_with_a_range() {
+fn a_moved_range_does_not_bring_back_older_users_and_functions() {
     let nats = Nats::start();
     let mut machines =
-        [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
+        [("ann", "0,2"), ("bob", "1")].map(|(name, ranges)| Machine::holding(&nats, name, ranges));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
 
     let load = |name: &str, value: u8| {
@@ -562,7 +569,7 @@ fn older_users_and_functions_do_not_return_with_a_range() {
         format!("FUNCTION LOAD REPLACE \"#!lua name={name}\\n{code}\"")
     };
     for key in KEYS {
-        call(ann, &format!("SET {key} 1 NX"));
+        cluster_call(ann, &format!("SET {key} 1 NX"));
     }
 
     for port in [ann, bob] {
@@ -572,7 +579,7 @@ fn older_users_and_functions_do_not_return_with_a_range() {
             &load("gone", 1),
             &load("kept", 1),
         ] {
-            assert!(!call(port, command).starts_with('-'), "{command}");
+            assert!(!cluster_call(port, command).starts_with('-'), "{command}");
         }
     }
 
@@ -582,15 +589,18 @@ fn older_users_and_functions_do_not_return_with_a_range() {
         "FUNCTION DELETE gone",
         &load("kept", 2),
     ] {
-        assert!(!call(bob, command).starts_with('-'), "{command}");
+        assert!(!cluster_call(bob, command).starts_with('-'), "{command}");
     }
 
     move_range(0, ann, bob).unwrap();
     for _ in 0..2 {
-        assert_eq!(call(bob, "ACL USERS"), "*[\"default\" \"eve\"]");
-        assert!(call(bob, "AUTH eve first").starts_with("-WRONGPASS"));
-        assert_eq!(call(bob, "FCALL kept 1 bar"), ":2");
-        assert_eq!(call(bob, "FCALL gone 1 bar"), "-ERR Function not found");
+        assert_eq!(cluster_call(bob, "ACL USERS"), "*[\"default\" \"eve\"]");
+        assert!(cluster_call(bob, "AUTH eve first").starts_with("-WRONGPASS"));
+        assert_eq!(cluster_call(bob, "FCALL kept 1 bar"), ":2");
+        assert_eq!(
+            cluster_call(bob, "FCALL gone 1 bar"),
+            "-ERR Function not found"
+        );
         machines[1].stop();
         machines[1].restart();
     }
@@ -617,13 +627,13 @@ fn a_process_disconnects_subscribers_that_have_missed_a_message() {
         let mut scraper = machine.client(0);
         scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
         scraper
-            .rest()
+            .read_until_closed()
             .contains("quipu_pubsub_dropped_total 1")
             .then_some(())
     });
 
     assert_eq!(admin.call("CONFIG SET maxclients 100"), "+OK");
-    assert_eq!(missing.rest(), "");
+    assert_eq!(missing.read_until_closed(), "");
     publisher.call("PUBLISH other hello");
     assert!(idle.reply().contains("hello"));
 }
@@ -633,10 +643,10 @@ fn a_process_disconnects_subscribers_that_have_missed_a_message() {
 fn a_forwarded_script_publishes_once_at_every_server() {
     let nats = Nats::start();
     let ann = Machine::holding(&nats, "ann", "0");
-    assert_eq!(call(ann.port, "SET bar 1 NX"), "+OK");
+    assert_eq!(cluster_call(ann.port, "SET bar 1 NX"), "+OK");
 
     let [bob, cem] =
-        [("bob", "0"), ("cem", "1-2")].map(|(name, held)| Machine::holding(&nats, name, held));
+        [("bob", "0"), ("cem", "1-2")].map(|(name, ranges)| Machine::holding(&nats, name, ranges));
     ann.client(0).until("CLUSTER NODES", |nodes| {
         [&bob, &cem]
             .iter()
@@ -667,7 +677,7 @@ fn the_spare_capacity_of_another_range_does_not_count_as_used_memory() {
     let mut client = site.client();
     let before = site.info("used_memory");
 
-    // The tag is of the second range, and the first one reports the memory.
+    // The hash tag belongs to the second range, but the first range reports the memory.
     let commands = |verb: &str, value: &str| {
         (0..50_000)
             .map(|key| format!("{verb} {{foo}}{key} {value}"))

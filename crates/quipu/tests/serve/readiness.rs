@@ -5,11 +5,11 @@ use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::{Site, free_ports, wait_for};
 
-/// Returns the response of a server's address for metrics.
+/// Sends a `GET` to a metrics port, and returns the whole response, escaped.
 fn probe(port: u16, path: &str) -> String {
     let mut client = Client::connect(port);
     client.send(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes());
-    client.rest()
+    client.read_until_closed()
 }
 
 fn until_probe(port: u16, path: &str, expected: &str) {
@@ -18,7 +18,8 @@ fn until_probe(port: u16, path: &str, expected: &str) {
     });
 }
 
-/// Starts paris, and tokyo with its port for metrics. All traffic between them passes the proxy.
+/// Starts paris with `options`, and tokyo. All traffic between them passes the proxy. Returns paris, tokyo, the proxy,
+/// and tokyo's metrics port.
 fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
     let proxy = Proxy::start();
     let port = free_ports();
@@ -41,7 +42,7 @@ fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
     (paris, tokyo, proxy, port)
 }
 
-/// Writes 2 MB, and then deletes the session.
+/// Writes 2 MB, and then deletes the key `session`.
 fn log_out_after_a_backlog(site: &Site) {
     let mut lines: Vec<_> = (0..200)
         .map(|key| format!("SET {key} {}", "x".repeat(10_000)))
@@ -64,7 +65,7 @@ fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
     until_probe(port, "/ready", " 200 ");
     tokyo.client().expect(&[("GET session", "$-1")]);
 
-    // Without a link, nothing can arrive.
+    // Without a link, the site has nothing to catch up with, so it is ready.
     tokyo.stop();
     proxy.cut();
     tokyo.restart();

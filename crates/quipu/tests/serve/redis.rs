@@ -1,7 +1,8 @@
 //! Sends the same commands to this server and to Redis 7.0, and compares the replies.
 //!
 //! The files in `redis/` contain one command on each line. A leading `~` means that the parts of the reply may come in
-//! any order. Lines that begin with `#` are comments. Intended differences are listed in `docs/server/compatibility.md`.
+//! any order. Lines that begin with `#` are comments. Intended differences are listed in
+//! `docs/server/compatibility.md`.
 
 use std::fs;
 use std::net::TcpListener;
@@ -98,8 +99,8 @@ pub(crate) fn compare_files(redis: &Redis, site: &Site, paths: impl IntoIterator
                 .lines()
                 .filter(|line| !line.is_empty() && !line.starts_with('#'))
             {
-                let wanted = answer(&mut theirs, line);
-                let reply = answer(&mut ours, line);
+                let wanted = call_script_line(&mut theirs, line);
+                let reply = call_script_line(&mut ours, line);
                 if reply != wanted {
                     differences.push(format!(
                         "{name}, {version}: {line}\n  Redis {wanted}\n  here  {reply}"
@@ -148,10 +149,11 @@ fn redis_restores_dumps() {
     }
 }
 
-/// Commands with deterministic replies. `K` is a key, `H` a key for sketches, `M` a member or field, `V` a value, `I`
-/// an integer, `F` any number, `P` a position, `Z` a sorted set, `L` one of equal scores, `E` an end of names, `G` a set of
-/// locations, `X` a longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit,
-/// `S` a stream, and `N` an id.
+/// Templates of commands with deterministic replies, separated by `|`.
+///
+/// The placeholders are: `K` a key, `H` a key for sketches, `M` a member or field, `V` a value, `I` an integer, `F` any
+/// number, `P` an index, `Z` a sorted set, `L` one with equal scores, `E` a lexicographic bound, `G` a geo set, `X` a
+/// longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit offset, `S` a stream, and `N` a stream id.
 pub(crate) const TEMPLATES: &str = "\
     GET K|SET K V|SET K V|SET K V|SET K V NX|SET K V XX GET|SET K V EX 5000|SET K V KEEPTTL|GETSET K V|GETDEL K|GETEX K EX 5000|\
     GETEX K PERSIST|SETNX K V|MSET K V K V|MSETNX K V K V|MGET K K K|APPEND K V|STRLEN K|GETRANGE K P P|SETRANGE K P V|SETBIT K B 1|SETBIT K B 0|SETBIT K B 1|GETBIT K B|BITCOUNT K|BITCOUNT K P P BIT|BITPOS K 0 P|\
@@ -182,6 +184,7 @@ pub(crate) const TEMPLATES: &str = "\
     XAUTOCLAIM S g d 0 N COUNT 1|XINFO GROUPS S|XINFO STREAM S|XGROUP DELCONSUMER S g c|XGROUP DESTROY S g|COPY S K|EXPIRE S 5000|RENAME S S|DEL S|\
     RENAME K K|RENAMENX K K|COPY K K|COPY K K REPLACE|KEYS *|SCAN 0 COUNT 100|DBSIZE|TOUCH K K|MULTI|EXEC|EXEC|DISCARD|WATCH K";
 
+/// Picks one of the templates, and replaces its placeholders by random values. See [`TEMPLATES`].
 pub(crate) fn random_command(rng: &mut fastrand::Rng, templates: &[&str]) -> String {
     let word = |word: &str, rng: &mut fastrand::Rng| {
         let choices = match word {
@@ -238,13 +241,14 @@ fn random_commands_get_the_replies_of_redis() {
             .collect();
         let wanted = theirs.pipeline(&commands);
         let replies = ours.pipeline(&commands);
-        let mut turns = commands.iter().zip(wanted.iter().zip(&replies)).enumerate();
+
         // Replies after the first difference can differ because of it, so only the first is reported.
-        if let Some((number, (line, (wanted, reply)))) =
-            turns.find(|(_, (_, (wanted, reply)))| parts(wanted) != parts(reply))
-        {
+        let first_difference = (0..COMMANDS)
+            .find(|&number| sorted_tokens(&wanted[number]) != sorted_tokens(&replies[number]));
+        if let Some(number) = first_difference {
             differences.push(format!(
-                "seed {seed}, command {number}: {line}\n  Redis {wanted}\n  here  {reply}"
+                "seed {seed}, command {number}: {}\n  Redis {}\n  here  {}",
+                commands[number], wanted[number], replies[number]
             ));
         }
     }
@@ -259,7 +263,7 @@ fn random_commands_get_the_replies_of_redis() {
 
 #[test]
 #[ignore = "needs redis-server"]
-fn events_of_keys_are_those_of_redis() {
+fn keyspace_events_are_those_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     let templates: Vec<&str> = TEMPLATES.split('|').collect();
@@ -269,15 +273,15 @@ fn events_of_keys_are_those_of_redis() {
             .map(|_| random_command(&mut rng, &templates))
             .collect();
         assert_eq!(
-            events(site.port, &commands),
-            events(redis.port, &commands),
+            collect_events(site.port, &commands),
+            collect_events(redis.port, &commands),
             "seed {seed}: {commands:#?}"
         );
     }
 }
 
-/// Executes commands, and returns all notifications about keys.
-fn events(port: u16, commands: &[String]) -> Vec<String> {
+/// Flushes the server, runs the commands, and returns their keyspace notifications.
+fn collect_events(port: u16, commands: &[String]) -> Vec<String> {
     let mut client = Client::connect(port);
     let mut subscriber = Client::connect(port);
     client.expect(&[
@@ -297,15 +301,16 @@ fn events(port: u16, commands: &[String]) -> Vec<String> {
     events.collect()
 }
 
-fn answer(client: &mut Client, line: &str) -> String {
+/// Sends a line of a script, and returns its reply. After a leading `~`, the tokens of the reply are sorted.
+fn call_script_line(client: &mut Client, line: &str) -> String {
     match line.strip_prefix('~') {
-        Some(command) => parts(&client.call(command)).join(" "),
+        Some(command) => sorted_tokens(&client.call(command)).join(" "),
         None => client.call(line),
     }
 }
 
-/// Returns the parts of a reply in alphabetical order.
-pub(crate) fn parts(reply: &str) -> Vec<&str> {
+/// Splits a reply at spaces and brackets, and sorts the pieces. A comparison of these ignores order and nesting.
+pub(crate) fn sorted_tokens(reply: &str) -> Vec<&str> {
     let mut parts: Vec<&str> = reply
         .split([' ', '[', ']'])
         .filter(|part| !part.is_empty())

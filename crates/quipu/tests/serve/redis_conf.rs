@@ -36,7 +36,7 @@ fn call_socket(path: &Path, commands: &str) -> String {
 }
 
 #[test]
-fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
+fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
     let dir = TempDir::new();
     let port = free_ports();
     let conf = "bind 127.0.0.2 -::1\nport 1\ndaemonize yes\ndir var\npidfile quipu.pid\nlogfile quipu.log\n\
@@ -290,7 +290,7 @@ fn a_rewritten_memory_limit_gives_each_process_its_share_again() {
 }
 
 #[test]
-fn a_hangup_does_not_end_the_server() {
+fn sighup_does_not_stop_the_server() {
     for options in ["", "--cores 2"] {
         let dir = TempDir::new();
         let port = free_ports();
@@ -336,7 +336,7 @@ fn ambiguous_lines_keep_their_meaning_with_a_warning() {
 
 #[test]
 fn a_single_server_needs_no_secret_and_nobody_can_join_it() {
-    // This address of the loopback interface counts as one that other machines can reach.
+    // The server treats this loopback address as one that other machines can reach.
     let options = "--bind ::ffff:127.0.0.1 --requirepass sesame";
     let mut paris = Site::start("paris", options);
     let peer = format!("--peer 127.0.0.1:{}", paris.port);

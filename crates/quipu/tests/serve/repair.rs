@@ -1,4 +1,4 @@
-//! Corrupt directories, copies of directories, and directories that get another name.
+//! `quipu repair` on corrupt data directories, and starts from copied or renamed ones.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -7,9 +7,9 @@ use std::process::Command;
 use crate::settings::startup_error;
 use crate::{Site, TempDir, wait_for};
 
-/// Changes a byte in the middle of a key's name in the newest file of the log.
+/// Overwrites the last byte of a key's name in the newest WAL segment.
 fn corrupt(site: &Site, key: &str) {
-    let file = site.newest("log-");
+    let file = site.open_newest("log-");
     let mut bytes = vec![0; usize::try_from(file.metadata().unwrap().len()).unwrap()];
     file.read_exact_at(&mut bytes, 0).unwrap();
 
@@ -21,7 +21,8 @@ fn corrupt(site: &Site, key: &str) {
         .unwrap();
 }
 
-/// Repairs the data directory of a stopped site, and returns what the command prints.
+/// Checks that the stopped site refuses to start, runs `quipu repair`, and replaces the data directory by the repaired
+/// one. Returns the command's stdout.
 fn repair(site: &Site, options: &str) -> String {
     assert!(startup_error(&site.dir, "--data data").contains("quipu repair data"));
 
@@ -30,15 +31,15 @@ fn repair(site: &Site, options: &str) -> String {
         .args(["repair", "data"])
         .args(options.split_whitespace())
         .current_dir(&site.dir.0);
-    let ended = command.output().unwrap();
-    assert_eq!(ended.status.code(), Some(0), "{ended:?}");
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
 
     fs::rename(site.dir.0.join("data"), site.dir.0.join("damaged")).unwrap();
     fs::rename(site.dir.0.join("data-repaired"), site.dir.0.join("data")).unwrap();
-    String::from_utf8(ended.stdout).unwrap()
+    String::from_utf8(output.stdout).unwrap()
 }
 
-/// Writes three keys, each in a record of its own, and corrupts the second.
+/// Writes three keys, each in a record of its own, stops the site, and corrupts the second key.
 fn write_and_corrupt(site: &mut Site) {
     for key in ["first", "second", "third"] {
         site.client().expect(&[(&format!("SET {key} v"), "+OK")]);
@@ -75,7 +76,7 @@ fn a_repaired_member_gets_what_is_missing_from_the_others() {
 }
 
 #[test]
-fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
+fn a_repaired_member_without_its_snapshot_starts_only_with_another_site() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -84,7 +85,7 @@ fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
         .expect(&[("SET l v", "+OK"), ("WAIT 1 30000", ":1")]);
 
     tokyo.stop();
-    tokyo.newest("copy-").set_len(20).unwrap();
+    tokyo.open_newest("copy-").set_len(20).unwrap();
     assert!(repair(&tokyo, "").contains("lost: data older than the write-ahead log"));
     assert!(
         startup_error(&tokyo.dir, "--data data")
@@ -94,7 +95,7 @@ fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
     tokyo.restart();
     tokyo.client().until("EXISTS k l", |reply| reply == ":2");
 
-    // The directory has a copy again.
+    // The directory has a snapshot again.
     tokyo.stop();
     tokyo.options.clear();
     tokyo.restart();
@@ -126,15 +127,15 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
 }
 
 /// Copies the directory of a stopped site, and starts the copy under a name and with options.
-fn start_copy(of: &Site, name: &str, options: &str) -> Site {
+fn start_copy(original: &Site, name: &str, options: &str) -> Site {
     let mut copy = Site::start(name, "");
     copy.kill();
 
-    let from = of.dir.0.join("data");
+    let from = original.dir.0.join("data");
     let to = copy.dir.0.join("data");
     fs::remove_dir_all(&to).unwrap();
     fs::create_dir(&to).unwrap();
-    for file in of.files() {
+    for file in original.files() {
         fs::copy(from.join(&file), to.join(&file)).unwrap();
     }
 
@@ -143,6 +144,7 @@ fn start_copy(of: &Site, name: &str, options: &str) -> Site {
     copy
 }
 
+/// Returns those of paris, tokyo and rome that the site lists as members, separated by spaces.
 fn members(site: &Site) -> String {
     let reply = site.client().call("QUIPU.MEMBERS");
     ["paris", "tokyo", "rome"]
@@ -153,7 +155,7 @@ fn members(site: &Site) -> String {
 }
 
 #[test]
-fn a_backup_that_is_opened_alone_does_not_touch_the_living_sites() {
+fn a_backup_that_is_opened_alone_does_not_affect_the_running_sites() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k old");
     let mut tokyo = Site::join("tokyo", &paris);
@@ -232,10 +234,10 @@ fn a_directory_is_not_repaired_into_one_that_is_in_use() {
         .arg(site.dir.0.join("data"))
         .arg("--to")
         .arg(&dir.0);
-    let ended = command.output().unwrap();
-    assert_eq!(ended.status.code(), Some(254));
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(254));
     assert!(
-        String::from_utf8(ended.stderr)
+        String::from_utf8(output.stderr)
             .unwrap()
             .contains("not empty")
     );
@@ -246,7 +248,7 @@ fn a_repair_reports_that_the_newest_file_was_emptied() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
-    site.newest("log-").set_len(0).unwrap();
+    site.open_newest("log-").set_len(0).unwrap();
     let report = repair(&site, "");
     assert!(
         report.contains("lost: bytes 0 to ") && report.contains("--alone"),
@@ -255,7 +257,7 @@ fn a_repair_reports_that_the_newest_file_was_emptied() {
 }
 
 #[test]
-fn a_directory_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
+fn a_directory_without_its_wal_and_manifest_is_not_taken_for_a_new_one() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
@@ -272,7 +274,7 @@ fn a_directory_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
 }
 
 #[test]
-fn a_directory_without_its_name_asks_for_it() {
+fn a_directory_without_its_site_name_requires_the_flag() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();

@@ -1,7 +1,8 @@
-//! Scripts as clients see them: their budgets, and the parts of `redis` that need a server.
+//! Lua scripts on a running server: time limits, flags, and the functions of `redis` that need a server.
 
 use crate::Site;
 
+/// Returns an inline `EVAL` of the script, without keys.
 fn eval(script: &str) -> String {
     format!("EVAL \"{script}\" 0")
 }
@@ -34,7 +35,7 @@ fn a_pipeline_of_scripts_lets_others_run() {
     let site = Site::start("paris", "");
     let mut other = site.client();
     let mut worker = site.client();
-    // Each script is too short for a pause.
+    // Each script is too short to be paused, so other clients can run only between scripts.
     let script = eval(
         "if redis.call('exists', 'stop') == 1 then return 0 end for i = 1, 4e5 do end return redis.call('incr', 'n')",
     );

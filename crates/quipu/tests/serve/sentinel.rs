@@ -5,23 +5,24 @@ use std::process::Command;
 use crate::client::Client;
 use crate::nats::Nats;
 use crate::ranges::Machine;
-use crate::tls::certificates;
+use crate::tls::create_certificates;
 use crate::{Site, TempDir, free_ports};
 
-const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
+const GET_MASTER: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 
-/// The reply to [`ASK`] that names a port on loopback.
+/// The reply to [`GET_MASTER`] that names a port on loopback.
 fn address(port: u16) -> String {
     format!("*[\"127.0.0.1\" \"{port}\"]")
 }
 
+/// Waits until `site` names `master` as the master.
 fn until_named(site: &Site, master: &Site) {
     site.client()
-        .until(ASK, |reply| reply == address(master.port));
+        .until(GET_MASTER, |reply| reply == address(master.port));
 }
 
-/// Returns a client that has joined the same channels as go-redis.
-fn subscriber(site: &Site) -> Client {
+/// Returns a client that has subscribed to the same channels as go-redis.
+fn subscribe_like_go_redis(site: &Site) -> Client {
     let mut client = site.client();
     assert!(
         client
@@ -32,15 +33,16 @@ fn subscriber(site: &Site) -> Client {
     client
 }
 
-fn switch(old: &Site, new: &Site) -> String {
+/// Returns the message that announces a change of the master.
+fn switch_message(old: &Site, new: &Site) -> String {
     format!(
         "*[\"message\" \"+switch-master\" \"mymaster 127.0.0.1 {} 127.0.0.1 {}\"]",
         old.port, new.port
     )
 }
 
-/// Returns the values of a field in all entries of a reply.
-fn values(client: &mut Client, subcommand: &str, field: &str) -> Vec<String> {
+/// Sends `SENTINEL subcommand`, and returns the value of `field` in each entry of the reply.
+fn field_values(client: &mut Client, subcommand: &str, field: &str) -> Vec<String> {
     let reply = client.call(&format!("SENTINEL {subcommand}"));
     let value = |rest: &str| rest.split('"').next().unwrap().to_owned();
     reply
@@ -64,50 +66,59 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     }
 
     let mut client = oslo.client();
-    assert_eq!(values(&mut client, "MASTERS", "num-other-sentinels"), ["2"]);
-    assert_eq!(values(&mut client, "MASTER mymaster", "flags"), ["master"]);
     assert_eq!(
-        values(&mut client, "REPLICAS mymaster", "site"),
+        field_values(&mut client, "MASTERS", "num-other-sentinels"),
+        ["2"]
+    );
+    assert_eq!(
+        field_values(&mut client, "MASTER mymaster", "flags"),
+        ["master"]
+    );
+    assert_eq!(
+        field_values(&mut client, "REPLICAS mymaster", "site"),
         ["tokyo", "oslo"]
     );
     let id = tokyo.client().call("SENTINEL MYID");
     assert_eq!(
-        values(&mut client, "SENTINELS mymaster", "runid")[1],
+        field_values(&mut client, "SENTINELS mymaster", "runid")[1],
         id.trim_matches('"')
     );
 
-    let mut at_oslo = subscriber(&oslo);
+    let mut at_oslo = subscribe_like_go_redis(&oslo);
     paris.kill();
 
     client.until("SENTINEL CKQUORUM mymaster", |reply| {
         reply.starts_with("+OK 2 usable")
     });
     assert_eq!(
-        client.call(ASK),
+        client.call(GET_MASTER),
         address(paris.port),
         "the home may be restarting"
     );
     assert_eq!(
-        values(&mut client, "MASTERS", "flags"),
+        field_values(&mut client, "MASTERS", "flags"),
         ["s_down,master,disconnected"]
     );
 
-    let mut at_tokyo = subscriber(&tokyo);
+    let mut at_tokyo = subscribe_like_go_redis(&tokyo);
     assert_eq!(
         [at_tokyo.reply(), at_oslo.reply()],
-        [switch(&paris, &tokyo), switch(&paris, &oslo)]
+        [
+            switch_message(&paris, &tokyo),
+            switch_message(&paris, &oslo)
+        ]
     );
-    assert_eq!(client.call(ASK), address(oslo.port));
+    assert_eq!(client.call(GET_MASTER), address(oslo.port));
     assert_eq!(
-        values(&mut client, "SLAVES mymaster", "flags"),
+        field_values(&mut client, "SLAVES mymaster", "flags"),
         ["s_down,slave,disconnected", "slave"]
     );
 
     tokyo
         .client()
         .expect(&[("QUIPU.HOME * tokyo FORCE", "+OK")]);
-    assert_eq!(at_oslo.reply(), switch(&oslo, &tokyo));
-    // The answer of tokyo has not changed, and the messages of oslo stay there.
+    assert_eq!(at_oslo.reply(), switch_message(&oslo, &tokyo));
+    // Tokyo still names itself, so it publishes nothing. The messages of oslo are not replicated.
     at_tokyo.expect(&[("PING", "*[\"pong\" \"\"]")]);
 
     tokyo.kill();
@@ -115,7 +126,7 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
         reply.starts_with("-NOQUORUM 1 usable")
     });
     // A minority cannot tell a lost home from its own isolation.
-    client.until(ASK, |reply| reply == "*-1");
+    client.until(GET_MASTER, |reply| reply == "*-1");
     client.expect(&[("INCR cart:1", ":1")]);
 }
 
@@ -125,7 +136,7 @@ fn a_site_that_refuses_all_keys_does_not_stand_in_for_the_home() {
     let tokyo = Site::join("tokyo", &paris);
     until_named(&tokyo, &paris);
     paris.kill();
-    tokyo.client().until(ASK, |reply| reply == "*-1");
+    tokyo.client().until(GET_MASTER, |reply| reply == "*-1");
 }
 
 /// The commands are those with which `StackExchange.Redis` begins its two kinds of connections.
@@ -154,7 +165,7 @@ fn only_a_connection_for_discovery_sees_the_mode_of_a_sentinel() {
 }
 
 #[test]
-fn on_request_the_listed_replicas_report_that_role() {
+fn with_sentinel_replica_role_the_listed_replicas_report_that_role() {
     let paris = Site::start("paris", "--sentinel-replica-role yes");
     let tokyo = Site::join("tokyo", &paris);
     until_named(&tokyo, &paris);
@@ -179,7 +190,7 @@ fn the_name_is_a_setting_and_other_settings_of_a_sentinel_are_refused() {
             "SENTINEL GET-PRIMARY-ADDR-BY-NAME shop",
             &address(site.port),
         ),
-        (ASK, "*-1"),
+        (GET_MASTER, "*-1"),
         (
             "SENTINEL MASTER mymaster",
             "-ERR No such master with that name: use shop, or set sentinel-master-name",
@@ -197,7 +208,7 @@ fn the_name_is_a_setting_and_other_settings_of_a_sentinel_are_refused() {
         ),
         ("SENTINEL HELP", "+GET-MASTER-ADDR-BY-NAME"),
         ("HELLO 3", "proto"),
-        (ASK, "_"),
+        (GET_MASTER, "_"),
         (
             "SENTINEL MASTERS",
             "*[%[\"name\" \"shop\" \"ip\" \"127.0.0.1\"",
@@ -218,15 +229,15 @@ fn clients_log_in_and_a_user_can_be_limited_to_discovery() {
     let site = Site::start("paris", "--requirepass sesame");
     let mut client = site.client();
     client.expect(&[
-        (ASK, "-NOAUTH Authentication required."),
+        (GET_MASTER, "-NOAUTH Authentication required."),
         ("AUTH sesame", "+OK"),
         ("ACL SETUSER app on >a +@all -@admin", "+OK"),
         ("ACL SETUSER finder on >f +sentinel", "+OK"),
         ("AUTH finder f", "+OK"),
-        (ASK, &address(site.port)),
+        (GET_MASTER, &address(site.port)),
         ("AUTH app a", "+OK"),
     ]);
-    assert!(client.call(ASK).starts_with("-NOPERM"));
+    assert!(client.call(GET_MASTER).starts_with("-NOPERM"));
 }
 
 #[test]
@@ -234,10 +245,10 @@ fn a_site_that_is_loading_or_sharded_names_no_master() {
     let loading = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", free_ports()));
     loading
         .client()
-        .expect(&[(ASK, "*-1"), ("SENTINEL MASTERS", "*[]")]);
+        .expect(&[(GET_MASTER, "*-1"), ("SENTINEL MASTERS", "*[]")]);
 
     assert_eq!(
-        values(
+        field_values(
             &mut loading.client(),
             "REPLICAS mymaster",
             "master-link-status"
@@ -249,7 +260,7 @@ fn a_site_that_is_loading_or_sharded_names_no_master() {
     assert!(
         sharded
             .client(0)
-            .call(ASK)
+            .call(GET_MASTER)
             .contains("use a client for Redis Cluster")
     );
 }
@@ -258,7 +269,7 @@ fn a_site_that_is_loading_or_sharded_names_no_master() {
 fn a_wildcard_address_is_never_named() {
     let port = free_ports();
     let paris = Site::start("paris", &format!("--announce 0.0.0.0:{port}"));
-    paris.client().expect(&[(ASK, &address(port))]);
+    paris.client().expect(&[(GET_MASTER, &address(port))]);
     let tokyo = Site::join("tokyo", &paris);
     until_named(&tokyo, &tokyo);
     tokyo
@@ -270,7 +281,7 @@ fn a_wildcard_address_is_never_named() {
 #[ignore = "needs openssl and redis-cli"]
 fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server"]);
+    create_certificates(&dir.0, &["server"]);
     let files = dir.0.display();
     let port = free_ports();
 
@@ -284,11 +295,11 @@ fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     ));
     tokyo
         .client(0)
-        .until(ASK, |reply| reply == address(paris.port));
+        .until(GET_MASTER, |reply| reply == address(paris.port));
 
     let mut cli = Command::new("redis-cli");
     cli.args(["-p", &port.to_string(), "--tls", "--cacert", "ca.crt"])
-        .args(ASK.split(' '));
+        .args(GET_MASTER.split(' '));
     let output = cli.current_dir(&dir.0).output().unwrap();
     assert_eq!(
         String::from_utf8_lossy(&output.stdout),
@@ -313,9 +324,9 @@ fn sites_of_a_shared_log_name_the_home_and_a_read_replica_only_lists_itself() {
     client.until("SENTINEL SENTINELS mymaster", |reply| {
         reply.contains("tokyo")
     });
-    client.expect(&[(ASK, "*-1")]);
+    client.expect(&[(GET_MASTER, "*-1")]);
     assert_eq!(
-        values(&mut client, "REPLICAS mymaster", "port"),
+        field_values(&mut client, "REPLICAS mymaster", "port"),
         [reader.port.to_string()]
     );
 }

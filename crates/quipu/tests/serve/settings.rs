@@ -4,7 +4,7 @@ use std::process::Command;
 
 use crate::{Site, TempDir};
 
-/// Runs a server that must not start, and returns its error message.
+/// Runs `quipu serve` with options that it must reject. Checks for the exit code 254, and returns its stderr.
 pub(crate) fn startup_error(dir: &TempDir, options: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
@@ -24,13 +24,13 @@ pub(crate) fn startup_error(dir: &TempDir, options: &str) -> String {
         command.env(format!("QUIPU_{name}"), "");
     }
 
-    let ended = command.output().unwrap();
-    assert_eq!(ended.status.code(), Some(254), "{ended:?}");
-    String::from_utf8(ended.stderr).unwrap()
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(254), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
 }
 
 #[test]
-fn a_server_refuses_what_would_not_be_safe() {
+fn unsafe_settings_and_unauthenticated_clients_are_refused() {
     let site = Site::start("paris", "--requirepass sesame --secret one");
     let mut client = site.client();
     assert!(client.call("GET k").starts_with("-NOAUTH"));
@@ -84,7 +84,7 @@ fn a_file_of_settings_is_read_like_flags() {
     let _two = site.client();
     one.expect(&[("CONFIG GET appendfsync", "*[\"appendfsync\" \"always\"]")]);
     assert_eq!(
-        site.client().rest(),
+        site.client().read_until_closed(),
         "-ERR max number of clients reached\\r\\n"
     );
 }
@@ -102,7 +102,7 @@ fn a_password_in_quotes_is_accepted_with_them_too() {
 }
 
 #[test]
-fn commands_that_people_of_redis_type_by_habit_are_answered() {
+fn common_redis_admin_commands_are_answered() {
     let dir = TempDir::new();
     let path = dir.0.join("quipu.conf");
     std::fs::write(&path, "tcp-backlog 128\n").unwrap();
@@ -128,7 +128,7 @@ fn commands_that_people_of_redis_type_by_habit_are_answered() {
             .contains("\"keys.bytes-per-key\" :0")
     );
 
-    // An error after a wait counts as any other.
+    // The error of a blocked command is counted like any other.
     let mut waiting = site.client();
     let id = waiting.call("CLIENT ID").replace(':', "");
     waiting.send(b"BLPOP list 0\r\n");

@@ -1,4 +1,5 @@
-//! HTTP on sharded servers, for pages that know one address.
+//! HTTP on sharded servers, for web pages that know one address. The process at that address forwards each command to
+//! the *holder*, the process that has the command's range.
 //!
 //! `bar` is in the first of two or three ranges, and `foo` in the last. `c` is in the middle one of three.
 
@@ -12,32 +13,32 @@ use serde_json::{Value, json};
 use crate::http::{Events, Response, request};
 use crate::nats::Nats;
 use crate::ranges::{Machine, move_range};
-use crate::tls::certificates;
+use crate::tls::create_certificates;
 use crate::{TempDir, free_ports, wait_for};
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const SOURCE: &str = "source-0123456789";
 
-/// The key with the position of `SOURCE` in the slot of `foo`.
+/// The key that stores the position of the client session `SOURCE` for the slot of `foo`.
 const SOURCE_OF_FOO: &str = "quipu:source:source-0123456789:{43681}";
 
 /// Deltas of a `GSet` in base64: each adds one element.
 const MILK: &str = "AQQBBG1pbGs=";
 const TEA: &str = "AQQBA3RlYQ==";
 
-/// The distance from a process's port for clients to that for HTTP.
-const HTTP: u16 = 5;
+/// The offset of a process's HTTP port from its RESP port.
+const HTTP_PORT_OFFSET: u16 = 5;
 
 /// Starts a machine, and waits until all its processes listen.
 fn start(processes: u16, options: &str) -> Machine {
     let port = free_ports();
     let options = format!(
         "--cores {processes} --http {} --token-secret {SECRET} {options}",
-        port + HTTP
+        port + HTTP_PORT_OFFSET
     );
     let machine = Machine::start_at(port, &options);
 
-    for port in port + HTTP..port + HTTP + processes {
+    for port in port + HTTP_PORT_OFFSET..port + HTTP_PORT_OFFSET + processes {
         wait_for("a process", || {
             std::net::TcpStream::connect(("127.0.0.1", port)).ok()
         });
@@ -45,7 +46,7 @@ fn start(processes: u16, options: &str) -> Machine {
     machine
 }
 
-/// A page that may write all keys, and knows the address of one process.
+/// A browser client with a token for all keys. It knows the address of only one process.
 struct Page {
     port: u16,
     token: String,
@@ -60,7 +61,7 @@ impl Page {
             write: vec!["*".into()],
         };
         Self {
-            port: machine.port + HTTP + process,
+            port: machine.port + HTTP_PORT_OFFSET + process,
             token: claims.sign(SECRET),
         }
     }
@@ -74,20 +75,20 @@ impl Page {
         )
     }
 
-    /// Repeats a request until its status is no longer one that asks for a retry.
+    /// Repeats a request while its status is 429, 503 or 504. Checks that it then succeeds, and returns the body.
     #[track_caller]
-    fn ask(&self, line: &str, body: &Value) -> Value {
+    fn call_with_retries(&self, line: &str, body: &Value) -> Value {
         let is_final = |response: &Response| ![429, 503, 504].contains(&response.status);
         let response = wait_for(line, || Some(self.request(line, body)).filter(is_final));
         assert!(response.status < 300, "{line} {body}: {}", response.body);
         response.body
     }
 
-    /// Sends a batch of `SOURCE`, and returns its results.
+    /// Sends commands of the client session `SOURCE`, numbered from `first`, and returns their results.
     #[track_caller]
-    fn send(&self, first: usize, commands: &[Value]) -> Vec<Value> {
+    fn send_batch(&self, first: usize, commands: &[Value]) -> Vec<Value> {
         let batch = json!({ "first": first, "commands": commands });
-        let response = self.ask(&format!("POST /v1/sources/{SOURCE}"), &batch);
+        let response = self.call_with_retries(&format!("POST /v1/sources/{SOURCE}"), &batch);
         assert!(
             response["position"].as_u64() >= Some((first + commands.len() - 1) as u64),
             "{response}"
@@ -95,8 +96,8 @@ impl Page {
         response["results"].as_array().unwrap().clone()
     }
 
-    fn count(&self, key: &str) -> Value {
-        self.ask(&format!("GET /v1/counters/{key}"), &json!({}))["value"].take()
+    fn read_counter(&self, key: &str) -> Value {
+        self.call_with_retries(&format!("GET /v1/counters/{key}"), &json!({}))["value"].take()
     }
 
     fn events(&self, query: &str) -> Events {
@@ -106,7 +107,7 @@ impl Page {
 
 /// Reads events until one has all fields of `wanted`. No event may report an error.
 #[track_caller]
-fn until(events: &mut Events, wanted: &Value) -> Value {
+fn until_event(events: &mut Events, wanted: &Value) -> Value {
     loop {
         let event = events.next();
         assert!(
@@ -124,8 +125,9 @@ fn until(events: &mut Events, wanted: &Value) -> Value {
     }
 }
 
-/// Runs commands at the first process with a password, and returns the result or the error of each.
-fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
+/// Sends commands, separated by `, `, as one request to the first process. `login` is the `Authorization` header.
+/// Returns the result or the error code of each command.
+fn run_over_http(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
     let commands: Vec<Vec<_>> = lines
         .split(", ")
         .map(|line| line.split(' ').collect())
@@ -133,7 +135,7 @@ fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
 
     let head = format!("Authorization: {login}\r\n");
     let response = request(
-        machine.port + HTTP,
+        machine.port + HTTP_PORT_OFFSET,
         "POST /v1/commands",
         &head,
         &json!(commands).to_string(),
@@ -147,7 +149,7 @@ fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
     response.body.as_array().unwrap().iter().map(show).collect()
 }
 
-/// A stopped process. It continues when this is dropped.
+/// The id of a process that is suspended by SIGSTOP. Dropping it resumes the process.
 struct Frozen(String);
 
 impl Frozen {
@@ -191,7 +193,7 @@ fn one_address_runs_the_commands_of_all_ranges_in_order() {
 
     for key in ["bar", "c", "foo"] {
         assert_eq!(
-            page.ask(&format!("POST /v1/counters/{key}"), &json!({ "by": 2 })),
+            page.call_with_retries(&format!("POST /v1/counters/{key}"), &json!({ "by": 2 })),
             json!({ "value": 2 })
         );
     }
@@ -219,7 +221,7 @@ fn one_address_runs_the_commands_of_all_ranges_in_order() {
         ("BLPOP {foo}jobs 0, GET foo", "MOVED 4"),
     ] {
         assert_eq!(
-            run(&machine, "Bearer sesame", lines).join(" "),
+            run_over_http(&machine, "Bearer sesame", lines).join(" "),
             expected,
             "{lines}"
         );
@@ -227,7 +229,7 @@ fn one_address_runs_the_commands_of_all_ranges_in_order() {
 }
 
 #[test]
-fn the_limit_of_replies_holds_for_other_ranges() {
+fn the_output_limit_applies_to_replies_from_other_ranges() {
     let machine = start(2, "--requirepass sesame");
     let mut client = machine.client(0);
     client.expect(&[
@@ -238,7 +240,7 @@ fn the_limit_of_replies_holds_for_other_ranges() {
         ),
     ]);
 
-    let replies = run(
+    let replies = run_over_http(
         &machine,
         "Bearer sesame",
         "SETRANGE foo 200000 x, PING, GET foo, INCR bar",
@@ -248,7 +250,7 @@ fn the_limit_of_replies_holds_for_other_ranges() {
 }
 
 #[test]
-fn a_user_needs_the_right_at_both_servers() {
+fn a_user_needs_the_permission_at_both_servers() {
     let machine = start(2, "--requirepass sesame");
     let set_user = |process, rules: &str| {
         let command = format!("ACL SETUSER eve reset >pw {rules}");
@@ -256,7 +258,7 @@ fn a_user_needs_the_right_at_both_servers() {
             .client(process)
             .expect(&[("AUTH sesame", "+OK"), (&command, "+OK")]);
     };
-    let as_eve = |lines| run(&machine, "Basic ZXZlOnB3", lines).join(" ");
+    let as_eve = |lines| run_over_http(&machine, "Basic ZXZlOnB3", lines).join(" ");
 
     set_user(0, "on ~* +@all -incr");
     assert_eq!(as_eve("SET foo 1"), "NOPERM");
@@ -284,7 +286,7 @@ fn a_token_works_where_the_default_user_cannot_log_in() {
     machine
         .client(1)
         .expect(&[("ACL SETUSER default off", "+OK")]);
-    assert_eq!(Page::at(&machine, 0).count("foo"), 0);
+    assert_eq!(Page::at(&machine, 0).read_counter("foo"), 0);
 }
 
 #[test]
@@ -293,7 +295,7 @@ fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
     let status = |process: u16, prefix: &str| {
         let line = format!("HEAD /v1/events?prefix={prefix}");
         request(
-            machine.port + HTTP + process,
+            machine.port + HTTP_PORT_OFFSET + process,
             &line,
             "Authorization: Bearer sesame\r\n",
             "",
@@ -309,7 +311,7 @@ fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
 }
 
 #[test]
-fn a_read_that_a_script_has_held_up_is_repeated() {
+fn a_read_that_a_busy_script_has_rejected_is_retried() {
     for (processes, holder) in [(1, 0), (2, 1)] {
         let machine = start(processes, "");
         let page = Page::at(&machine, 0);
@@ -351,7 +353,7 @@ fn a_holder_serves_only_servers_with_its_password_or_secret() {
 #[ignore = "needs openssl"]
 fn servers_use_tls_for_each_other() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server"]);
+    create_certificates(&dir.0, &["server"]);
     let files = dir.0.display();
 
     let machine = start(
@@ -363,7 +365,7 @@ fn servers_use_tls_for_each_other() {
     );
 
     assert_eq!(
-        Page::at(&machine, 0).ask("POST /v1/counters/foo", &json!({})),
+        Page::at(&machine, 0).call_with_retries("POST /v1/counters/foo", &json!({})),
         json!({ "value": 1 })
     );
 }
@@ -375,29 +377,31 @@ fn states_and_presence_reach_the_pages_of_all_processes() {
     let bob = Page::at(&machine, 1);
     let [of_ada, of_bob] = ["ada-0123456789abcdef", "bob-0123456789abcdef"];
     let mut events = bob.events(&format!("state=foo&presence=foo&client={of_bob}"));
-    until(&mut events, &json!({ "state": "foo" }));
+    until_event(&mut events, &json!({ "state": "foo" }));
 
-    let generation = ada.ask("POST /v1/states/foo", &json!({ "delta": MILK }))["generation"].take();
-    until(&mut events, &json!({ "state": "foo", "version": MILK }));
-    ada.ask(
+    let generation =
+        ada.call_with_retries("POST /v1/states/foo", &json!({ "delta": MILK }))["generation"]
+            .take();
+    until_event(&mut events, &json!({ "state": "foo", "version": MILK }));
+    ada.call_with_retries(
         "POST /v1/states/foo",
         &json!({ "delta": TEA, "generation": generation }),
     );
     assert_eq!(events.next(), json!({ "state": "foo", "delta": TEA }));
     assert_eq!(
-        bob.ask("GET /v1/states/foo", &json!({})),
+        bob.call_with_retries("GET /v1/states/foo", &json!({})),
         json!({ "value": ["milk", "tea"] })
     );
 
     let stream = ada.events(&format!("presence=foo&client={of_ada}"));
-    until(&mut events, &json!({ "client": of_ada, "joined": true }));
-    ada.ask(
+    until_event(&mut events, &json!({ "client": of_ada, "joined": true }));
+    ada.call_with_retries(
         "POST /v1/presence/foo",
         &json!({ "client": of_ada, "number": 1, "value": "here" }),
     );
-    until(&mut events, &json!({ "client": of_ada, "value": "here" }));
+    until_event(&mut events, &json!({ "client": of_ada, "value": "here" }));
     drop(stream);
-    until(&mut events, &json!({ "client": of_ada, "left": true }));
+    until_event(&mut events, &json!({ "client": of_ada, "left": true }));
 }
 
 #[test]
@@ -410,12 +414,12 @@ fn all_streams_share_one_connection() {
 
     let mut streams: Vec<_> = (0..100).map(|_| page.events("key=foo")).collect();
     for events in &mut streams {
-        until(events, &json!({ "type": "none" }));
+        until_event(events, &json!({ "type": "none" }));
     }
 
     machine.client(1).expect(&[("INCR foo", ":1")]);
     for events in &mut streams {
-        until(events, &json!({ "value": "1" }));
+        until_event(events, &json!({ "value": "1" }));
     }
 
     let connections: u32 = info(&machine, 1, "total_connections_received")
@@ -431,7 +435,7 @@ fn an_event_has_the_position_in_the_slot_of_its_key() {
     let mut events = page.events(&format!("key=foo&source={SOURCE}"));
     assert_eq!(events.next()["sources"], json!({ SOURCE: 0 }));
 
-    page.send(
+    page.send_batch(
         1,
         &[
             json!(["INCR", "foo"]),
@@ -441,7 +445,7 @@ fn an_event_has_the_position_in_the_slot_of_its_key() {
         ],
     );
 
-    let event = until(&mut events, &json!({ "type": "string" }));
+    let event = until_event(&mut events, &json!({ "type": "string" }));
     assert_eq!(
         (&event["value"], &event["sources"]),
         (&json!("2"), &json!({ SOURCE: 3 }))
@@ -468,24 +472,25 @@ fn a_transaction_stores_its_own_errors() {
         json!(["INCR", "foo"]),
     ];
 
-    let error = page.send(1, &batch).remove(1);
+    let error = page.send_batch(1, &batch).remove(1);
     assert!(
         error["error"].as_str().unwrap().starts_with("WRONGTYPE"),
         "{error}"
     );
 
-    // A crash can come before the second transaction.
+    // A second transaction copies the errors to this key. Simulate a crash before it.
     machine
         .client(1)
         .expect(&[(&format!("DEL {SOURCE_OF_FOO}:refused"), ":1")]);
     let repeated = json!({ "repeated": true });
     assert_eq!(
-        page.send(1, &batch),
+        page.send_batch(1, &batch),
         [repeated.clone(), error, repeated.clone(), repeated]
     );
 }
 
-/// Sends random batches to random pages. A lost response makes the next batch begin at the same command.
+/// Sends random batches through random pages, and pretends to lose half of the responses, so that the next batch begins
+/// at the same command. Checks that each command counts once, and that its error never changes.
 fn send_with_losses(seed: u64, pages: &[Page]) {
     let mut rng = fastrand::Rng::with_seed(seed);
     let keys = ["foo", "bar", "c", "{foo}2", "{bar}2"];
@@ -502,7 +507,7 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
     while confirmed < commands.len() {
         let end = (confirmed + rng.usize(1..15)).min(commands.len());
         let results =
-            pages[rng.usize(..pages.len())].send(confirmed + 1, &commands[confirmed..end]);
+            pages[rng.usize(..pages.len())].send_batch(confirmed + 1, &commands[confirmed..end]);
         for (index, result) in (confirmed..).zip(results) {
             assert_eq!(
                 result["error"].is_null(),
@@ -524,13 +529,13 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
             .count();
         let key = key.replace('{', "%7B").replace('}', "%7D");
         wait_for(&format!("{count} at {key}, seed {seed}"), || {
-            (page.count(&key) == count).then_some(())
+            (page.read_counter(&key) == count).then_some(())
         });
     }
 }
 
 #[test]
-fn each_command_counts_once_however_its_retries_are_cut() {
+fn each_command_counts_once_however_its_retries_are_batched() {
     for seed in 0..3 {
         let machine = start(2, "--ranges 3");
         send_with_losses(seed, &[Page::at(&machine, 0), Page::at(&machine, 1)]);
@@ -541,11 +546,11 @@ fn each_command_counts_once_however_its_retries_are_cut() {
 fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
-    page.ask("POST /v1/states/%7Bfoo%7Dcart", &json!({ "delta": MILK }));
+    page.call_with_retries("POST /v1/states/%7Bfoo%7Dcart", &json!({ "delta": MILK }));
 
     let mut events = page.events(&format!("key=foo&key=bar&source={SOURCE}"));
     let mut cart = page.events("state=%7Bfoo%7Dcart");
-    until(&mut events, &json!({ "key": "foo" }));
+    until_event(&mut events, &json!({ "key": "foo" }));
     cart.next();
 
     let holder = info(&machine, 1, "process_id");
@@ -561,7 +566,7 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
             .then_some(())
     });
 
-    until(
+    until_event(
         &mut events,
         &json!({ "key": "bar", "value": "1", "sources": { SOURCE: 2 } }),
     );
@@ -570,14 +575,14 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
 
     drop(supervisor);
     assert_eq!(
-        page.send(1, &commands),
+        page.send_batch(1, &commands),
         [json!({ "result": 1 }), json!({ "repeated": true })]
     );
-    until(
+    until_event(
         &mut events,
         &json!({ "key": "foo", "value": "1", "sources": { SOURCE: 1 } }),
     );
-    until(&mut late, &json!({ "key": "foo", "value": "1" }));
+    until_event(&mut late, &json!({ "key": "foo", "value": "1" }));
     assert_eq!(
         cart.next(),
         json!({ "state": "{foo}cart", "version": MILK })
@@ -585,14 +590,14 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
 }
 
 #[test]
-fn a_silent_holder_is_given_up() {
+fn requests_to_a_frozen_holder_time_out() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
-    assert_eq!(page.count("foo"), 0);
+    assert_eq!(page.read_counter("foo"), 0);
 
     let holder = Frozen::new(info(&machine, 1, "process_id"));
     let mut events = page.events("key=foo&key=%7Bbar%7D");
-    until(&mut events, &json!({ "key": "{bar}" }));
+    until_event(&mut events, &json!({ "key": "{bar}" }));
     assert_eq!(
         page.request("POST /v1/counters/foo", &json!({})).body["code"],
         "CLUSTERDOWN"
@@ -600,7 +605,7 @@ fn a_silent_holder_is_given_up() {
 
     drop(holder);
     machine.client(1).expect(&[("INCR foo", ":1")]);
-    until(&mut events, &json!({ "key": "foo", "value": "1" }));
+    until_event(&mut events, &json!({ "key": "foo", "value": "1" }));
 }
 
 #[test]
@@ -610,14 +615,14 @@ fn two_sharded_sites_count_once_and_see_each_other() {
     let site = |name| start(2, &format!("--site {name} {}", nats.option()));
     let paris = site("paris");
     let ada = Page::at(&paris, 0);
-    assert_eq!(["foo", "bar"].map(|key| ada.count(key)), [0, 0]);
+    assert_eq!(["foo", "bar"].map(|key| ada.read_counter(key)), [0, 0]);
     let tokyo = site("tokyo");
     let bob = Page::at(&tokyo, 1);
 
     let mut events = bob.events("state=cart&presence=cart&client=bob-0123456789abcdef");
-    until(&mut events, &json!({ "state": "cart" }));
-    ada.ask("POST /v1/states/cart", &json!({ "delta": MILK }));
-    until(&mut events, &json!({ "state": "cart", "version": MILK }));
+    until_event(&mut events, &json!({ "state": "cart" }));
+    ada.call_with_retries("POST /v1/states/cart", &json!({ "delta": MILK }));
+    until_event(&mut events, &json!({ "state": "cart", "version": MILK }));
 
     let address = format!(":{}@", tokyo.port + 1);
     paris
@@ -627,7 +632,7 @@ fn two_sharded_sites_count_once_and_see_each_other() {
         ada.events("presence=cart&client=ada-0123456789abcdef")
             .next(),
     );
-    until(
+    until_event(
         &mut events,
         &json!({ "client": "ada-0123456789abcdef", "left": true }),
     );
@@ -662,7 +667,7 @@ fn pages_follow_a_range_that_moves() {
                 while !was_over {
                     was_over = is_over.load(Ordering::Relaxed);
                     sent += 1;
-                    page.send(sent, &[json!(["INCR", "foo"])]);
+                    page.send_batch(sent, &[json!(["INCR", "foo"])]);
                 }
             });
             wait_for("the move", || move_range(2, from.port, to.port).ok());
@@ -670,7 +675,7 @@ fn pages_follow_a_range_that_moves() {
         });
 
         for events in &mut streams {
-            until(
+            until_event(
                 events,
                 &json!({ "value": sent.to_string(), "sources": { SOURCE: sent } }),
             );
@@ -678,9 +683,9 @@ fn pages_follow_a_range_that_moves() {
 
         // The streams must also report a change that follows their last reads.
         sent += 1;
-        page.send(sent, &[json!(["INCR", "foo"])]);
+        page.send_batch(sent, &[json!(["INCR", "foo"])]);
         for events in &mut streams {
-            until(events, &json!({ "value": sent.to_string() }));
+            until_event(events, &json!({ "value": sent.to_string() }));
         }
     }
 }
@@ -703,7 +708,7 @@ fn a_new_range_reports_changes_to_earlier_streams() {
     wait_for("the move", || move_range(2, bob.port, ann.port).ok());
 
     for count in 1..=5 {
-        page.ask("POST /v1/counters/foo", &json!({}));
-        until(&mut events, &json!({ "value": count.to_string() }));
+        page.call_with_retries("POST /v1/counters/foo", &json!({}));
+        until_event(&mut events, &json!({ "value": count.to_string() }));
     }
 }

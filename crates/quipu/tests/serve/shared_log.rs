@@ -5,7 +5,7 @@ use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::{Site, wait_for};
 
-/// Waits until all sites show the same value.
+/// Waits until every site replies to `command` with `value`.
 pub(crate) fn until_all(sites: &[&Site], command: &str, value: &str) {
     for site in sites {
         site.client().until(command, |reply| reply == value);
@@ -34,7 +34,7 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
     sites[1].restart();
     until_all(&sites.each_ref(), "GET n", "\"6\"");
 
-    // Commands that one site decides work, too.
+    // Coordinated commands work, too.
     let [paris, tokyo, _] = &sites;
     paris
         .client()
@@ -70,7 +70,7 @@ fn a_killed_site_is_linked_again_at_once() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_server_that_only_reads_follows_the_log_and_is_not_a_member() {
+fn a_read_replica_follows_the_log_and_is_not_a_member() {
     let nats = Nats::start();
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k v", |reply| reply == "+OK");
@@ -124,7 +124,7 @@ fn a_server_that_only_reads_follows_the_log_and_is_not_a_member() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_server_that_only_reads_applies_an_edit_to_a_concurrent_value() {
+fn a_read_replica_applies_a_patch_to_a_concurrent_value() {
     let mut nats = Nats::start();
     let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let long = "x".repeat(2000);
@@ -134,7 +134,7 @@ fn a_server_that_only_reads_applies_an_edit_to_a_concurrent_value() {
     until_all(&sites.each_ref(), "STRLEN k", ":2000");
 
     nats.stop();
-    // Only the difference goes into the log, after a change that replaces the rest.
+    // `APPEND` is logged as a patch, after a concurrent `SET` that replaces the patch's base.
     assert_eq!(sites[1].client().call("SET k tokyo"), "+OK");
     assert_eq!(sites[0].client().call("APPEND k paris"), ":2005");
     sites[0].kill();
@@ -150,7 +150,7 @@ fn a_server_that_only_reads_applies_an_edit_to_a_concurrent_value() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn messages_that_nats_does_not_accept_are_named_at_once() {
+fn a_low_max_payload_of_nats_is_reported_at_once() {
     let mut nats = Nats::start();
     nats.stop();
     std::fs::write(nats.dir.0.join("conf"), "max_payload: 65536").unwrap();
@@ -338,16 +338,17 @@ pub(crate) fn check_burst(mut publisher: Client, mut subscriber: Client) {
     });
 }
 
-/// Starts a site and a read replica. One of them reaches NATS through the proxy.
-pub(crate) fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 2]) {
+/// Starts a site and a read replica, and returns them in this order. The site reaches NATS through the proxy if
+/// `is_site_proxied` is true. Otherwise the replica does.
+pub(crate) fn start_with_replica(nats: &Nats, is_site_proxied: bool) -> (Proxy, [Site; 2]) {
     let proxy = Proxy::start();
     proxy.set_target(nats.port);
-    let option = |is_behind| Nats::option_at(if is_behind { proxy.port } else { nats.port });
-    let paris = Site::start("paris", &option(is_site_behind));
+    let option = |is_proxied| Nats::option_at(if is_proxied { proxy.port } else { nats.port });
+    let paris = Site::start("paris", &option(is_site_proxied));
     paris.client().until("SET k v", |reply| reply == "+OK");
     let reader = Site::start(
         "reader",
-        &format!("{} --read-only", option(!is_site_behind)),
+        &format!("{} --read-only", option(!is_site_proxied)),
     );
     until_all(&[&reader], "GET k", "\"v\"");
     (proxy, [paris, reader])
@@ -357,7 +358,7 @@ pub(crate) fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 
 #[ignore = "needs nats-server"]
 fn a_burst_of_messages_reaches_a_read_replica() {
     let nats = Nats::start();
-    let (_proxy, [paris, reader]) = with_replica(&nats, true);
+    let (_proxy, [paris, reader]) = start_with_replica(&nats, true);
     check_burst(paris.client(), reader.client());
     assert_eq!(paris.metric("quipu_pubsub_dropped_total"), 0);
 }
@@ -379,7 +380,7 @@ fn a_burst_of_messages_reaches_another_site() {
 #[ignore = "needs nats-server"]
 fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
     let nats = Nats::start();
-    let (proxy, [paris, reader]) = with_replica(&nats, true);
+    let (proxy, [paris, reader]) = start_with_replica(&nats, true);
     proxy.shape(5, Some(200_000));
 
     let [mut client, mut waiting] = [paris.client(), paris.client()];
@@ -403,11 +404,11 @@ fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
-    for is_site_behind in [true, false] {
+    for is_site_proxied in [true, false] {
         let nats = Nats::start();
-        let (proxy, [paris, reader]) = with_replica(&nats, is_site_behind);
+        let (proxy, [paris, reader]) = start_with_replica(&nats, is_site_proxied);
         let mut subscriber = reader.client();
-        let cut = if is_site_behind { &paris } else { &reader };
+        let cut = if is_site_proxied { &paris } else { &reader };
         subscriber.call("SUBSCRIBE news");
 
         proxy.cut();
@@ -415,14 +416,14 @@ fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
             info.contains("shared_log:link=down")
         });
         paris.client().call("PUBLISH news lost");
-        if is_site_behind {
+        if is_site_proxied {
             wait_for("the metric", || {
                 (paris.metric("quipu_pubsub_dropped_total") > 0).then_some(())
             });
         }
 
         proxy.heal();
-        assert_eq!(subscriber.rest(), "");
+        assert_eq!(subscriber.read_until_closed(), "");
         assert!(cut.metric("quipu_pubsub_dropped_total") > 0);
     }
 }

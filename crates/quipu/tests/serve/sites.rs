@@ -1,4 +1,4 @@
-//! Several linked servers, some of which are cut off from time to time.
+//! Replication between linked sites: convergence, partitions, `WAIT`, and changes of membership.
 
 mod links;
 
@@ -139,7 +139,7 @@ fn fields_expire_at_all_sites_and_after_a_restart() {
 }
 
 #[test]
-fn a_client_that_travels_reads_what_it_wrote() {
+fn a_client_that_changes_sites_reads_its_own_writes() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     let mut at_paris = paris.client();
@@ -175,7 +175,7 @@ fn a_client_that_travels_reads_what_it_wrote() {
 }
 
 #[test]
-fn sites_that_were_cut_off_from_each_other_add_up() {
+fn sites_converge_after_partitions() {
     let proxies = [Proxy::start(), Proxy::start(), Proxy::start()];
     let sites: Vec<Site> = ["paris", "tokyo", "oslo"]
         .iter()
@@ -207,7 +207,7 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
 
         std::thread::scope(|scope| {
             for site in &sites {
-                scope.spawn(move || change(site, round));
+                scope.spawn(move || write_round(site, round));
             }
         });
 
@@ -237,7 +237,8 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
 /// Number of changes made at each site in each round.
 const CHANGES: usize = 200;
 
-fn change(site: &Site, round: usize) {
+/// Adds [`CHANGES`] members to a set, and increments a counter and a hash field as often.
+fn write_round(site: &Site, round: usize) {
     let mut lines = Vec::new();
     for number in 0..CHANGES {
         lines.push(format!("SADD visitors {}-{round}-{number}", site.name));
@@ -248,7 +249,7 @@ fn change(site: &Site, round: usize) {
 }
 
 /// Returns the allocated memory, in bytes.
-fn memory(site: &Site) -> u64 {
+fn used_memory(site: &Site) -> u64 {
     let info = site.client().call("INFO memory");
     let used = info
         .split("used_memory:")
@@ -264,7 +265,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     paris.until_reported("link to tokyo: in sync");
-    let empty = [&paris, &tokyo].map(memory);
+    let empty = [&paris, &tokyo].map(used_memory);
 
     let keys: Vec<String> = (0..KEYS)
         .map(|key| format!("SET key:{key} {}", "v".repeat(100)))
@@ -272,7 +273,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
     paris.client().pipeline(&keys);
     paris.client().expect(&[("WAIT 1 30000", ":1")]);
 
-    let log = || paris.newest("log-").metadata().unwrap().len();
+    let log = || paris.open_newest("log-").metadata().unwrap().len();
     let before = log();
     paris.client().expect(&[
         ("FLUSHALL", "+OK"),
@@ -288,7 +289,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
     for (site, empty) in [&paris, &tokyo].into_iter().zip(empty) {
         assert_eq!(site.client().call("DBSIZE"), ":1");
         wait_for("the memory is free", || {
-            (memory(site) < empty + 3_000_000).then_some(())
+            (used_memory(site) < empty + 3_000_000).then_some(())
         });
     }
 
@@ -332,7 +333,7 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
 }
 
 #[test]
-fn a_new_site_is_filled_while_the_others_serve() {
+fn a_new_site_gets_a_snapshot_while_the_others_serve() {
     let paris = Site::start("paris", "");
     let mut client = paris.client();
     let count = 20_000;
@@ -412,7 +413,7 @@ fn a_site_that_cannot_join_says_why() {
 }
 
 #[test]
-fn a_forgotten_site_that_returns_is_filled_again_and_keeps_its_writes() {
+fn a_forgotten_site_that_returns_gets_a_snapshot_and_keeps_its_writes() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[("INCR n", ":1")]);
@@ -423,7 +424,7 @@ fn a_forgotten_site_that_returns_is_filled_again_and_keeps_its_writes() {
         .client()
         .expect(&[("SET k v", "+OK"), ("QUIPU.FORGET tokyo", ":1")]);
 
-    // The log of a new site begins after the copy that it has received.
+    // The log of a new site begins after the snapshot that it has received.
     let oslo = Site::join("oslo", &paris);
     paris.stop();
 
@@ -464,7 +465,7 @@ fn a_site_can_join_one_that_has_too_many_clients() {
     let mut client = paris.client();
     client.expect(&[("SET k v", "+OK")]);
     assert_eq!(
-        paris.client().rest(),
+        paris.client().read_until_closed(),
         "-ERR max number of clients reached\\r\\n"
     );
     assert_eq!(Site::join("tokyo", &paris).client().call("GET k"), "\"v\"");

@@ -1,6 +1,7 @@
-//! The life cycle of a cluster on a slow link, under load: a migration from Redis, clean stops, and restores from old backups.
+//! The life cycle of a cluster on a slow link, under load: a migration from Redis, clean stops, and restores from old
+//! backups.
 //!
-//! Other tests show each rule alone. This one shows that nothing is lost or repeated when they meet.
+//! Other tests cover each of these alone. This one checks that their combination loses and repeats nothing.
 
 use std::fs;
 use std::process::Command;
@@ -15,16 +16,16 @@ use crate::{Client, Site, program, wait_for};
 const DELAY_MS: u64 = 20;
 const BYTES_PER_SECOND: u32 = 2 << 20;
 
-/// A value that keeps the link busy for half a second.
+/// The size of a value that keeps the link busy for half a second.
 const LARGE: usize = 1 << 20;
 
 /// A site that others reach only through its proxy.
-struct Distant {
+struct ProxiedSite {
     site: Site,
     proxy: Proxy,
 }
 
-impl Distant {
+impl ProxiedSite {
     fn start(name: &str, options: &str) -> Self {
         let proxy = Proxy::slow(0, DELAY_MS, BYTES_PER_SECOND);
         let site = Site::start(
@@ -44,6 +45,7 @@ impl Distant {
         assert!(command.output().unwrap().status.success());
     }
 
+    /// Stops the site cleanly and starts it again, optionally from the backup that [`Self::back_up`] has made.
     fn restart(&mut self, from_backup: bool) {
         assert_eq!(self.site.stop(), Some(0));
         if from_backup {
@@ -120,14 +122,15 @@ impl Load {
 }
 
 /// Ends the load, also if the test fails.
-struct Ending<'a>(&'a Load);
+struct LoadGuard<'a>(&'a Load);
 
-impl Drop for Ending<'_> {
+impl Drop for LoadGuard<'_> {
     fn drop(&mut self) {
         self.0.is_over.store(true, SeqCst);
     }
 }
 
+/// Returns a `SET` of [`LARGE`] bytes in RESP, without the final line break, which the client appends.
 fn set_large(key: &str) -> String {
     format!(
         "*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${LARGE}\r\n{}",
@@ -136,7 +139,7 @@ fn set_large(key: &str) -> String {
     )
 }
 
-/// Follows a Redis over a slow link while it extends its sessions, and takes over from it.
+/// Makes the site a replica of a Redis over a slow link, and promotes it while the extension of a TTL is in transit.
 fn migrate(site: &Site) {
     let redis = Redis::start_with(&["--repl-diskless-sync-delay", "0"]);
     let proxy = Proxy::slow(redis.port, DELAY_MS, BYTES_PER_SECOND);
@@ -158,7 +161,7 @@ fn migrate(site: &Site) {
 }
 
 /// Acquires a lock, and returns its fencing token.
-fn fencing_token(site: &Site, lock: usize) -> u64 {
+fn acquire_lock(site: &Site, lock: usize) -> u64 {
     let mut client = site.client();
     client.until(&format!("SET lock:{lock} x NX"), |reply| {
         !reply.starts_with('-')
@@ -173,17 +176,18 @@ fn fencing_token(site: &Site, lock: usize) -> u64 {
 #[test]
 #[ignore = "needs redis-server"]
 fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
-    let paris = Distant::start("paris", "");
-    let tokyo = Distant::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.proxy.port));
+    let paris = ProxiedSite::start("paris", "");
+    let tokyo = ProxiedSite::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.proxy.port));
     let mut sites = [paris, tokyo];
     let load = Load::default();
     migrate(&sites[1].site);
 
-    // The site that stops has just become the home in the third step, and in the fourth.
+    // Each step is the index of the site that restarts, and whether it does so from its backup. A clean stop hands the
+    // home over, so in the last two steps the site has just become the home.
     let steps = [(1, false), (0, false), (1, true), (0, true)];
     std::thread::scope(|scope| {
         let load = &load;
-        let _ending = Ending(load);
+        let _guard = LoadGuard(load);
         for (index, distant) in sites.iter().enumerate() {
             distant.back_up();
             load.ports[index].store(distant.site.port, SeqCst);
@@ -192,7 +196,7 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
             }
         }
 
-        let mut token = fencing_token(&sites[0].site, steps.len());
+        let mut token = acquire_lock(&sites[0].site, steps.len());
         for (step, (index, from_backup)) in steps.into_iter().enumerate() {
             load.wait_for_progress();
             sites[index]
@@ -202,7 +206,7 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
             sites[index].restart(from_backup);
             load.ports[index].store(sites[index].site.port, SeqCst);
 
-            let previous = std::mem::replace(&mut token, fencing_token(&sites[index].site, step));
+            let previous = std::mem::replace(&mut token, acquire_lock(&sites[index].site, step));
             assert!(
                 token > previous,
                 "step {step}: the token {token} follows {previous}"
@@ -212,7 +216,7 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
 
     let mut pushed = load.pushed.into_inner().unwrap();
     let mut popped = load.popped.into_inner().unwrap();
-    for Distant { site, .. } in &sites {
+    for ProxiedSite { site, .. } in &sites {
         let mut client = site.client();
         client.until("GET n", |reply| {
             reply == format!("\"{}\"", load.increments.load(SeqCst))

@@ -1,4 +1,5 @@
-//! States of the library, outboxes, presence and tokens over HTTP.
+//! The HTTP API for browsers: CRDT states of the library, presence, access tokens, and outboxes. An *outbox* is the
+//! queue of numbered commands of a client session, which the API calls a source.
 
 use std::io::Read;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -7,7 +8,7 @@ use quipu_server::Claims;
 use serde_json::{Value, json};
 
 use crate::failover::Voters;
-use crate::http::{Events, open};
+use crate::http::{Events, send_request};
 use crate::process::Process;
 use crate::proxy::Proxy;
 use crate::{Site, TempDir, wait_for};
@@ -21,14 +22,14 @@ const MILK: &str = "AQQBBG1pbGs=";
 const TEA: &str = "AQQBA3RlYQ==";
 const EMPTY: &str = "AQQA";
 
-/// A page with a token.
+/// A browser client with an access token.
 struct Page<'a> {
     site: &'a Site,
     token: String,
 }
 
 impl<'a> Page<'a> {
-    /// Returns a page that may read `public:*`, and write `cart` and `likes*`, for some seconds.
+    /// Returns a page whose token expires after `seconds`. It may read `public:*`, and write `cart` and `likes*`.
     #[expect(clippy::disallowed_methods, reason = "tokens expire in real time")]
     fn expiring(site: &'a Site, user: &str, seconds: u64) -> Self {
         let expires = SystemTime::now()
@@ -55,22 +56,24 @@ impl<'a> Page<'a> {
     }
 
     #[track_caller]
-    fn ask(&self, line: &str, body: &Value, status: u16) -> Value {
-        self.site.ask(
+    fn call_http(&self, line: &str, body: &Value, status: u16) -> Value {
+        self.site.call_http(
             &format!("{line}?token={}", self.token),
             &body.to_string(),
             status,
         )
     }
 
+    /// Posts a delta or a version to the state `cart`, checks the status, and returns the body.
     #[track_caller]
     fn exchange(&self, offer: &Value, status: u16) -> Value {
-        self.ask("POST /v1/states/cart", offer, status)
+        self.call_http("POST /v1/states/cart", offer, status)
     }
 
+    /// Sends commands of the client session `SOURCE`, numbered from `first`, and returns the body.
     #[track_caller]
-    fn send(&self, first: u64, commands: &Value) -> Value {
-        self.ask(
+    fn send_batch(&self, first: u64, commands: &Value) -> Value {
+        self.call_http(
             &format!("POST /v1/sources/{SOURCE}"),
             &json!({ "first": first, "commands": commands }),
             200,
@@ -124,13 +127,13 @@ fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
     paris.restart();
     let ada = Page::new(&paris, "ada");
     assert_eq!(
-        ada.ask("GET /v1/states/cart", &json!({}), 200),
+        ada.call_http("GET /v1/states/cart", &json!({}), 200),
         json!({ "value": ["milk", "tea"] })
     );
 
     let mut events = bob.events("state=cart");
     events.next();
-    ada.ask("DELETE /v1/states/cart", &json!({}), 204);
+    ada.call_http("DELETE /v1/states/cart", &json!({}), 204);
     assert_eq!(events.next(), json!({ "state": "cart", "version": null }));
     assert_eq!(bob.exchange(&offer, 410)["code"], "REMOVED");
     tokyo.client().expect(&[("EXISTS cart", ":0")]);
@@ -201,7 +204,7 @@ fn a_refused_exchange_changes_nothing() {
     }
 
     assert_eq!(
-        ada.ask("GET /v1/states/cart", &json!({}), 200),
+        ada.call_http("GET /v1/states/cart", &json!({}), 200),
         json!({ "value": ["milk"] })
     );
     assert_eq!(
@@ -213,7 +216,7 @@ fn a_refused_exchange_changes_nothing() {
 #[test]
 fn a_saved_file_keeps_states() {
     let site = Site::start("paris", "--http 0");
-    site.ask(
+    site.call_http(
         "POST /v1/states/cart",
         &json!({ "delta": MILK }).to_string(),
         200,
@@ -227,7 +230,7 @@ fn a_saved_file_keeps_states() {
     );
     assert_eq!(code, Some(0), "{output}");
     assert_eq!(
-        other.ask("GET /v1/states/cart", "", 200),
+        other.call_http("GET /v1/states/cart", "", 200),
         json!({ "value": ["milk"] })
     );
 }
@@ -240,7 +243,7 @@ fn commands_of_a_source_count_once_at_any_site() {
 
     let like = json!(["INCR", "likes"]);
     assert_eq!(
-        here.send(1, &json!([like])),
+        here.send_batch(1, &json!([like])),
         json!({ "position": 1, "results": [{ "result": 1 }] })
     );
 
@@ -249,7 +252,7 @@ fn commands_of_a_source_count_once_at_any_site() {
         json!(["SADD", "likes", "a"]),
         json!(["INCRBY", "likes"]),
     ];
-    let results = there.send(
+    let results = there.send_batch(
         1,
         &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]),
     );
@@ -262,8 +265,8 @@ fn commands_of_a_source_count_once_at_any_site() {
         [&json!({ "repeated": true }), &json!({ "result": 2 })]
     );
 
-    // The response was lost.
-    let again = here.send(
+    // The client retries, as if the response had been lost.
+    let again = here.send_batch(
         1,
         &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]),
     );
@@ -273,13 +276,13 @@ fn commands_of_a_source_count_once_at_any_site() {
     );
 
     assert_eq!(
-        here.send(6, &json!([like])),
+        here.send_batch(6, &json!([like])),
         json!({ "position": 6, "results": [{ "repeated": true }] })
     );
 
     // The client has dropped commands that were too old.
     assert_eq!(
-        here.send(9, &json!([like])),
+        here.send_batch(9, &json!([like])),
         json!({ "position": 9, "results": [{ "result": 3 }] })
     );
 
@@ -293,11 +296,11 @@ fn a_rejection_is_reported_until_a_response_arrives_although_its_batch_grows() {
     let ada = Page::new(&site, "ada");
     let like = json!(["INCR", "likes"]);
     let denied = json!(["INCR", "other"]);
-    let error = ada.send(1, &json!([denied]))["results"][0].clone();
-    ada.send(1, &json!([denied, like, denied]));
+    let error = ada.send_batch(1, &json!([denied]))["results"][0].clone();
+    ada.send_batch(1, &json!([denied, like, denied]));
 
-    // A new token changes nothing about the commands that were refused.
-    let results = ada.send(1, &json!([like, like, like, like]))["results"].clone();
+    // A retry gets the stored errors, even for commands that would now be allowed.
+    let results = ada.send_batch(1, &json!([like, like, like, like]))["results"].clone();
     assert_eq!(
         results,
         json!([error, { "repeated": true }, error, { "result": 2 }])
@@ -305,7 +308,7 @@ fn a_rejection_is_reported_until_a_response_arrives_although_its_batch_grows() {
 
     site.client().expect(&[("ACL SETUSER default -set", "+OK")]);
     assert_eq!(
-        ada.send(5, &json!([denied, like]))["results"],
+        ada.send_batch(5, &json!([denied, like]))["results"],
         json!([error, { "result": 3 }])
     );
 }
@@ -336,7 +339,7 @@ fn a_rejection_is_stored_although_the_client_leaves_during_its_batch() {
         json!({ "first": 1, "commands": [["INCR", "likes:text"], ["INCR", "likes"]] }).to_string();
 
     let token = Page::new(&tokyo, "ada").token;
-    let page = open(
+    let page = send_request(
         tokyo.http_port("openapi.json"),
         &format!("POST /v1/sources/{SOURCE}?token={token}"),
         "",
@@ -361,7 +364,7 @@ fn an_error_of_the_execution_is_stored_with_its_batch() {
     // One of the sites is the home, and the other one forwards its batch.
     for (site, first) in sites.iter().zip([1, 6]) {
         let ada = Page::new(site, "ada");
-        let results = ada.send(first, &batch)["results"].take();
+        let results = ada.send_batch(first, &batch)["results"].take();
         assert!(
             results[1]["error"]
                 .as_str()
@@ -370,13 +373,13 @@ fn an_error_of_the_execution_is_stored_with_its_batch() {
             "{results}"
         );
 
-        // As if the transaction after the batch had never run.
+        // Simulate a crash before the second transaction, which copies the errors to this key.
         site.client()
             .expect(&[(&format!("DEL quipu:source:{SOURCE}:refused"), ":1")]);
 
         let error = &results[1];
         let repeated = json!({ "repeated": true });
-        let again = ada.send(first, &batch)["results"].take();
+        let again = ada.send_batch(first, &batch)["results"].take();
         assert_eq!(
             [0, 1, 3, 4].map(|index| &again[index]),
             [&repeated, error, &repeated, error]
@@ -392,7 +395,7 @@ fn an_outbox_is_never_evicted() {
     );
     let ada = Page::new(&site, "ada");
     let batch = json!([["INCR", "likes"], ["INCR", "other"]]);
-    let error = ada.send(1, &batch)["results"][1].clone();
+    let error = ada.send_batch(1, &batch)["results"][1].clone();
 
     let mut client = site.client();
     client.expect(&[
@@ -403,7 +406,7 @@ fn an_outbox_is_never_evicted() {
     client.expect(&[("EXISTS cached", ":0"), ("CONFIG SET maxmemory 0", "+OK")]);
     client.until("SET new 1", |reply| reply == "+OK");
     assert_eq!(
-        ada.send(1, &batch)["results"],
+        ada.send_batch(1, &batch)["results"],
         json!([{ "repeated": true }, error])
     );
 }
@@ -421,7 +424,7 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
     let page = Page::new(&voters.sites[leader], "ada");
     let generation = page.exchange(&json!({ "delta": MILK }), 200)["generation"].clone();
     assert_eq!(
-        page.send(1, &json!([like])),
+        page.send_batch(1, &json!([like])),
         json!({ "position": 1, "results": [{ "result": 1 }] })
     );
 
@@ -430,7 +433,7 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
     let page = Page::new(&voters.sites[one], "ada");
     let results = json!([{ "repeated": true }, { "result": 2 }]);
     assert_eq!(
-        page.send(1, &json!([like, like])),
+        page.send_batch(1, &json!([like, like])),
         json!({ "position": 2, "results": results })
     );
 
@@ -442,7 +445,7 @@ fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
 
     let reader = Page::new(&voters.sites[other], "bob");
     assert_eq!(
-        reader.ask("GET /v1/states/cart", &json!({}), 200),
+        reader.call_http("GET /v1/states/cart", &json!({}), 200),
         json!({ "value": ["milk", "tea"] })
     );
     voters.sites[other]
@@ -461,7 +464,7 @@ fn a_value_always_matches_the_positions_in_its_event() {
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for number in 1..=LIKES {
-                ada.send(number, &json!([["INCR", "likes"]]));
+                ada.send_batch(number, &json!([["INCR", "likes"]]));
             }
         });
         for events in &mut streams {
@@ -513,7 +516,7 @@ fn presence_reaches_other_sites_and_ends_with_the_last_stream() {
     });
 
     let value = json!({ "client": "ada-0123456789abcdef", "number": 1, "value": "a\nb" });
-    ada.ask("POST /v1/presence/public:note", &value, 204);
+    ada.call_http("POST /v1/presence/public:note", &value, 204);
     assert_eq!(watcher.next()["value"], "a\nb");
     drop(second);
     assert_eq!(watcher.next(), about("left", true.into()));
@@ -540,11 +543,13 @@ fn a_token_gives_its_rights_and_no_others() {
         ("POST /v1/commands", json!([["GET", "likes"]]), 403),
         ("GET /metrics", json!({}), 403),
     ] {
-        ada.ask(line, &body, status);
+        ada.call_http(line, &body, status);
     }
 
-    assert!(ada.send(1, &json!([["DEL", "likes", "private"]]))["results"][0]["error"].is_string());
-    site.ask(
+    assert!(
+        ada.send_batch(1, &json!([["DEL", "likes", "private"]]))["results"][0]["error"].is_string()
+    );
+    site.call_http(
         &format!("GET /v1/events?prefix=likes&token={}", ada.token),
         "",
         403,
@@ -562,17 +567,17 @@ fn a_token_gives_its_rights_and_no_others() {
     }
     assert_eq!(events.next()["value"], "1");
 
-    site.ask("GET /v1/counters/likes", "", 401);
+    site.call_http("GET /v1/counters/likes", "", 401);
     let forged = Page {
         site: &site,
         token: format!("{}A", ada.token),
     };
     assert_eq!(
-        forged.ask("GET /v1/counters/likes", &json!({}), 401)["code"],
+        forged.call_http("GET /v1/counters/likes", &json!({}), 401)["code"],
         "BADTOKEN"
     );
     assert_eq!(
-        Site::start("open", OPTIONS).ask("GET /v1/counters/likes", "", 401)["code"],
+        Site::start("open", OPTIONS).call_http("GET /v1/counters/likes", "", 401)["code"],
         "BADTOKEN"
     );
 }
@@ -583,7 +588,7 @@ fn a_stream_ends_when_its_token_expires() {
     let ada = Page::expiring(&site, "ada", 3);
     let header = format!("Authorization: Bearer {}\r\n", ada.token);
     let mut text = String::new();
-    open(
+    send_request(
         site.http_port("openapi.json"),
         "GET /v1/events?key=likes",
         &header,
@@ -610,7 +615,7 @@ fn rates_sizes_and_streams_are_limited() {
 
     set("http-max-key-size 1kb http-client-streams 1");
     let add = |number: usize| json!(["SADD", "likes:by", format!("{number:0300}")]);
-    let results = ada.send(
+    let results = ada.send_batch(
         1,
         &json!([add(1), add(2), add(3), add(4), ["SREM", "likes:by", "a"]]),
     )["results"]
@@ -620,7 +625,7 @@ fn rates_sizes_and_streams_are_limited() {
         "{results}"
     );
 
-    ada.ask(
+    ada.call_http(
         "POST /v1/sets/likes:by",
         &json!({ "members": ["x".repeat(500)] }),
         413,
@@ -628,7 +633,7 @@ fn rates_sizes_and_streams_are_limited() {
 
     let mut events = ada.events("key=likes");
     events.next();
-    site.ask(
+    site.call_http(
         &format!("GET /v1/events?key=likes&token={}", ada.token),
         "",
         429,
@@ -641,10 +646,10 @@ fn rates_sizes_and_streams_are_limited() {
 
     set("http-key-rate 1");
     assert!(is_limited(&ada, "likes:1"));
-    ada.ask("POST /v1/counters/likes:2", &json!({}), 200);
+    ada.call_http("POST /v1/counters/likes:2", &json!({}), 200);
     set("http-key-rate 0 http-client-rate 1");
     assert!(is_limited(&ada, "likes:3"));
-    bob.ask("POST /v1/counters/likes:3", &json!({}), 200);
+    bob.call_http("POST /v1/counters/likes:3", &json!({}), 200);
 
     // A batch counts as several requests, and still gets its turn.
     let batch = json!({ "first": 1, "commands": vec![["INCR", "likes:4"]; 5] }).to_string();
@@ -656,7 +661,7 @@ fn rates_sizes_and_streams_are_limited() {
     // A stream of many keys uses up the rate, too.
     let cy = Page::new(&site, "cy");
     cy.events(&["key=likes"; 500].join("&")).next();
-    cy.ask("POST /v1/counters/likes:3", &json!({}), 429);
+    cy.call_http("POST /v1/counters/likes:3", &json!({}), 429);
 }
 
 #[test]
@@ -671,7 +676,7 @@ fn the_program_signs_tokens_that_the_server_accepts() {
         site: &site,
         token: token.trim().to_owned(),
     }
-    .ask("POST /v1/counters/likes", &json!({}), 200);
+    .call_http("POST /v1/counters/likes", &json!({}), 200);
 
     let (code, output) = Process::run(&TempDir::new(), "serve --port 0 --token-secret hunter2");
     assert!(

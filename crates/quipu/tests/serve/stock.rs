@@ -1,4 +1,4 @@
-//! Stocks that no number of sites oversells.
+//! Bounded counters (`QUIPU.STOCK`): concurrent sales at several sites never exceed the stock.
 
 #[cfg(target_os = "linux")]
 use std::process::Command;
@@ -40,7 +40,7 @@ fn each_unit_is_sold_once_and_at_every_site() {
             .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
     }
 
-    // What another site holds can be bought once that is linked.
+    // The share of another site can be bought only while that site is linked.
     let mut client = tokyo.client();
     client.expect(&[
         ("QUIPU.STOCK ADD tickets 5", ":5"),
@@ -100,7 +100,7 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
     ]);
 
     paris.kill();
-    // The operator says that the original is never used again.
+    // With `--moved`, the operator promises that the original is never used again.
     "--moved".clone_into(&mut paris.options);
     paris.restart();
     paris
@@ -109,7 +109,7 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
 }
 
 #[test]
-fn calls_that_make_no_sense_are_refused() {
+fn invalid_calls_are_refused() {
     let paris = Site::start("paris", "");
     let no_count = "-ERR the number of units must be a positive integer";
     let usage = "-ERR QUIPU.STOCK is called with ADD key n, TAKE key n [ID id], GIVE key n site or SHOW key";

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::Site;
 use crate::client::Client;
 
-/// Returns the contents of the entries in a reply. Each is the value of a field `job`.
+/// Returns the value of the field `job` of each stream entry in a reply.
 fn jobs(reply: &str) -> Vec<String> {
     reply
         .split("*[\"job\" \"")
@@ -15,7 +15,7 @@ fn jobs(reply: &str) -> Vec<String> {
 }
 
 #[test]
-fn clients_wait_at_their_own_site_for_entries_of_all() {
+fn xread_blocks_at_its_own_site_and_sees_entries_of_all_sites() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let sites = [&paris, &tokyo];
@@ -42,7 +42,7 @@ fn clients_wait_at_their_own_site_for_entries_of_all() {
 }
 
 #[test]
-fn nobody_waits_for_a_group_that_is_gone() {
+fn removing_a_group_unblocks_its_consumers_with_an_error() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     for removal in ["DEL x", "FLUSHALL", "SET x text", "XGROUP DESTROY x g"] {
@@ -77,10 +77,10 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
         .client()
         .expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK")]);
 
-    let taken: Vec<String> = std::thread::scope(|scope| {
+    let delivered: Vec<String> = std::thread::scope(|scope| {
         let take = |site: &Site, name: &str| {
             let mut client = site.client();
-            let mut taken = Vec::new();
+            let mut delivered = Vec::new();
             let line = format!(
                 "XREADGROUP GROUP g {}-{name} COUNT 2 BLOCK 3000 STREAMS x >",
                 site.name
@@ -88,9 +88,9 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
             loop {
                 let new = jobs(&client.call(&line));
                 if new.is_empty() {
-                    return taken;
+                    return delivered;
                 }
-                taken.extend(new);
+                delivered.extend(new);
             }
         };
 
@@ -118,7 +118,10 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
     });
 
     assert_eq!(
-        (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+        (
+            delivered.len(),
+            delivered.iter().collect::<BTreeSet<_>>().len()
+        ),
         (200, 200)
     );
     for site in sites {

@@ -1,4 +1,4 @@
-//! Encrypted connections, with the clients that people use.
+//! TLS for clients and between sites, tested with `redis-cli`, redis-py and ioredis.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -38,8 +38,9 @@ client.pipeline().set('greeting', 'hello').get('greeting').exec().then(([, [, te
   client.disconnect();
 });";
 
-/// Makes certificates as `docs/server/security.md` does: an authority, and a certificate for each name.
-pub(crate) fn certificates(dir: &Path, names: &[&str]) {
+/// Creates `NAME.crt` and `NAME.key` for each name, as `docs/server/security.md` does. They are signed by `ca.crt`,
+/// which is created if it is missing.
+pub(crate) fn create_certificates(dir: &Path, names: &[&str]) {
     let make = |name: &str, more: &str| {
         let files = format!(
             "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout {name}.key -out {name}.crt"
@@ -70,11 +71,11 @@ pub(crate) fn certificates(dir: &Path, names: &[&str]) {
 }
 
 /// Runs a program that must print `hello`.
-pub(crate) fn says_hello(command: &mut Command) {
+pub(crate) fn expect_hello(command: &mut Command) {
     let output = command.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).contains("hello");
+    let has_hello = String::from_utf8_lossy(&output.stdout).contains("hello");
     assert!(
-        said,
+        has_hello,
         "{}: {}",
         command.get_program().display(),
         String::from_utf8_lossy(&output.stderr)
@@ -85,9 +86,9 @@ pub(crate) fn says_hello(command: &mut Command) {
 #[ignore = "needs ioredis, node, openssl, python3, redis-cli and redis-py"]
 fn clients_use_tls() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server", "client"]);
+    create_certificates(&dir.0, &["server", "client"]);
     let files = dir.0.display();
-    let free = TcpListener::bind("127.0.0.1:0")
+    let tls_port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
         .unwrap()
@@ -96,13 +97,13 @@ fn clients_use_tls() {
     let site = Site::start(
         "paris",
         &format!(
-            "--tls-port {free} --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key \
+            "--tls-port {tls_port} --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key \
              --tls-ca-cert-file {files}/ca.crt"
         ),
     );
     // With --port 0, as in Redis, there is no port without TLS.
-    assert_eq!(site.port, free);
-    let port = free.to_string();
+    assert_eq!(site.port, tls_port);
+    let port = tls_port.to_string();
 
     let cli = |options: &str| {
         let mut command = Command::new("redis-cli");
@@ -113,29 +114,29 @@ fn clients_use_tls() {
         command
     };
 
-    says_hello(&mut cli("--cert client.crt --key client.key ECHO hello"));
+    expect_hello(&mut cli("--cert client.crt --key client.key ECHO hello"));
     let output = cli("PING").output().unwrap();
     assert!(
         !String::from_utf8_lossy(&output.stdout).contains("PONG"),
         "a client needs a certificate"
     );
 
-    says_hello(
+    expect_hello(
         Command::new(tools().join("python/bin/python"))
             .args(["-c", PYTHON, &port])
             .arg(&dir.0),
     );
     let modules = tools().join("javascript/node_modules");
-    says_hello(
+    expect_hello(
         Command::new("node")
             .env("NODE_PATH", modules)
             .args(["-e", NODE, &port])
             .arg(&dir.0),
     );
 
-    let mut plain = Client::connect(free);
+    let mut plain = Client::connect(tls_port);
     plain.send(b"PING\r\n");
-    assert!(!plain.rest().contains("PONG"));
+    assert!(!plain.read_until_closed().contains("PONG"));
     site.until_reported("--tls --cacert CA_FILE --cert CERT_FILE --key KEY_FILE INCR likes:42");
 }
 
@@ -143,9 +144,9 @@ fn clients_use_tls() {
 #[ignore = "needs openssl"]
 fn commands_say_what_a_port_with_tls_needs() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server", "client"]);
+    create_certificates(&dir.0, &["server", "client"]);
     let files = dir.0.display();
-    let free = TcpListener::bind("127.0.0.1:0")
+    let tls_port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()
         .unwrap()
@@ -155,7 +156,7 @@ fn commands_say_what_a_port_with_tls_needs() {
     let plain = Site::start("oslo", "");
     let site = Site::start(
         "paris",
-        &format!("--tls-port {free} {identity} --tls-ca-cert-file {files}/ca.crt"),
+        &format!("--tls-port {tls_port} {identity} --tls-ca-cert-file {files}/ca.crt"),
     );
 
     let run = |line: &str, port: u16| {
@@ -214,18 +215,18 @@ fn commands_say_what_a_port_with_tls_needs() {
 
 #[test]
 #[ignore = "needs openssl"]
-fn certificates_are_read_again() {
+fn certificates_are_reloaded() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["server", "other"]);
+    create_certificates(&dir.0, &["server", "other"]);
     let files = dir.0.display();
     let site = Site::start(
         "paris",
         &format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key"),
     );
 
-    // The ordinary port accepts both.
+    // Without `--tls-port`, the ordinary port accepts connections with and without TLS.
     let mut client = site.client();
-    let shown = || {
+    let served_subject = || {
         let port = site.port;
         let script = format!(
             "openssl s_client -connect 127.0.0.1:{port} </dev/null 2>/dev/null | grep '^subject'"
@@ -240,7 +241,7 @@ fn certificates_are_read_again() {
         .unwrap()
     };
 
-    assert_eq!(shown().trim(), "subject=CN = server");
+    assert_eq!(served_subject().trim(), "subject=CN = server");
     for kind in ["crt", "key"] {
         std::fs::copy(
             dir.0.join(format!("other.{kind}")),
@@ -249,10 +250,10 @@ fn certificates_are_read_again() {
         .unwrap();
     }
     wait_for("the new certificate", || {
-        shown().contains("other").then_some(())
+        served_subject().contains("other").then_some(())
     });
 
-    certificates(&dir.0, &["third"]);
+    create_certificates(&dir.0, &["third"]);
     let change = format!("CONFIG SET tls-cert-file {files}/third.crt");
     assert!(
         client
@@ -265,14 +266,14 @@ fn certificates_are_read_again() {
         (&format!("{change} tls-key-file {files}/third.key"), "+OK"),
         ("CONFIG GET tls-port", "*[\"tls-port\" \"0\"]"),
     ]);
-    assert!(shown().contains("third"));
+    assert!(served_subject().contains("third"));
 }
 
 #[test]
 #[ignore = "needs openssl"]
 fn sites_change_to_tls_one_after_the_other() {
     let dir = TempDir::new();
-    certificates(&dir.0, &["paris", "tokyo"]);
+    create_certificates(&dir.0, &["paris", "tokyo"]);
     let files = dir.0.display();
 
     let change = |site: &mut Site, rule: &str| {

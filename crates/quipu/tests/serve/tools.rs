@@ -18,9 +18,10 @@ pub(crate) fn tool(name: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask setup` provides it"))
 }
 
-/// Returns a command that starts such a program.
+/// Returns a command that starts the program that [`tool`] finds.
 pub(crate) fn tool_command(name: &str) -> Command {
-    // Redis is one program with several names. The package `redis-tools` has it, and starts no service.
+    // Redis is one binary that chooses its role by `argv[0]`. The package `redis-tools` contains it as
+    // `redis-check-rdb`, and installs no service.
     let mut command = Command::new(tool(if name == "redis-server" {
         "redis-check-rdb"
     } else {
@@ -30,8 +31,10 @@ pub(crate) fn tool_command(name: &str) -> Command {
     command
 }
 
-/// Creates an executable script. Another process writes it: the children of other tests inherit this one's open files, and a file
-/// that is open for writing cannot be executed.
+/// Creates an executable script.
+///
+/// A shell writes the file. If this process did, the children of concurrent tests could inherit the descriptor, and a
+/// file that is open for writing cannot be executed.
 #[cfg(target_os = "linux")]
 pub(crate) fn write_script(path: &Path, text: &str) {
     let mut shell = Command::new("sh");
@@ -47,6 +50,7 @@ pub(crate) fn tools() -> PathBuf {
     root().join("target/tools")
 }
 
+/// Returns the root of the repository.
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }

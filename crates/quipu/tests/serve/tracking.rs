@@ -1,4 +1,4 @@
-//! Clients that keep copies of what they read, and get an invalidation when these are out of date.
+//! Client-side caching (`CLIENT TRACKING`): invalidations for local, replicated and forwarded writes.
 
 use crate::failover::Voters;
 use crate::proxy::Proxy;
@@ -10,7 +10,8 @@ fn pending_messages(client: &mut Client) -> Vec<String> {
     std::iter::from_fn(|| Some(client.reply()).filter(|reply| reply != "+PONG")).collect()
 }
 
-fn tracker(site: &Site, options: &str) -> Client {
+/// Returns a RESP3 client with tracking turned on.
+fn tracking_client(site: &Site, options: &str) -> Client {
     let mut client = site.client();
     client.call("HELLO 3");
     client.expect(&[(&format!("CLIENT TRACKING ON {options}"), "+OK")]);
@@ -20,7 +21,7 @@ fn tracker(site: &Site, options: &str) -> Client {
 #[test]
 fn readers_are_notified_once_of_every_kind_of_change() {
     let site = Site::start("paris", "");
-    let mut reader = tracker(&site, "");
+    let mut reader = tracking_client(&site, "");
     let mut writer = site.client();
 
     let changes = [
@@ -91,7 +92,7 @@ fn readers_are_notified_once_of_every_kind_of_change() {
 fn options_choose_the_keys_and_the_receiver() {
     let site = Site::start("paris", "");
     let mut writer = site.client();
-    let mut reader = tracker(&site, "OPTIN NOLOOP");
+    let mut reader = tracking_client(&site, "OPTIN NOLOOP");
     reader.expect(&[
         ("GET a", "_"),
         ("CLIENT CACHING YES", "+OK"),
@@ -104,16 +105,16 @@ fn options_choose_the_keys_and_the_receiver() {
         [">[\"invalidate\" *[\"c\"]]"]
     );
 
-    let mut follower = tracker(&site, "BCAST PREFIX user: PREFIX x");
+    let mut broadcast_client = tracking_client(&site, "BCAST PREFIX user: PREFIX x");
     writer.expect(&[
         ("MSET user:1 a user:2 b other c", "+OK"),
         ("SELECT 1", "+OK"),
         ("SET x 1", "+OK"),
     ]);
 
-    let mut messages = vec![follower.reply()];
+    let mut messages = vec![broadcast_client.reply()];
     while !messages.iter().any(|message| message.contains("\"x\"")) {
-        messages.push(follower.reply());
+        messages.push(broadcast_client.reply());
     }
     assert_eq!(
         messages,
@@ -151,11 +152,11 @@ fn options_choose_the_keys_and_the_receiver() {
 fn readers_are_notified_of_changes_at_other_sites() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let mut reader = tracker(&tokyo, "");
-    let mut follower = tracker(&tokyo, "BCAST");
+    let mut reader = tracking_client(&tokyo, "");
+    let mut broadcast_client = tracking_client(&tokyo, "BCAST");
     reader.expect(&[("GET k", "_"), ("GET n", "_")]);
     paris.client().expect(&[("SET k v", "+OK")]);
-    for client in [&mut reader, &mut follower] {
+    for client in [&mut reader, &mut broadcast_client] {
         assert_eq!(client.reply(), ">[\"invalidate\" *[\"k\"]]");
     }
     reader.expect(&[("GET k", "\"v\"")]);
@@ -189,14 +190,15 @@ fn strong_sites() -> (Site, Site, Proxy) {
     (paris, tokyo, proxy)
 }
 
-fn stale(key: &str) -> String {
+/// Returns the push message that invalidates `key`.
+fn invalidation(key: &str) -> String {
     format!(">[\"invalidate\" *[\"{key}\"]]")
 }
 
 /// Takes and renews a lock as rueidis does, and expects only the changes of another client to invalidate it.
-fn hold_lock(site: &Site, other: &Site) {
-    let mut holder = tracker(site, "OPTOUT NOLOOP");
-    let mut waiter = tracker(site, "OPTOUT NOLOOP");
+fn check_lock_invalidations(site: &Site, other: &Site) {
+    let mut holder = tracking_client(site, "OPTOUT NOLOOP");
+    let mut waiter = tracking_client(site, "OPTOUT NOLOOP");
 
     let script = |call: &str| {
         format!("EVAL \"redis.call({call}) return redis.call('GET', KEYS[1])\" 1 lock")
@@ -208,7 +210,7 @@ fn hold_lock(site: &Site, other: &Site) {
     )]);
     waiter.expect(&[(&script("'SET', KEYS[1], 'you', 'NX'"), "\"me\"")]);
     holder.expect(&[(&script("'PEXPIRE', KEYS[1], 700000"), "\"me\"")]);
-    assert_eq!(waiter.reply(), stale("lock"));
+    assert_eq!(waiter.reply(), invalidation("lock"));
 
     holder.expect(&[
         ("GET n", "_"),
@@ -223,15 +225,15 @@ fn hold_lock(site: &Site, other: &Site) {
         .expect(&[("DEL lock", ":1"), ("DEL n", ":1")]);
     assert_eq!(
         [holder.reply(), holder.reply()],
-        [stale("lock"), stale("n")]
+        [invalidation("lock"), invalidation("n")]
     );
 }
 
 /// Runs scripts that read keys without declaring them, and expects an invalidation for each change of those.
-fn read_undeclared(site: &Site, other: &Site) {
+fn check_undeclared_reads(site: &Site, other: &Site) {
     let script = |body: &str| format!("EVAL \"{body}\" 1 declared");
     let get = |key: &str| script(&format!("return redis.call('GET', '{key}')"));
-    let mut reader = tracker(site, "OPTIN");
+    let mut reader = tracking_client(site, "OPTIN");
     let mut writer = other.client();
     let caching = ("CLIENT CACHING YES", "+OK");
 
@@ -253,15 +255,15 @@ fn read_undeclared(site: &Site, other: &Site) {
     }
     assert_eq!(
         [reader.reply(), reader.reply()],
-        [stale("alone"), stale("queued")]
+        [invalidation("alone"), invalidation("queued")]
     );
 
-    // This key changes before the asking site knows that it was read.
+    // This key changes before the forwarding site knows that it was read.
     let change = script(
         "local old = redis.call('GET', 'early') redis.call('SET', 'early', 'new') return old",
     );
     reader.expect(&[caching, (&change, "_")]);
-    assert_eq!(reader.reply(), stale("early"));
+    assert_eq!(reader.reply(), invalidation("early"));
 
     let too_many =
         script("for n = 1, 20 do redis.call('GET', string.rep('k', 60000) .. n) end return 1");
@@ -272,30 +274,30 @@ fn read_undeclared(site: &Site, other: &Site) {
 #[test]
 fn forwarded_scripts_track_the_keys_that_they_do_not_declare() {
     let (paris, tokyo, _proxy) = strong_sites();
-    read_undeclared(&tokyo, &paris);
+    check_undeclared_reads(&tokyo, &paris);
 
     for (site, other) in [(0, 1), (1, 2)] {
         let voters = Voters::start_with(["--failover --consistency strong", "", ""]);
         let roles = voters.roles();
-        read_undeclared(&voters.sites[roles[site]], &voters.sites[roles[other]]);
+        check_undeclared_reads(&voters.sites[roles[site]], &voters.sites[roles[other]]);
     }
 }
 
 #[test]
 fn forwarded_scripts_track_their_keys_and_noloop_skips_forwarded_writes() {
     let (paris, tokyo, _proxy) = strong_sites();
-    hold_lock(&tokyo, &paris);
+    check_lock_invalidations(&tokyo, &paris);
 }
 
 #[test]
 fn scripts_track_at_every_voter_and_a_lost_majority_invalidates_all_keys() {
     let mut voters = Voters::start_with(["--failover --consistency strong", "", ""]);
     let [leader, one, other] = voters.roles();
-    hold_lock(&voters.sites[leader], &voters.sites[other]);
+    check_lock_invalidations(&voters.sites[leader], &voters.sites[other]);
     voters.sites[one].client().expect(&[("GET lock", "$-1")]);
-    hold_lock(&voters.sites[one], &voters.sites[other]);
+    check_lock_invalidations(&voters.sites[one], &voters.sites[other]);
 
-    let mut reader = tracker(&voters.sites[one], "");
+    let mut reader = tracking_client(&voters.sites[one], "");
     reader.expect(&[("GET flag", "_")]);
     voters.sites[other].kill();
     voters.sites[leader].kill();
@@ -305,12 +307,12 @@ fn scripts_track_at_every_voter_and_a_lost_majority_invalidates_all_keys() {
 #[test]
 fn a_lost_home_invalidates_its_strong_keys() {
     let (_paris, tokyo, proxy) = strong_sites();
-    let mut reader = tracker(&tokyo, "");
-    let mut follower = tracker(&tokyo, "BCAST PREFIX flag");
+    let mut reader = tracking_client(&tokyo, "");
+    let mut broadcast_client = tracking_client(&tokyo, "BCAST PREFIX flag");
     reader.expect(&[("GET flag", "_")]);
     proxy.cut();
     assert_eq!(
-        [reader.reply(), follower.reply()],
+        [reader.reply(), broadcast_client.reply()],
         [">[\"invalidate\" _]"; 2]
     );
 }
@@ -318,7 +320,7 @@ fn a_lost_home_invalidates_its_strong_keys() {
 #[test]
 fn tracked_reads_share_a_round_trip() {
     let (paris, tokyo, proxy) = strong_sites();
-    let mut reader = tracker(&tokyo, "OPTIN");
+    let mut reader = tracking_client(&tokyo, "OPTIN");
     // A round trip for each read would take longer than a test may wait.
     proxy.shape(100, None);
 
@@ -339,19 +341,19 @@ fn tracked_reads_share_a_round_trip() {
     paris
         .client()
         .expect(&[("SET uncached 1", "+OK"), ("SET 7 1", "+OK")]);
-    assert_eq!(reader.reply(), stale("7"));
+    assert_eq!(reader.reply(), invalidation("7"));
 }
 
 #[test]
 fn an_invalidation_never_overtakes_the_reply_that_it_outdates() {
     let (_paris, tokyo, proxy) = strong_sites();
     proxy.shape(20, None);
-    let mut reader = tracker(&tokyo, "");
+    let mut reader = tracking_client(&tokyo, "");
 
     // The change arrives with the result of the read, and `PING` makes the connection write its messages.
     reader.send(b"GET k\r\nSET k 1\r\n");
     let mut seen = Vec::new();
-    while !seen.contains(&stale("k")) {
+    while !seen.contains(&invalidation("k")) {
         reader.send(b"PING\r\n");
         seen.push(reader.reply());
     }

@@ -7,8 +7,8 @@ use quipu_server::FORMAT;
 
 use crate::{Site, TempDir, program, tool, wait_for};
 
-/// The last release with an older format. `cargo xtask test upgrade` builds it.
-const OLDER_FORMAT: &str = "quipu-a41cb8c";
+/// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test upgrade`.
+const OLDEST_RELEASE: &str = "quipu-a41cb8c";
 
 /// Runs `change` while clients write at these sites. Returns the number of acknowledged writes.
 fn under_load(sites: [&Site; 2], change: impl FnOnce()) -> i64 {
@@ -38,7 +38,8 @@ fn writes_format(site: &Site, format: u8) -> bool {
         .contains(&format!("format:{format}"))
 }
 
-/// Upgrades a cluster of three sites from `previous`, with one rollback on the way. Calls `check` before each restart.
+/// Starts three sites of the release `previous`, and upgrades them one at a time, with one rollback on the way. Calls
+/// `check` before each restart.
 fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
     let paris = Site::start_as(previous, "paris", "");
     paris.client().call("INCRBY k 1");
@@ -100,7 +101,7 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 #[test]
 #[ignore = "run by the step upgrade"]
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
-    let previous = tool(OLDER_FORMAT).into_os_string();
+    let previous = tool(OLDEST_RELEASE).into_os_string();
     let mut sites = upgrade(&previous, |sites| {
         assert!(
             sites
@@ -131,7 +132,7 @@ fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
 #[test]
 #[ignore = "run by the step upgrade"]
 fn sites_of_two_releases_read_the_secret_of_one_file() {
-    let previous = tool(OLDER_FORMAT).into_os_string();
+    let previous = tool(OLDEST_RELEASE).into_os_string();
     let dir = TempDir::new();
     let path = dir.0.join("quipu.conf");
     std::fs::write(&path, "secret \"one # two\"  # for all sites\n").unwrap();

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::process::Process;
-use crate::tls::certificates;
+use crate::tls::create_certificates;
 use crate::{Site, TempDir, free_ports};
 
 #[test]
@@ -105,10 +105,10 @@ fn migrations_use_tls_and_users_at_both_ends() {
     let redis_tls = port + 1;
     let own_tls = port + 2;
     let second = port + 3;
-    certificates(&dir.0, &["server", "client"]);
+    create_certificates(&dir.0, &["server", "client"]);
     let identity = "--tls-cert-file server.crt --tls-key-file server.key --tls-ca-cert-file ca.crt";
 
-    let mut redis = Process::of_tool(
+    let mut redis = Process::spawn_tool(
         &dir,
         "redis-server",
         &format!(

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{Site, TempDir};
 
-const NO_KEY: &str =
+const KEY_DENIED: &str =
     "-NOPERM this user has no permissions to access one of the keys used as arguments";
 
 #[test]
@@ -17,7 +17,7 @@ fn all_sites_have_the_same_users() {
     client.until("AUTH ana pw", |reply| reply == "+OK");
     client.expect(&[
         ("SET a:1 v", "+OK"),
-        ("SET b:1 v", NO_KEY),
+        ("SET b:1 v", KEY_DENIED),
         (
             "FLUSHALL",
             "-NOPERM this user has no permissions to run the 'flushall' command",
@@ -32,7 +32,7 @@ fn all_sites_have_the_same_users() {
     // These run at the home, which is paris.
     client.expect(&[
         ("SETNX a:2 v", ":1"),
-        ("SETNX b:2 v", NO_KEY),
+        ("SETNX b:2 v", KEY_DENIED),
         (
             "EVAL \"return redis.call('SET', KEYS[1], 'v')\" 1 a:3",
             "+OK",
@@ -60,7 +60,10 @@ fn all_sites_have_the_same_users() {
     client.until("AUTH ana pw", |reply| reply == "+OK");
 
     admin.expect(&[("ACL DELUSER ana", ":1")]);
-    assert!(client.rest().is_empty(), "the client is disconnected");
+    assert!(
+        client.read_until_closed().is_empty(),
+        "the client is disconnected"
+    );
 }
 
 #[test]
@@ -133,9 +136,13 @@ fn denials_are_numbered_and_counted() {
     client.send(b"BLPOP jobs 0\r\n");
     admin.until("INFO clients", |info| info.contains("blocked_clients:1"));
     admin.expect(&[("ACL SETUSER ana resetkeys", "+OK"), ("RPUSH jobs a", ":1")]);
-    assert_eq!(client.reply(), NO_KEY);
+    assert_eq!(client.reply(), KEY_DENIED);
 
-    client.expect(&[("GET a", NO_KEY), ("GET b", NO_KEY), ("GET a", NO_KEY)]);
+    client.expect(&[
+        ("GET a", KEY_DENIED),
+        ("GET b", KEY_DENIED),
+        ("GET a", KEY_DENIED),
+    ]);
     let latest = admin.call("ACL LOG 1");
     assert!(
         latest.contains("\"count\" :2") && latest.contains("\"entry-id\" :0"),

@@ -1,4 +1,4 @@
-//! A clean stop loses no job.
+//! Graceful shutdowns and moves of ranges lose no job, that is, no element that was popped for a client.
 
 use super::until_waiting;
 use crate::Site;
@@ -7,11 +7,11 @@ use crate::nats::Nats;
 use crate::proxy::Proxy;
 
 /// Starts paris, the home, and tokyo, which reaches it through a proxy.
-fn far_apart() -> (Site, Site, Proxy) {
+fn start_proxied_sites() -> (Site, Site, Proxy) {
     let proxy = Proxy::start();
     let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
     proxy.set_target(paris.port);
-    // Paris must not reach tokyo past the proxy.
+    // Tokyo announces an unusable address, so that paris cannot bypass the proxy.
     let tokyo = Site::start(
         "tokyo",
         &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port),
@@ -20,14 +20,15 @@ fn far_apart() -> (Site, Site, Proxy) {
     (paris, tokyo, proxy)
 }
 
-fn send(site: &Site, line: &str) -> Client {
+/// Sends a command on a new connection, without reading its reply.
+fn connect_and_send(site: &Site, line: &str) -> Client {
     let mut client = site.client();
     client.send(format!("{line}\r\n").as_bytes());
     client
 }
 
-/// Each command that waits, and one that has a job for it.
-const WAITS: [(&str, &str); 4] = [
+/// Pairs of a blocking command and a write that unblocks it.
+const BLOCKING_COMMANDS: [(&str, &str); 4] = [
     ("BLPOP list 0", "RPUSH list job"),
     ("BLMOVE source active LEFT LEFT 0", "RPUSH source job"),
     ("BZPOPMIN scores 0", "ZADD scores 1 job"),
@@ -38,8 +39,8 @@ const WAITS: [(&str, &str); 4] = [
 ];
 
 #[test]
-fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
-    let (paris, mut tokyo, proxy) = far_apart();
+fn jobs_in_transit_reach_their_clients_when_the_site_of_the_clients_stops() {
+    let (paris, mut tokyo, proxy) = start_proxied_sites();
     let mut producer = paris.client();
     producer.expect(&[
         ("XGROUP CREATE stream g $ MKSTREAM", "+OK"),
@@ -47,27 +48,27 @@ fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
     ]);
     producer.expect(&[("SADD set job", ":1")]);
 
-    let mut workers = Vec::from(WAITS.map(|(line, _)| send(&tokyo, line)));
-    let idle = send(&tokyo, "BLPOP later 0");
+    let mut workers = Vec::from(BLOCKING_COMMANDS.map(|(line, _)| connect_and_send(&tokyo, line)));
+    let idle = connect_and_send(&tokyo, "BLPOP later 0");
     until_waiting(&paris, 5);
 
     proxy.shape(250, None);
-    let takes = [
+    let pops = [
         "LPOP ready",
         "SPOP set",
         "EVAL \"return redis.call('LPOP', KEYS[1])\" 1 ready",
     ];
-    workers.extend(takes.map(|line| send(&tokyo, line)));
+    workers.extend(pops.map(|line| connect_and_send(&tokyo, line)));
     producer.until("EXISTS ready set", |reply| reply == ":0");
-    producer.pipeline(&WAITS.map(|(_, line)| line.to_owned()));
+    producer.pipeline(&BLOCKING_COMMANDS.map(|(_, line)| line.to_owned()));
 
     assert_eq!(tokyo.stop(), Some(0));
     for worker in workers {
-        let reply = worker.rest();
+        let reply = worker.read_until_closed();
         assert!(reply.contains("job"), "{reply}");
     }
     // As in Redis, a client without a job loses its connection and gets no reply.
-    assert_eq!(idle.rest(), "");
+    assert_eq!(idle.read_until_closed(), "");
     producer.expect(&[
         ("RPUSH later job", ":1"),
         ("EXISTS later list source scores", ":1"),
@@ -75,9 +76,9 @@ fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
 }
 
 #[test]
-fn a_job_for_a_client_that_has_gone_returns_to_the_home_before_its_site_stops() {
-    let (paris, mut tokyo, proxy) = far_apart();
-    let worker = send(&tokyo, "BLPOP jobs 0");
+fn a_job_for_a_disconnected_client_returns_to_the_home_before_its_site_stops() {
+    let (paris, mut tokyo, proxy) = start_proxied_sites();
+    let worker = connect_and_send(&tokyo, "BLPOP jobs 0");
     until_waiting(&paris, 1);
     proxy.shape(250, None);
     paris
@@ -94,9 +95,9 @@ fn a_job_for_a_client_that_has_gone_returns_to_the_home_before_its_site_stops() 
 
 #[test]
 fn a_home_that_stops_sends_its_results_over_a_slow_link() {
-    let (mut paris, tokyo, proxy) = far_apart();
+    let (mut paris, tokyo, proxy) = start_proxied_sites();
     let [mut served, mut waiting] =
-        ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
+        ["BLPOP jobs 0", "BLPOP later 0"].map(|line| connect_and_send(&tokyo, line));
     until_waiting(&paris, 2);
 
     proxy.shape(20, Some(2_000_000));
@@ -118,27 +119,30 @@ fn a_home_that_stops_sends_its_results_over_a_slow_link() {
 }
 
 #[test]
-fn a_reply_that_is_computed_reaches_a_client_that_reads_late() {
+fn a_pending_reply_reaches_a_slow_reader_during_a_shutdown() {
     const SIZE: usize = 16 << 20;
     let mut paris = Site::start("paris", "");
     let mut client = paris.client();
     client.call(&format!("SETRANGE job {} x", SIZE - 1));
 
-    let mut worker = send(&paris, "GETDEL job");
+    let mut worker = connect_and_send(&paris, "GETDEL job");
     client.until("EXISTS job", |reply| reply == ":0");
     let mut idle = paris.client();
     idle.call("PING");
 
     client.send(b"SHUTDOWN\r\n");
-    assert_eq!((client.rest(), idle.rest()), Default::default());
+    assert_eq!(
+        (client.read_until_closed(), idle.read_until_closed()),
+        Default::default()
+    );
     assert!(worker.reply().ends_with("x\""));
     assert!(paris.child.wait().unwrap().success());
 }
 
 #[test]
 fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
-    let (paris, mut tokyo, proxy) = far_apart();
-    let _workers = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
+    let (paris, mut tokyo, proxy) = start_proxied_sites();
+    let _workers = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| connect_and_send(&tokyo, line));
     until_waiting(&paris, 2);
 
     proxy.drop_replies();
@@ -148,7 +152,7 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
     assert_eq!(tokyo.stop(), Some(0));
     tokyo.until_reported("the home has not answered 2 requests");
 
-    // The requests also outlive a start without the home.
+    // The unanswered requests also survive a run in which the home is unreachable.
     tokyo.restart();
     assert_eq!(tokyo.stop(), Some(0));
 
@@ -169,10 +173,10 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
 fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
     let nats = Nats::start();
     let proxy = Proxy::slow(nats.port, 0, u32::MAX);
-    let start = |name, held, port| {
+    let start = |name, ranges, port| {
         Site::start(
             name,
-            &format!("--ranges 2 --hold {held} {}", Nats::option_at(port)),
+            &format!("--ranges 2 --hold {ranges} {}", Nats::option_at(port)),
         )
     };
 
@@ -189,11 +193,11 @@ fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
     operator.until("LPOP {foo}none", |reply| reply == "$-1");
 
     let [mut blocked, mut idle] =
-        ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| send(&tokyo, line));
+        ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| connect_and_send(&tokyo, line));
     until_waiting(&paris, 2);
 
     proxy.shape(200, None);
-    let mut popping = send(&tokyo, "LPOP {foo}ready");
+    let mut popping = connect_and_send(&tokyo, "LPOP {foo}ready");
     producer.until("LLEN {foo}ready", |reply| reply == ":0");
     producer.expect(&[("RPUSH {foo}jobs job", ":1")]);
 

@@ -1,6 +1,6 @@
-//! Commands beside locks and pops that depend on the leader.
+//! Sentinel clients, Pub/Sub, blocking commands, `WAIT` and long scripts with an elected home.
 
-use super::{Voters, decided, field, quipu, signal, until_field};
+use super::{Voters, quipu, replication_field, retry_while_loading, signal, until_field};
 use crate::Site;
 
 #[test]
@@ -36,7 +36,7 @@ fn sentinel_clients_follow_the_leader() {
         .find(is_next)
         .unwrap_or_else(|| panic!("{message}"));
     assert_eq!(
-        field(&voters.sites[one], "home_leader"),
+        replication_field(&voters.sites[one], "home_leader"),
         voters.sites[next].name
     );
 }
@@ -78,8 +78,9 @@ fn strong_channels_follow_the_leader() {
     assert_eq!(subscriber.reply(), "*[\"message\" \"lock:1\" \"first\"]");
 
     voters.sites[leader].kill();
-    // It may have missed a message. Its next subscription waits for the election.
-    assert_eq!(subscriber.rest(), "");
+    // The subscriber is disconnected, because it may have missed a message. Its next subscription waits for the
+    // election.
+    assert_eq!(subscriber.read_until_closed(), "");
 
     let mut subscriber = subscribe(&voters, one);
     publisher.expect(&[("PUBLISH lock:1 second", ":1")]);
@@ -87,7 +88,7 @@ fn strong_channels_follow_the_leader() {
 }
 
 #[test]
-fn a_blocked_client_and_the_waits_for_replicas_outlast_a_change_of_the_leader() {
+fn blocked_clients_and_wait_work_across_a_change_of_the_leader() {
     let voters = Voters::start();
     let [leader, one, other] = voters.roles().map(|index| &voters.sites[index]);
     let mut blocked = leader.client();
@@ -128,7 +129,7 @@ fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
 fn a_paused_script_causes_no_election() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
-    let term = field(leader, "home_term");
+    let term = replication_field(leader, "home_term");
     let [mut script, mut waiting] = [leader.client(), other.client()];
     let mut operator = leader.client();
     operator.expect(&[
@@ -150,13 +151,16 @@ fn a_paused_script_causes_no_election() {
 /// Checks that a script which blocks the leader for its whole time limit leaves the term as it is.
 pub(super) fn check_long_script(site: &Site) {
     let mut client = site.client();
-    assert_eq!(decided(&mut client, "SETBIT bits 8000000 1"), ":0");
-    let term = field(site, "home_term");
+    assert_eq!(
+        retry_while_loading(&mut client, "SETBIT bits 8000000 1"),
+        ":0"
+    );
+    let term = replication_field(site, "home_term");
 
     let reply = client.call("EVAL \"while true do redis.call('bitcount', KEYS[1]) end\" 1 bits");
     assert!(reply.contains("runs too long"), "{reply}");
     assert_eq!(client.call("SETNX lock 1"), ":1");
-    assert_eq!(field(site, "home_term"), term);
+    assert_eq!(replication_field(site, "home_term"), term);
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! The leader's draft under a memory limit.
+//! The leader's speculative store under a memory limit.
 
-use super::{Voters, decided};
+use super::{Voters, retry_while_loading};
 
-/// A removal from every block copies the whole list.
+/// `LREM` removes an element from every block of the list, so the speculative store copies the whole list.
 #[test]
 fn a_decision_that_copies_a_large_key_neither_evicts_keys_nor_fills_the_memory() {
     for policy in ["allkeys-lru", "noeviction"] {
@@ -11,7 +11,10 @@ fn a_decision_that_copies_a_large_key_neither_evicts_keys_nor_fills_the_memory()
         let mut client = leader.client();
         let jobs = format!(" {}", "x".repeat(1000)).repeat(50);
         for _ in 0..300 {
-            assert!(decided(&mut client, &format!("RPUSH jobs mark{jobs}")).starts_with(':'));
+            assert!(
+                retry_while_loading(&mut client, &format!("RPUSH jobs mark{jobs}"))
+                    .starts_with(':')
+            );
         }
         client.expect(&[("SET other value", "+OK"), ("WAIT 2 0", ":2")]);
 

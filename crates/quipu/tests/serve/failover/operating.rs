@@ -1,4 +1,4 @@
-//! Stops, full disks, lost majorities and restored directories, and what the operator sees of them.
+//! Operating an elected home: stops, full disks, lost majorities and restored directories, and how they are reported.
 
 use std::fs;
 use std::path::Path;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{
-    NAMES, Voters, add_jobs, decided, field, quipu, signal, try_quipu, until_field, until_logged,
-    wait_for, with_workers,
+    NAMES, Voters, add_jobs, quipu, replication_field, retry_while_loading, signal, try_quipu,
+    until_field, until_logged, wait_for, with_workers,
 };
 use crate::process::Process;
 use crate::settings::startup_error;
@@ -85,7 +85,7 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
 
 #[test]
 fn a_clean_stop_hands_the_leadership_over() {
-    // An election would take too long.
+    // With this election timeout, only a handover can finish in time.
     let slow = "--failover-after 60000";
     let mut voters = Voters::start_with([&format!("--failover {slow}"), slow, slow]);
     add_jobs(&voters.sites[0], 2000);
@@ -93,7 +93,7 @@ fn a_clean_stop_hands_the_leadership_over() {
     let workers = vec![voters.sites[one].client(), voters.sites[other].client()];
 
     with_workers(workers, || assert_eq!(voters.sites[leader].stop(), Some(0)));
-    let successor = field(&voters.sites[one], "home_leader");
+    let successor = replication_field(&voters.sites[one], "home_leader");
     until_logged(&voters.sites[leader], &format!("{successor} is the leader"));
     until_logged(&voters.sites[one], "has no spare voter");
 }
@@ -105,17 +105,20 @@ fn a_leader_with_a_full_disk_resigns() {
     add_jobs(&voters.sites[0], 2);
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
 
-    leader.limit_files("0");
+    leader.limit_file_size("0");
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
     wait_for("another leader", || {
-        let name = field(other, "home_leader");
+        let name = replication_field(other, "home_leader");
         (!name.is_empty() && name != leader.name).then_some(())
     });
 
-    leader.limit_files("unlimited");
+    leader.limit_file_size("unlimited");
     until_logged(leader, "can be written again");
-    voters.until_whole();
-    assert_eq!(decided(&mut leader.client(), "LPOP jobs"), "\"1\"");
+    voters.until_healthy();
+    assert_eq!(
+        retry_while_loading(&mut leader.client(), "LPOP jobs"),
+        "\"1\""
+    );
 }
 
 #[test]
@@ -151,12 +154,12 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
         quipu(oslo, "home oslo --force"),
         "oslo is the fixed home, without failover\n"
     );
-    assert_eq!(decided(&mut client, "LPOP jobs"), "\"1\"");
+    assert_eq!(retry_while_loading(&mut client, "LPOP jobs"), "\"1\"");
     assert!(!oslo.log.lock().unwrap().contains("(elected)"));
 }
 
 #[test]
-fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
+fn a_restored_or_repaired_directory_has_no_vote_but_a_moved_one_keeps_it() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
     assert_eq!(
@@ -184,26 +187,30 @@ fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
         if option.is_empty() {
             let paris = &voters.sites[0];
             wait_for(name, || {
-                field(paris, "home_problem")
+                replication_field(paris, "home_problem")
                     .contains("tokyo has another data directory")
                     .then_some(())
             });
             assert_eq!(
                 [
-                    field(paris, "home_leader"),
-                    field(paris, "home_spare_voters")
+                    replication_field(paris, "home_leader"),
+                    replication_field(paris, "home_spare_voters")
                 ],
                 ["", "-1"]
             );
 
             voters.sites[1].kill();
             wait_for(name, || {
-                (!field(&voters.sites[0], "home_problem").contains("directory")).then_some(())
+                (!replication_field(&voters.sites[0], "home_problem").contains("directory"))
+                    .then_some(())
             });
         }
     }
 
-    assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"1\"");
+    assert_eq!(
+        retry_while_loading(&mut voters.sites[1].client(), "LPOP jobs"),
+        "\"1\""
+    );
 }
 
 /// Writes the files of a directory into another one, over those with the same names.
@@ -216,7 +223,7 @@ fn copy_files(from: &Path, to: &Path) {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
-fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
+fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
     for loss in ["backup", "copy", "truncation"] {
         let mut voters = Voters::start();
         add_jobs(&voters.sites[1], 2);
@@ -228,17 +235,24 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
 
         signal(&voters.sites[1], "-STOP");
         copy_files(&dir.join("data"), &dir.join("copy"));
-        // The file that reveals a rollback keeps each name for a moment.
+        // The file `synced-N` reveals a rollback by its name, which changes at most every 50 ms.
         std::thread::sleep(Duration::from_millis(100));
         signal(&voters.sites[1], "-CONT");
-        let length = voters.sites[1].newest("log-").metadata().unwrap().len();
+        let length = voters.sites[1]
+            .open_newest("log-")
+            .metadata()
+            .unwrap()
+            .len();
 
         // Without oslo, tokyo must have synced the pop.
         voters.sites[2].kill();
-        assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"0\"");
+        assert_eq!(
+            retry_while_loading(&mut voters.sites[1].client(), "LPOP jobs"),
+            "\"0\""
+        );
         voters.sites[..2].iter_mut().for_each(Site::kill);
         match loss {
-            "truncation" => voters.sites[1].newest("log-").set_len(length).unwrap(),
+            "truncation" => voters.sites[1].open_newest("log-").set_len(length).unwrap(),
             source => copy_files(&dir.join(source), &dir.join("data")),
         }
 
@@ -246,17 +260,20 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
             voters.restart(index);
         }
 
-        let problem = || field(&voters.sites[2], "home_problem");
+        let problem = || replication_field(&voters.sites[2], "home_problem");
         wait_for("the problem", || {
             problem()
                 .contains("tokyo has another data directory")
                 .then_some(())
         });
-        assert_eq!(field(&voters.sites[2], "home_leader"), "");
+        assert_eq!(replication_field(&voters.sites[2], "home_leader"), "");
 
         voters.restart(0);
-        voters.until_whole();
-        assert_eq!(decided(&mut voters.sites[2].client(), "LPOP jobs"), "\"1\"");
+        voters.until_healthy();
+        assert_eq!(
+            retry_while_loading(&mut voters.sites[2].client(), "LPOP jobs"),
+            "\"1\""
+        );
     }
 }
 
@@ -272,7 +289,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     until_field(&voters.sites[leader], "home_spare_voters", "0");
 
     voters.restart(lost);
-    voters.until_whole();
+    voters.until_healthy();
 
     let rome = Site::join("rome", &voters.sites[leader]);
     assert!(
@@ -287,7 +304,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     until_field(leader, "home_spare_voters", "0");
     quipu(leader, &format!("forget {lost}"));
     until_field(&rome, "home_spare_voters", "1");
-    let names = field(&rome, "home_voters");
+    let names = replication_field(&rome, "home_voters");
     assert!(names.contains("rome") && !names.contains(lost), "{names}");
 }
 
@@ -335,18 +352,21 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     assert_eq!(Process::run(&voters.sites[1].dir, &backup).0, Some(0));
 
     let alone = Site::start_in(dir, "tokyo", "--alone");
-    assert_eq!(decided(&mut alone.client(), "LPOP jobs"), "\"1\"");
+    assert_eq!(
+        retry_while_loading(&mut alone.client(), "LPOP jobs"),
+        "\"1\""
+    );
 
     let _others = ["lima", "rome"].map(|name| Site::join(name, &alone));
     wait_for("the election", || {
         (try_quipu(&alone, "home --auto").0 == Some(0)).then_some(())
     });
-    assert_eq!(field(&alone, "home_voters"), "lima,rome,tokyo");
+    assert_eq!(replication_field(&alone, "home_voters"), "lima,rome,tokyo");
     alone.client().expect(&[("LPOP jobs", "$-1")]);
 }
 
 #[test]
-fn a_cluster_with_a_fixed_home_names_the_command() {
+fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
     let mut voters = Voters::launch(["", "--failover", "--vote no"]);
     voters.sites[1]
         .until_reported("--failover has no effect, because this cluster exists with a fixed home");
@@ -405,13 +425,13 @@ fn the_settings_come_from_files_too_and_contradictions_are_refused() {
 }
 
 #[test]
-fn a_list_of_two_voters_is_reported() {
+fn having_only_two_voters_is_reported() {
     let mut voters = Voters::start();
     voters.sites[2].stop();
     voters.sites[2].options.push_str(" --vote no");
     voters.restart(2);
 
-    let problem = || field(&voters.sites[0], "home_problem");
+    let problem = || replication_field(&voters.sites[0], "home_problem");
     wait_for("the problem", || {
         problem().contains("fewer than three voters").then_some(())
     });
@@ -432,7 +452,7 @@ fn the_debug_log_shows_each_step_of_a_failover() {
 
     voters.sites[leader].child.kill().unwrap();
     let winner = wait_for("another leader", || {
-        let name = field(&voters.sites[first], "home_leader");
+        let name = replication_field(&voters.sites[first], "home_leader");
         [first, second]
             .into_iter()
             .find(|index| NAMES[*index] == name)
@@ -440,7 +460,7 @@ fn the_debug_log_shows_each_step_of_a_failover() {
 
     let new = &voters.sites[winner];
     let voter = &voters.sites[first + second - winner];
-    let term = field(new, "home_term");
+    let term = replication_field(new, "home_term");
 
     until_logged(
         new,

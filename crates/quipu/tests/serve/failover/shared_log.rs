@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use super::clients::check_long_script;
 use super::{
-    add_jobs, check_time, decided, field, quipu, signal, try_quipu, until_field, wait_for,
+    add_jobs, check_failover_time, quipu, replication_field, retry_while_loading, signal,
+    try_quipu, until_field, wait_for,
 };
 use crate::nats::Nats;
 use crate::{Client, Site};
 
-/// Keys of the ranges 0, 1 and 2 of 3.
+/// One key from each of three ranges, in the order of the ranges.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
 
 #[test]
@@ -27,7 +28,7 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     let [cairo, replica] = [start("cairo", "--fsync log"), start("lima", "--read-only")];
     let [tokyo, _oslo] = ["tokyo", "oslo"].map(|name| start(name, ""));
     until_field(&cairo, "home_spare_voters", "1");
-    assert_eq!(field(&cairo, "home_voters"), "oslo,paris,tokyo");
+    assert_eq!(replication_field(&cairo, "home_voters"), "oslo,paris,tokyo");
 
     add_jobs(&cairo, 3);
     quipu(&tokyo, "home paris");
@@ -37,11 +38,11 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     tokyo.client().expect(&[("LPOP jobs", "\"1\"")]);
     cairo.client().expect(&[("LPOP jobs", "\"2\"")]);
     replica.client().until("EXISTS jobs", |reply| reply == ":0");
-    assert_eq!(field(&replica, "home_problem"), "");
+    assert_eq!(replication_field(&replica, "home_problem"), "");
 
     drop(nats);
     wait_for("the problem", || {
-        field(&tokyo, "home_problem")
+        replication_field(&tokyo, "home_problem")
             .contains("restore NATS")
             .then_some(())
     });
@@ -80,12 +81,12 @@ fn each_range_elects_and_one_witness_serves_all() {
         (try_quipu(&bob, "home --auto").0 == Some(0)).then_some(())
     });
 
-    let whole = |site: &Site| {
+    let until_healthy = |site: &Site| {
         site.client().until("INFO replication", |info| {
             info.matches("spare_voters=1").count() == 3
         })
     };
-    whole(&bob);
+    until_healthy(&bob);
 
     assert_eq!(quipu(&bob, "home ann").matches(": ann leads").count(), 3);
     assert_eq!(ann.metric("quipu_election_is_leader{range=\"2\"}"), 1);
@@ -115,7 +116,7 @@ fn each_range_elects_and_one_witness_serves_all() {
     ann.kill();
     for key in KEYS {
         assert_eq!(
-            decided(&mut bob.client(), &format!("FCALL take 1 {key}")),
+            retry_while_loading(&mut bob.client(), &format!("FCALL take 1 {key}")),
             ":0"
         );
     }
@@ -126,7 +127,7 @@ fn each_range_elects_and_one_witness_serves_all() {
 
 #[test]
 #[ignore = "needs nats-server"]
-fn the_former_holder_of_a_range_is_no_missing_peer() {
+fn the_former_holder_of_a_range_is_not_listed_as_a_peer() {
     let nats = Nats::start();
     let start = |name, hold| {
         let site = Site::start(
@@ -151,10 +152,10 @@ fn the_former_holder_of_a_range_is_no_missing_peer() {
     }
 }
 
-/// Silences the server that leads all ranges and is their master in `CLUSTER SLOTS`. Returns the time until
-/// another server sends cluster clients to itself.
+/// Starts a cluster, and freezes the server that leads all ranges and is their master in `CLUSTER NODES`. Returns the
+/// time until another server reports itself as the master.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
-fn lose_master() -> Duration {
+fn measure_master_failover() -> Duration {
     let nats = Nats::start();
     let mut sites = ["ann", "bob", "cem"].map(|name| {
         let site = Site::start(name, &format!("{} --ranges 3 --failover", nats.option()));
@@ -164,7 +165,7 @@ fn lose_master() -> Duration {
         site
     });
 
-    // The holders on one machine are in the order of their addresses.
+    // The servers on one machine that hold a range are ranked by their addresses, as strings.
     sites.sort_by_key(|site| site.port.to_string());
     let [lost, next, _] = &sites;
     let mut client = next.client();
@@ -206,5 +207,5 @@ fn lose_master() -> Duration {
 #[test]
 #[ignore = "needs nats-server"]
 fn cluster_clients_leave_a_silent_server_within_three_seconds() {
-    check_time(lose_master);
+    check_failover_time(measure_master_failover);
 }

@@ -2,10 +2,14 @@
 
 use std::path::Path;
 
-use super::{NAMES, add_jobs, decided, field, quipu, try_quipu, until_field, wait_for};
+use super::{
+    NAMES, add_jobs, quipu, replication_field, retry_while_loading, try_quipu, until_field,
+    wait_for,
+};
 use crate::formats::copy_directory;
 use crate::{Site, TempDir, program};
 
+/// Switches the cluster to an elected home. Repeats `quipu home --auto` until it succeeds.
 fn elect(site: &Site) {
     wait_for("the election", || {
         (try_quipu(site, "home --auto").0 == Some(0)).then_some(())
@@ -42,24 +46,36 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
     let mut others = [NAMES[1], NAMES[2]].map(|name| Site::start(name, &peer));
     add_jobs(&others[0], 3);
-    assert_eq!(decided(&mut others[1].client(), "LPOP jobs"), "\"0\"");
+    assert_eq!(
+        retry_while_loading(&mut others[1].client(), "LPOP jobs"),
+        "\"0\""
+    );
 
-    let is_older = field(&paris, "format") == "5";
+    let is_older = replication_field(&paris, "format") == "5";
     let refuses =
         |site: &Site| !is_older || try_quipu(site, "home --auto").1.contains("older Quipu");
     assert!(refuses(&paris) && refuses(&others[0]));
     quipu(&others[0], "home tokyo");
     assert!(refuses(&others[0]));
-    assert_eq!(decided(&mut paris.client(), "LPOP jobs"), "\"1\"");
+    assert_eq!(
+        retry_while_loading(&mut paris.client(), "LPOP jobs"),
+        "\"1\""
+    );
 
     // Releases from format 6 on vote, so the cluster first decides with voters of both releases.
     if !is_older {
         elect(&others[1]);
         until_field(&paris, "home_spare_voters", "1");
         quipu(&paris, "home paris");
-        assert_eq!(decided(&mut others[0].client(), "SETNX lock a"), ":1");
+        assert_eq!(
+            retry_while_loading(&mut others[0].client(), "SETNX lock a"),
+            ":1"
+        );
         quipu(&paris, "home oslo");
-        assert_eq!(decided(&mut paris.client(), "SETNX lock b"), ":0");
+        assert_eq!(
+            retry_while_loading(&mut paris.client(), "SETNX lock b"),
+            ":0"
+        );
     }
 
     paris.stop();

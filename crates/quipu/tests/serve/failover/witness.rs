@@ -1,20 +1,23 @@
-//! Two sites and a witness.
+//! Failover with two sites and a witness, which votes but has no data.
 
-use super::{Voters, add_jobs, decided, field, quipu, try_quipu, until_field, wait_for};
+use super::{
+    Voters, add_jobs, quipu, replication_field, retry_while_loading, try_quipu, until_field,
+    wait_for,
+};
 use crate::settings::startup_error;
 
-fn start() -> Voters {
+fn start_with_witness() -> Voters {
     Voters::start_with(["--failover", "", "--witness"])
 }
 
 #[test]
 fn either_site_can_fail() {
-    let mut voters = start();
+    let mut voters = start_with_witness();
     add_jobs(&voters.sites[0], 2);
     // The leader fails first, and then the other site.
     for (job, is_leader) in [(0, true), (1, false)] {
-        let leader = voters.until_whole();
-        let [lost, left] = if is_leader {
+        let leader = voters.until_healthy();
+        let [lost, survivor] = if is_leader {
             [leader, 1 - leader]
         } else {
             [1 - leader, leader]
@@ -26,7 +29,7 @@ fn either_site_can_fail() {
             .expect(&[("LPOP none", "$-1"), ("WAIT 1 0", ":1")]);
 
         voters.sites[lost].kill();
-        voters.sites[left]
+        voters.sites[survivor]
             .client()
             .expect(&[("LPOP jobs", &format!("\"{job}\""))]);
         voters.restart(lost);
@@ -35,18 +38,18 @@ fn either_site_can_fail() {
 
 #[test]
 fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
-    let mut voters = start();
-    let leader = voters.until_whole();
+    let mut voters = start_with_witness();
+    let leader = voters.until_healthy();
 
     voters.sites[1 - leader].kill();
     assert_eq!(
-        decided(&mut voters.sites[leader].client(), "SETNX lock a"),
+        retry_while_loading(&mut voters.sites[leader].client(), "SETNX lock a"),
         ":1"
     );
 
     voters.sites[leader].kill();
     voters.restart(1 - leader);
-    let problem = || field(&voters.sites[1 - leader], "home_problem");
+    let problem = || replication_field(&voters.sites[1 - leader], "home_problem");
     wait_for("the problem", || {
         problem()
             .contains("may alone have the latest decisions")
@@ -55,14 +58,14 @@ fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
 
     voters.restart(leader);
     assert_eq!(
-        decided(&mut voters.sites[1 - leader].client(), "SETNX lock b"),
+        retry_while_loading(&mut voters.sites[1 - leader].client(), "SETNX lock b"),
         ":0"
     );
 }
 
 #[test]
-fn a_witness_has_no_content_and_is_offered_to_no_client() {
-    let mut voters = start();
+fn a_witness_has_no_data_and_is_never_offered_to_clients() {
+    let mut voters = start_with_witness();
     let [paris, _, witness] = &voters.sites;
     let mut client = paris.client();
     client.expect(&[("SETNX password sesame", ":1"), ("WAIT 2 100", ":1")]);
@@ -108,7 +111,10 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
         ("SENTINEL REPLICAS mymaster", "*[]"),
     ]);
     assert_eq!(
-        (field(witness, "site_role"), witness.metric("quipu_ready")),
+        (
+            replication_field(witness, "site_role"),
+            witness.metric("quipu_ready")
+        ),
         ("witness".to_owned(), 1)
     );
 
@@ -130,12 +136,12 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
 
     voters.restart(1);
     assert_eq!(
-        decided(&mut voters.sites[0].client(), "SETNX password other"),
+        retry_while_loading(&mut voters.sites[0].client(), "SETNX password other"),
         ":0"
     );
     until_field(&voters.sites[0], "home_spare_voters", "0");
     wait_for("the problem", || {
-        field(&voters.sites[0], "home_problem")
+        replication_field(&voters.sites[0], "home_problem")
             .contains("oslo")
             .then_some(())
     });

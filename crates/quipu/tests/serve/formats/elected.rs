@@ -8,7 +8,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::record::{fill, fill_log, reads_of_both_databases, until_equal};
-use super::{KEEP_IDS, NOWHERE, copy_directory, expect_replies, replies};
+use super::{ANNOUNCE_NOTHING, KEEP_IDS, copy_directory, expect_replies, run_commands};
 use crate::process::Process;
 use crate::{Site, TempDir, wait_for};
 
@@ -33,7 +33,7 @@ pub(super) fn record(set: &Path) {
     assert_eq!(send_outbox(tokyo), json!([{ "result": 1 }]));
     let token = fencing_token(paris);
     until_equal([paris, tokyo]);
-    let expected = replies(paris, queries());
+    let expected = run_commands(paris, queries());
 
     for site in &mut sites {
         site.kill();
@@ -93,13 +93,14 @@ fn start_voters(fixture: Option<&Path>) -> [Site; 3] {
         let site = Site::start_in(
             dir,
             name,
-            &format!("{NOWHERE} {KEEP_IDS} {http} {role} {peers}"),
+            &format!("{ANNOUNCE_NOTHING} {KEEP_IDS} {http} {role} {peers}"),
         );
         peers = format!("{peers} --peer 127.0.0.1:{}", site.port);
         site
     })
 }
 
+/// Repeats a `quipu` command against the site until it exits with 0.
 fn until_succeeds(site: &Site, command: &str) {
     let line = format!("{command} --server 127.0.0.1:{}", site.port);
     wait_for(command, || {
@@ -107,6 +108,7 @@ fn until_succeeds(site: &Site, command: &str) {
     });
 }
 
+/// Waits until every site reports a spare voter, that is, until all three vote.
 fn until_elected(sites: &[Site]) {
     for site in sites {
         wait_for("all voters", || {
@@ -118,10 +120,10 @@ fn until_elected(sites: &[Site]) {
     }
 }
 
-/// Sends the first command of a client's outbox, and returns its results.
+/// Sends command number 1 of a fixed client session, and returns its results. Every call sends the same command.
 fn send_outbox(site: &Site) -> Value {
     let outbox = json!({ "first": 1, "commands": [["INCR", "outbox-likes"]] });
-    site.ask(
+    site.call_http(
         "POST /v1/sources/source-0123456789",
         &outbox.to_string(),
         200,

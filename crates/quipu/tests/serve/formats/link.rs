@@ -9,19 +9,19 @@ use hmac::{Hmac, KeyInit, Mac};
 
 use crate::TIMEOUT;
 
-/// The beginning of a link's first message: site, incarnation, cluster, address, and the challenge that the other end answers.
-type Hello<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
+/// The first fields of a hello, the first message of a link: site, incarnation, cluster, address and challenge.
+type HelloPrefix<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
 
-/// Answers the challenge in a first message, which begins with the format. The sites have no secret.
-fn proof(hello: &[u8]) -> Vec<u8> {
-    let (site, _, _, _, challenge): Hello = postcard::from_bytes(&hello[1..]).unwrap();
+/// Returns the proof for the challenge in `hello`, with an empty secret. The first byte of `hello` is the format.
+fn compute_proof(hello: &[u8]) -> Vec<u8> {
+    let (site, _, _, _, challenge): HelloPrefix = postcard::from_bytes(&hello[1..]).unwrap();
     let mut code = Hmac::<sha2::Sha256>::new_from_slice(b"").unwrap();
     code.update(&challenge.to_le_bytes());
     code.update(site.as_bytes());
     code.finalize().into_bytes().to_vec()
 }
 
-/// Reads a message that consists of bytes. Both its frame and the bytes have a length.
+/// Reads a length-prefixed message that contains one postcard byte string, and returns that string.
 fn read_message(stream: &mut impl Read) -> Vec<u8> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).unwrap();
@@ -30,15 +30,15 @@ fn read_message(stream: &mut impl Read) -> Vec<u8> {
     postcard::from_bytes::<&[u8]>(&message).unwrap().to_vec()
 }
 
-/// Replaces the answer to a challenge in a first message. More may follow after it.
+/// Replaces the proof in a hello by one of the same length. Later fields are kept.
 fn with_proof(mut hello: Vec<u8>, proof: &[u8]) -> Vec<u8> {
-    let (_, rest): ((Hello, &[u8]), _) = postcard::take_from_bytes(&hello[1..]).unwrap();
+    let (_, rest): ((HelloPrefix, &[u8]), _) = postcard::take_from_bytes(&hello[1..]).unwrap();
     let end = hello.len() - rest.len();
     hello[end - proof.len()..end].copy_from_slice(proof);
     hello
 }
 
-/// Splits the command with which a link begins from what follows it. Returns the first message in it, too.
+/// Splits off the `QUIPU.LINK` command that opens a link. Returns the command, the hello in it, and the bytes after it.
 fn split_command(bytes: &[u8]) -> (&[u8], &[u8], &[u8]) {
     let begin = b"*2\r\n$10\r\nQUIPU.LINK\r\n$".len();
     let digits = bytes[begin..]
@@ -55,15 +55,16 @@ fn split_command(bytes: &[u8]) -> (&[u8], &[u8], &[u8]) {
     (command, &command[hello..hello + length], rest)
 }
 
-/// Plays the recorded site that had accepted the link, to a site that connects.
-pub(super) fn play_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream {
+/// Replays the recorded accepting end of a link to a site that has connected through `stream`. Only the proof is
+/// replaced. The last message is then repeated as a heartbeat.
+pub(super) fn replay_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream {
     let mut stream = stream.try_clone().unwrap();
     let mut command = [0; 4096];
     let length = stream.read(&mut command).unwrap();
     let (_, theirs, _) = split_command(&command[..length]);
 
     let mut rest = recorded;
-    let ours = with_proof(read_message(&mut rest), &proof(theirs));
+    let ours = with_proof(read_message(&mut rest), &compute_proof(theirs));
 
     // The message keeps its length.
     let head = recorded.len() - rest.len() - ours.len();
@@ -71,19 +72,19 @@ pub(super) fn play_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream {
         .write_all(&[&recorded[..head], &ours, rest].concat())
         .unwrap();
 
-    drain(&stream);
+    spawn_drain(&stream);
     repeat_last(stream.try_clone().unwrap(), rest);
     stream
 }
 
-/// Plays the recorded site that had begun the link.
-pub(super) fn play_dialled(port: u16, recorded: &[u8]) -> TcpStream {
+/// Connects to the site at `port`, and replays the recorded dialling end of a link. Only the proof is replaced.
+pub(super) fn replay_dialled(port: u16, recorded: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     let (command, _, mut rest) = split_command(recorded);
     stream.write_all(command).unwrap();
 
-    let answer = proof(&read_message(&mut stream));
+    let answer = compute_proof(&read_message(&mut stream));
     let all = rest;
     let length = read_message(&mut rest).len();
     let head = all.len() - rest.len() - length;
@@ -91,11 +92,11 @@ pub(super) fn play_dialled(port: u16, recorded: &[u8]) -> TcpStream {
         .write_all(&[&all[..head], &answer, rest].concat())
         .unwrap();
 
-    drain(&stream);
+    spawn_drain(&stream);
     stream
 }
 
-/// Repeats the last whole message, as a linked site repeats its reports.
+/// Starts a thread that keeps sending the last complete message, in place of the heartbeats of a real site.
 #[expect(clippy::disallowed_methods, reason = "servers run in real time")]
 fn repeat_last(mut stream: TcpStream, messages: &[u8]) {
     let mut rest = messages;
@@ -114,14 +115,15 @@ fn repeat_last(mut stream: TcpStream, messages: &[u8]) {
     });
 }
 
-/// Reads what the other end sends, so that it does not block.
-fn drain(stream: &TcpStream) {
+/// Starts a thread that discards everything that the other end sends, so that it does not block.
+fn spawn_drain(stream: &TcpStream) {
     let mut stream = stream.try_clone().unwrap();
     // The connection may end in any way.
     std::thread::spawn(move || _ = std::io::copy(&mut stream, &mut std::io::sink()));
 }
 
-/// Forwards one connection to a port. Returns the bytes from each end, once it has ended.
+/// Starts a proxy that forwards one connection to the port `target`. Returns its port, and a thread that ends with the
+/// connection and yields the bytes of the dialling and of the accepting end.
 pub(super) fn record_link(target: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -131,14 +133,15 @@ pub(super) fn record_link(target: u16) -> (u16, JoinHandle<[Vec<u8>; 2]>) {
         drop(listener);
 
         let far = TcpStream::connect(("127.0.0.1", target)).unwrap();
-        let there = record(near.try_clone().unwrap(), far.try_clone().unwrap());
-        let back = record(far, near);
-        [there.join().unwrap(), back.join().unwrap()]
+        let to_target = spawn_recorder(near.try_clone().unwrap(), far.try_clone().unwrap());
+        let from_target = spawn_recorder(far, near);
+        [to_target.join().unwrap(), from_target.join().unwrap()]
     });
     (port, link)
 }
 
-fn record(mut from: TcpStream, mut to: TcpStream) -> JoinHandle<Vec<u8>> {
+/// Starts a thread that copies `from` to `to` until either closes, and yields the bytes that it has read.
+fn spawn_recorder(mut from: TcpStream, mut to: TcpStream) -> JoinHandle<Vec<u8>> {
     std::thread::spawn(move || {
         let mut all = Vec::new();
         let mut part = [0; 4096];

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::link::record_link;
-use super::{NOWHERE, copy_directory, elected, open, replies};
+use super::{ANNOUNCE_NOTHING, copy_directory, elected, run_commands, start_from_fixture};
 use crate::nats::Nats;
 use crate::{Site, program, wait_for};
 
@@ -69,11 +69,11 @@ const PARTITIONED: [[&str; 13]; 2] = [
 ];
 
 /// Records all fixtures into the directory `set`. Returns the number of their format.
-pub(super) fn all(set: &Path) -> u8 {
-    let format = linked_sites(set);
-    backup(set);
-    ranges(set);
-    shared_log(set);
+pub(super) fn record_set(set: &Path) -> u8 {
+    let format = record_linked_sites(set);
+    record_backup(set);
+    record_ranges(set);
+    record_shared_log(set);
     elected::record(set);
     format
 }
@@ -92,7 +92,8 @@ pub(super) fn reads_of_both_databases() -> impl Iterator<Item = &'static str> {
         .chain(reads())
 }
 
-/// Writes the content, and checks that the server accepts every command.
+/// Takes the lock `lock` in database 0 if it is free, and runs [`CONTENT`] in `database`. Checks that every command of
+/// the content succeeds.
 pub(super) fn fill(site: &Site, database: u8) {
     let mut client = site.client();
     client.until("SET lock holder NX", |reply| !reply.starts_with('-'));
@@ -103,40 +104,43 @@ pub(super) fn fill(site: &Site, database: u8) {
     }
 }
 
-/// Writes the content into another database, so that the log after a snapshot has every kind of change, too.
+/// Fills database 1 and swaps it with database 2, so that the log after a snapshot has every kind of change, too.
 pub(super) fn fill_log(site: &Site) {
     fill(site, 1);
     site.client().expect(&[("SWAPDB 1 2", "+OK")]);
 }
 
 /// Records a link between two sites, and the data directory of the second one. Returns the format.
-fn linked_sites(set: &Path) -> u8 {
-    let mut paris = Site::start("paris", NOWHERE);
+fn record_linked_sites(set: &Path) -> u8 {
+    let mut paris = Site::start("paris", ANNOUNCE_NOTHING);
     fill(&paris, 0);
 
     let (port, link) = record_link(paris.port);
-    let mut tokyo = Site::start("tokyo", &format!("{NOWHERE} --peer 127.0.0.1:{port}"));
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!("{ANNOUNCE_NOTHING} --peer 127.0.0.1:{port}"),
+    );
     tokyo
         .client()
         .until("EXISTS k", |reply| reply.starts_with(':'));
 
     fill_log(&paris);
-    replies(&paris, LINKED[0].into_iter());
-    replies(&tokyo, LINKED[1].into_iter());
+    run_commands(&paris, LINKED[0].into_iter());
+    run_commands(&tokyo, LINKED[1].into_iter());
     until_equal([&paris, &tokyo]);
 
     tokyo.kill();
     let [dialled, accepted] = link.join().unwrap();
-    let after_link = replies(&paris, reads_of_both_databases());
+    let after_link = run_commands(&paris, reads_of_both_databases());
 
     // A new incarnation of each site changes the same keys, before the sites link again.
-    replies(&paris, PARTITIONED[0].into_iter());
-    NOWHERE.clone_into(&mut tokyo.options);
+    run_commands(&paris, PARTITIONED[0].into_iter());
+    ANNOUNCE_NOTHING.clone_into(&mut tokyo.options);
     tokyo.restart();
-    replies(&tokyo, PARTITIONED[1].into_iter());
+    run_commands(&tokyo, PARTITIONED[1].into_iter());
 
     tokyo.kill();
-    tokyo.options = format!("{NOWHERE} --peer 127.0.0.1:{}", paris.port);
+    tokyo.options = format!("{ANNOUNCE_NOTHING} --peer 127.0.0.1:{}", paris.port);
     tokyo.restart();
     until_equal([&paris, &tokyo]);
 
@@ -146,14 +150,14 @@ fn linked_sites(set: &Path) -> u8 {
     paris.kill();
     tokyo.client().call("SET torn yes");
     tokyo.kill();
-    let log = tokyo.newest("log-");
+    let log = tokyo.open_newest("log-");
     log.set_len(log.metadata().unwrap().len() - 3).unwrap();
 
     copy_directory(&tokyo.dir.0.join("data"), &set.join("folder"));
 
     let writes = QUERIES.lines().skip_while(|line| !line.is_empty()).skip(1);
-    let replies = replies(
-        &open(&set.join("folder"), ""),
+    let replies = run_commands(
+        &start_from_fixture(&set.join("folder"), ""),
         reads_of_both_databases().chain(writes),
     );
     assert!(
@@ -168,7 +172,7 @@ fn linked_sites(set: &Path) -> u8 {
 
     // The format is the first byte of the snapshot's first record, after its length and checksum.
     let mut head = [0; 9];
-    tokyo.newest("copy-").read_exact(&mut head).unwrap();
+    tokyo.open_newest("copy-").read_exact(&mut head).unwrap();
     head[8]
 }
 
@@ -185,9 +189,9 @@ pub(super) fn until_equal(sites: [&Site; 2]) {
     }
 }
 
-/// Records what `quipu backup` makes of a running site. Its log begins with a `FLUSHALL`.
-fn backup(set: &Path) {
-    let site = Site::start("tokyo", NOWHERE);
+/// Records the output of `quipu backup` for a running site. Its WAL begins with a `FLUSHALL`.
+fn record_backup(set: &Path) {
+    let site = Site::start("tokyo", ANNOUNCE_NOTHING);
     site.client()
         .expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&site, 0);
@@ -200,14 +204,14 @@ fn backup(set: &Path) {
     let output = backup.args(["--data", "data"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 
-    fs::write(set.join("backup-replies"), replies(&site, reads())).unwrap();
+    fs::write(set.join("backup-replies"), run_commands(&site, reads())).unwrap();
 }
 
 /// Records the data directory of a server with three ranges. Commands on keys of several slots fail there.
-fn ranges(set: &Path) {
-    let mut site = Site::start("tokyo", &format!("{NOWHERE} --ranges 3"));
-    replies(&site, CONTENT.lines());
-    let replies = replies(&site, reads());
+fn record_ranges(set: &Path) {
+    let mut site = Site::start("tokyo", &format!("{ANNOUNCE_NOTHING} --ranges 3"));
+    run_commands(&site, CONTENT.lines());
+    let replies = run_commands(&site, reads());
     let answered: Vec<&str> = replies
         .split_inclusive('\n')
         .filter(|line| !line.contains("\t-"))
@@ -219,9 +223,9 @@ fn ranges(set: &Path) {
 }
 
 /// Records the files of NATS, with a snapshot and the messages after it.
-fn shared_log(set: &Path) {
+fn record_shared_log(set: &Path) {
     let mut nats = Nats::start();
-    let mut paris = Site::start("paris", NOWHERE);
+    let mut paris = Site::start("paris", ANNOUNCE_NOTHING);
     // Messages cannot carry this FLUSHALL, so the site starts the shared log with a snapshot.
     paris
         .client()
@@ -229,22 +233,22 @@ fn shared_log(set: &Path) {
     fill(&paris, 0);
 
     paris.stop();
-    paris.options = format!("{NOWHERE} {}", nats.option());
+    paris.options = format!("{ANNOUNCE_NOTHING} {}", nats.option());
     paris.restart();
     let is_in_sync = || paris.log.lock().unwrap().contains("in sync").then_some(());
     wait_for("the shared log", is_in_sync);
 
-    let tokyo = Site::start("tokyo", &format!("{NOWHERE} {}", nats.option()));
+    let tokyo = Site::start("tokyo", &format!("{ANNOUNCE_NOTHING} {}", nats.option()));
     tokyo.client().until("GET likes", |reply| reply == "\"42\"");
     fill_log(&paris);
     until_equal([&paris, &tokyo]);
 
-    let expected = replies(&paris, reads_of_both_databases());
+    let expected = run_commands(&paris, reads_of_both_databases());
     drop((paris, tokyo));
     nats.stop();
 
     assert!(
-        fs::metadata(nats.messages("OBJ_shop").join("1.blk"))
+        fs::metadata(nats.messages_dir("OBJ_shop").join("1.blk"))
             .unwrap()
             .len()
             > 10_000,

@@ -1,15 +1,15 @@
 //! Sends random pipelines to a site that is not the home and to Redis 7.0, and compares the replies.
 
-use super::pipelines::Far;
+use super::pipelines::DistantPair;
 use crate::client::Client;
-use crate::redis::{Redis, TEMPLATES, parts, random_command};
+use crate::redis::{Redis, TEMPLATES, random_command, sorted_tokens};
 
 /// Number of pipelines in each mode, and of commands or transactions in each pipeline.
 const SEEDS: u64 = 25;
 const LENGTH: usize = 40;
 
-/// Commands that run at the home in the default mode, or have to keep their order among those. The placeholders are those of
-/// [`TEMPLATES`].
+/// Commands that run at the home in the default mode, or that must stay in order with those. The placeholders are those
+/// of [`TEMPLATES`].
 const MIXED: &str = "\
     LPOP Q|RPOP Q|RPUSH Q M V|LRANGE Q 0 -1|SET K V NX|GETDEL K|GET K|INCR K|ZADD Z F M|ZPOPMIN Z|ZSCORE Z M|\
     BLPOP Q Q 0.001|BLMOVE q r RIGHT LEFT 0.001|SELECT 0|SELECT 1|SELECT 99|PING|ECHO V|DBSIZE|NONSENSE|LPOP|LPOP Q x|\
@@ -34,7 +34,7 @@ fn random_pipelines_get_the_replies_of_redis_in_strong_mode() {
 
 #[test]
 fn a_forwarded_write_of_the_same_value_aborts_the_transaction_of_its_own_connection() {
-    let far = near("--consistency strong");
+    let far = start_near_pair("--consistency strong");
     let lines = ["SET k 1", "WATCH k", "SET k 1", "MULTI", "GET k", "EXEC"].map(str::to_owned);
     assert_eq!(
         far.tokyo.client().pipeline(&lines),
@@ -44,7 +44,7 @@ fn a_forwarded_write_of_the_same_value_aborts_the_transaction_of_its_own_connect
 
 #[test]
 fn a_script_that_ran_at_the_home_is_known_at_the_site_of_its_client_until_a_flush() {
-    let far = near("");
+    let far = start_near_pair("");
     let exists = format!("SCRIPT EXISTS {HASH}");
     let call = format!("EVALSHA {HASH} 1 l");
 
@@ -66,8 +66,8 @@ fn a_script_that_ran_at_the_home_is_known_at_the_site_of_its_client_until_a_flus
 }
 
 /// Starts two sites with a delay that is just long enough for commands to wait behind each other.
-fn near(options: &str) -> Far {
-    let far = Far::start(options);
+fn start_near_pair(options: &str) -> DistantPair {
+    let far = DistantPair::start(options);
     for proxy in &far.proxies {
         proxy.shape(1, None);
     }
@@ -76,25 +76,25 @@ fn near(options: &str) -> Far {
 
 fn compare_random_pipelines(options: &str) {
     let redis = Redis::start();
-    let far = near(options);
+    let far = start_near_pair(options);
     for seed in 0..SEEDS {
         let pipeline = random_pipeline(&mut fastrand::Rng::with_seed(seed));
         let [expected, replies] =
-            [redis.port, far.tokyo.port].map(|port| replies(port, seed, &pipeline));
+            [redis.port, far.tokyo.port].map(|port| run_pipeline(port, seed, &pipeline));
 
         let turns = expected.iter().zip(&replies).enumerate();
         for (number, (expected, reply)) in turns {
             assert_eq!(
-                parts(reply),
-                parts(expected),
+                sorted_tokens(reply),
+                sorted_tokens(expected),
                 "seed {seed}, reply {number} to {pipeline:.80?}"
             );
         }
     }
 }
 
-/// Sends a pipeline to an empty server, and returns the replies. Every other seed uses RESP3.
-fn replies(port: u16, seed: u64, pipeline: &[String]) -> Vec<String> {
+/// Flushes the server, sends the pipeline, and returns the replies. Odd seeds use RESP3.
+fn run_pipeline(port: u16, seed: u64, pipeline: &[String]) -> Vec<String> {
     let mut client = Client::connect(port);
     client.call(&format!("HELLO {}", 2 + seed % 2));
     client.expect(&[("FLUSHALL", "+OK"), ("SCRIPT FLUSH", "+OK")]);
@@ -134,7 +134,7 @@ fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
                     "CLIENT REPLY ON".to_owned(),
                 ]);
             }
-            // Two such values fill a request.
+            // Two such values fill one forwarded request.
             5 => lines.push(format!("SET large {} NX GET", "v".repeat(40_000))),
             _ => lines.push(command(rng)),
         }

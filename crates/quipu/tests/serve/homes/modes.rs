@@ -1,14 +1,14 @@
-//! Consistency modes.
+//! The consistency modes `local`, `decisions` and `strong`, which select the commands that run at the home.
 
 use std::process::Command;
 
-use super::pipelines::Far;
-use super::{UNREACHABLE, at_once, move_home};
+use super::pipelines::DistantPair;
+use super::{UNREACHABLE, move_home, run_concurrently};
 use crate::Site;
 use crate::proxy::Proxy;
 
 /// Runs `quipu home`, and returns its exit code and what it has printed.
-fn home(site: &Site, options: &str) -> (Option<i32>, String) {
+fn run_home_command(site: &Site, options: &str) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
         .args(["home", "--server", &format!("127.0.0.1:{}", site.port)])
@@ -21,8 +21,8 @@ fn home(site: &Site, options: &str) -> (Option<i32>, String) {
 }
 
 /// Returns the mode and the home in the row for a prefix in the table of `quipu home`.
-fn row(site: &Site, prefix: &str) -> String {
-    let table = home(site, "").1;
+fn mode_and_home(site: &Site, prefix: &str) -> String {
+    let table = run_home_command(site, "").1;
     let mut rows = table
         .lines()
         .map(|line| line.split_whitespace().collect::<Vec<_>>());
@@ -32,7 +32,7 @@ fn row(site: &Site, prefix: &str) -> String {
 
 #[test]
 fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
-    let far = Far::start("--consistency strong,cart:=local");
+    let far = DistantPair::start("--consistency strong,cart:=local");
     let [mut paris, mut tokyo] = [&far.paris, &far.tokyo].map(Site::client);
     paris.expect(&[("SET k 1", "+OK")]);
     tokyo.expect(&[("GET k", "\"1\""), ("INCR k", ":2")]);
@@ -58,9 +58,9 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
     paris.expect(&[("SET other 1", "+OK")]);
     tokyo.expect(&[("DBSIZE", ":2")]);
 
-    let mut firsts = at_once(&mut [paris, tokyo], |client| client.call("SADD s m"));
-    firsts.sort();
-    assert_eq!(firsts, [":0", ":1"]);
+    let mut replies = run_concurrently(&mut [paris, tokyo], |client| client.call("SADD s m"));
+    replies.sort();
+    assert_eq!(replies, [":0", ":1"]);
 
     far.proxies.iter().for_each(Proxy::cut);
     let mut tokyo = far.tokyo.client();
@@ -77,7 +77,7 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
 
 #[test]
 fn a_client_that_caches_a_strong_key_learns_of_its_next_change() {
-    let far = Far::start("--consistency strong");
+    let far = DistantPair::start("--consistency strong");
     let [mut paris, mut tokyo] = [&far.paris, &far.tokyo].map(Site::client);
     tokyo.call("HELLO 3");
     tokyo.expect(&[("CLIENT TRACKING ON", "+OK")]);
@@ -90,11 +90,20 @@ fn a_client_that_caches_a_strong_key_learns_of_its_next_change() {
 #[test]
 fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     let mut paris = Site::start("paris", "");
-    assert_eq!(row(&paris, "*"), "decisions paris");
-    assert_eq!(row(&paris, "celery-taskset-meta-"), "strong paris");
+    assert_eq!(mode_and_home(&paris, "*"), "decisions paris");
+    assert_eq!(
+        mode_and_home(&paris, "celery-taskset-meta-"),
+        "strong paris"
+    );
 
-    assert_eq!(home(&paris, "--for BullMQ,django-cache").0, Some(0));
-    assert_eq!(home(&paris, "--prefix cron_job:* --mode remove").0, Some(0));
+    assert_eq!(
+        run_home_command(&paris, "--for BullMQ,django-cache").0,
+        Some(0)
+    );
+    assert_eq!(
+        run_home_command(&paris, "--prefix cron_job:* --mode remove").0,
+        Some(0)
+    );
     paris.until_reported("the consistency of bull:* is now strong");
 
     paris.client().call("BGREWRITEAOF");
@@ -109,25 +118,25 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
         .client()
         .until("QUIPU.HOME", |reply| reply.contains("tokyo"));
     assert_eq!(
-        ["bull:", ":1:", "cron_job:"].map(|prefix| row(&tokyo, prefix)),
+        ["bull:", ":1:", "cron_job:"].map(|prefix| mode_and_home(&tokyo, prefix)),
         ["strong tokyo", "local tokyo", ""]
     );
 
-    let (code, message) = home(&tokyo, "--for celery,unheard-of");
+    let (code, message) = run_home_command(&tokyo, "--for celery,unheard-of");
     assert!(
         code == Some(254) && message.contains("`unheard-of`"),
         "{message}"
     );
-    assert_eq!(home(&tokyo, "--prefix a").0, Some(254));
+    assert_eq!(run_home_command(&tokyo, "--prefix a").0, Some(254));
     assert!(
-        home(&tokyo, "--prefix user:*:id --mode strong")
+        run_home_command(&tokyo, "--prefix user:*:id --mode strong")
             .1
             .contains("is a prefix, not a pattern")
     );
 }
 
 #[test]
-fn the_longest_prefix_decides_whether_it_has_a_mode_or_a_home() {
+fn the_longest_prefix_applies_whether_it_sets_a_mode_or_a_home() {
     let paris = Site::start("paris", "--consistency local");
     let mut client = paris.client();
     client.expect(&[
@@ -141,7 +150,7 @@ fn the_longest_prefix_decides_whether_it_has_a_mode_or_a_home() {
         ("QUIPU.HOME ab paris", "+OK"),
     ]);
 
-    assert_eq!(row(&paris, "ab"), "strong paris");
+    assert_eq!(mode_and_home(&paris, "ab"), "strong paris");
     assert!(
         client
             .call("QUIPU.CONSISTENCY abcd STRONG")

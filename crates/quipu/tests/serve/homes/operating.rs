@@ -1,4 +1,4 @@
-//! Homes that are restored, unreachable, missing or out of disk space, and what the operator sees of them.
+//! Operating a fixed home that is restored, unreachable, missing or out of disk space, and how that is reported.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -7,15 +7,15 @@ use std::os::unix::fs::FileExt;
 use std::process::Command;
 
 #[cfg(target_os = "linux")]
-use super::NOTHING;
-use super::{decided, fence, move_home};
+use super::NULL;
+use super::{fencing_token, move_home, retry_while_loading};
 #[cfg(target_os = "linux")]
 use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::settings::startup_error;
 use crate::{Site, wait_for};
 
-/// Runs `quipu` in a site's directory. Returns true if it succeeds, and all its output.
+/// Runs `quipu` in a site's directory. Returns whether it succeeded, and its stdout followed by its stderr.
 fn quipu(site: &Site, arguments: &str) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     let output = command
@@ -29,7 +29,7 @@ fn quipu(site: &Site, arguments: &str) -> (bool, String) {
     )
 }
 
-fn get(port: u16, path: &str) -> String {
+fn http_get(port: u16, path: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     let mut text = String::new();
     stream
@@ -39,25 +39,29 @@ fn get(port: u16, path: &str) -> String {
     text
 }
 
+/// Waits until `INFO replication` contains `text`.
 fn until_info(site: &Site, text: &str) {
     site.client()
         .until("INFO replication", |info| info.contains(text));
 }
 
-/// Waits until the other site has everything of the first one.
+/// Waits until `to` has all writes that `from` has now.
 fn sync(from: &Site, to: &Site) {
     let token = from.client().call("QUIPU.TOKEN");
     to.client()
         .expect(&[(&format!("QUIPU.READ-AFTER {token} 30000"), "+OK")]);
 }
 
-fn restore(site: &Site) {
+/// Replaces the data directory of a stopped site by the directory `backup` next to it.
+fn restore_backup(site: &Site) {
     fs::remove_dir_all(site.dir.0.join("data")).unwrap();
     fs::rename(site.dir.0.join("backup"), site.dir.0.join("data")).unwrap();
 }
 
-/// Starts paris and tokyo, which paris reaches only through the proxy. Tokyo does not find paris after a restart.
-fn behind_proxy(options: &str) -> (Site, Site, Proxy) {
+/// Starts paris, the home, and tokyo with `options`. Paris dials tokyo through the proxy.
+///
+/// A restart changes the port of paris, so that tokyo cannot dial it. From then on, the proxy is their only link.
+fn start_proxied_sites(options: &str) -> (Site, Site, Proxy) {
     let paris = Site::start("paris", "");
     let proxy = Proxy::start();
     let options = format!(
@@ -73,7 +77,7 @@ fn behind_proxy(options: &str) -> (Site, Site, Proxy) {
 
 #[test]
 fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
-    let (mut paris, tokyo, proxy) = behind_proxy("");
+    let (mut paris, tokyo, proxy) = start_proxied_sites("");
     paris.client().expect(&[("RPUSH jobs a b", ":2")]);
     assert!(quipu(&paris, "backup backup --data data").0);
     paris.client().expect(&[
@@ -84,7 +88,7 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
 
     paris.kill();
     proxy.cut();
-    restore(&paris);
+    restore_backup(&paris);
     paris.restart();
     paris.kill();
     paris.restart();
@@ -101,24 +105,28 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
     proxy.heal();
     let reply = client.reply();
     let job = if reply.starts_with("-LOADING") {
-        decided(&mut client, "LPOP jobs")
+        retry_while_loading(&mut client, "LPOP jobs")
     } else {
         reply
     };
     assert_eq!(job, "\"b\"");
 
+    // The marker file `behind` is removed once the site has caught up.
     wait_for("the end of the mark", || {
         paris.files().all(|name| name != "behind").then_some(())
     });
 }
 
 #[test]
-fn tokens_grow_in_a_cluster_that_is_restored_alone() {
+fn fencing_tokens_keep_growing_in_a_cluster_that_is_restored_alone() {
     let mut paris = Site::start("paris", "");
     let lock = |site: &Site| {
         site.client().call("DEL lock");
-        assert_eq!(decided(&mut site.client(), "SET lock me NX"), "+OK");
-        fence(&mut site.client())
+        assert_eq!(
+            retry_while_loading(&mut site.client(), "SET lock me NX"),
+            "+OK"
+        );
+        fencing_token(&mut site.client())
     };
 
     assert!(quipu(&paris, "backup backup --data data").0);
@@ -126,7 +134,7 @@ fn tokens_grow_in_a_cluster_that_is_restored_alone() {
     let before = lock(&paris);
 
     paris.kill();
-    restore(&paris);
+    restore_backup(&paris);
     "--alone".clone_into(&mut paris.options);
     paris.restart();
     assert!(lock(&paris) > before);
@@ -134,14 +142,14 @@ fn tokens_grow_in_a_cluster_that_is_restored_alone() {
 
 #[test]
 fn an_unreachable_home_is_shown_everywhere() {
-    let (mut paris, tokyo, _proxy) = behind_proxy("--http 0");
-    assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 1\n"));
+    let (mut paris, tokyo, _proxy) = start_proxied_sites("--http 0");
+    assert!(http_get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 1\n"));
 
     paris.kill();
     until_info(&tokyo, "home0:site=paris,status=unreachable");
-    assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 0\n"));
+    assert!(http_get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 0\n"));
 
-    let ready = get(tokyo.http_port("openapi.json"), "/ready");
+    let ready = http_get(tokyo.http_port("openapi.json"), "/ready");
     let message = "the home paris is unreachable";
     assert!(
         ready.contains(" 200 OK") && ready.contains(message),
@@ -168,7 +176,7 @@ fn an_unreachable_home_is_shown_everywhere() {
 }
 
 #[test]
-fn a_cluster_from_before_homes_warns_until_it_has_one() {
+fn a_cluster_of_a_release_without_homes_warns_until_it_has_one() {
     let dir = crate::TempDir::new();
     let recorded = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/4/folder");
     fs::create_dir(dir.0.join("data")).unwrap();
@@ -184,7 +192,7 @@ fn a_cluster_from_before_homes_warns_until_it_has_one() {
     for site in [&tokyo, &oslo] {
         site.until_reported("the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home");
         until_info(site, "home_missing:1");
-        assert!(get(site.port, "/metrics").contains("quipu_home_missing 1\n"));
+        assert!(http_get(site.port, "/metrics").contains("quipu_home_missing 1\n"));
     }
 
     move_home(&oslo, &["oslo"]);
@@ -193,9 +201,15 @@ fn a_cluster_from_before_homes_warns_until_it_has_one() {
 
 #[test]
 fn the_home_of_a_prefix_is_removed_from_any_site() {
-    let (paris, tokyo, _proxy) = behind_proxy("");
-    assert_eq!(decided(&mut paris.client(), "QUIPU.HOME ids: tokyo"), "+OK");
-    assert_eq!(decided(&mut paris.client(), "SETNX ids:lock 1"), ":1");
+    let (paris, tokyo, _proxy) = start_proxied_sites("");
+    assert_eq!(
+        retry_while_loading(&mut paris.client(), "QUIPU.HOME ids: tokyo"),
+        "+OK"
+    );
+    assert_eq!(
+        retry_while_loading(&mut paris.client(), "SETNX ids:lock 1"),
+        ":1"
+    );
     paris.client().expect(&[
         ("QUIPU.HOME ids: REMOVE", "+OK"),
         ("SETNX ids:lock 2", ":0"),
@@ -210,11 +224,11 @@ fn the_home_of_a_prefix_is_removed_from_any_site() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
-    let (mut paris, tokyo, proxy) = behind_proxy("");
+    let (mut paris, tokyo, proxy) = start_proxied_sites("");
     paris.client().expect(&[("RPUSH jobs a b", ":2")]);
     sync(&paris, &tokyo);
 
-    paris.limit_files("0");
+    paris.limit_file_size("0");
     // The home decides this, and cannot write the result.
     let mut waiting = tokyo.client();
     waiting.send(b"BLPOP jobs 0\r\n");
@@ -223,7 +237,10 @@ fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
     move_home(&paris, &["tokyo"]);
     assert_eq!(waiting.reply(), "*[\"jobs\" \"a\"]");
     until_info(&tokyo, "site=tokyo,status=up");
-    assert_eq!(decided(&mut tokyo.client(), "LPOP jobs"), "\"b\"");
+    assert_eq!(
+        retry_while_loading(&mut tokyo.client(), "LPOP jobs"),
+        "\"b\""
+    );
 
     paris.kill();
     proxy.cut();
@@ -232,7 +249,7 @@ fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
 
     proxy.heal();
     until_info(&paris, "site=tokyo,status=up");
-    assert_eq!(decided(&mut paris.client(), "LPOP jobs"), NOTHING);
+    assert_eq!(retry_while_loading(&mut paris.client(), "LPOP jobs"), NULL);
 }
 
 #[cfg(target_os = "linux")]
@@ -247,7 +264,7 @@ fn a_home_with_a_full_disk_moves_through_the_shared_log() {
     });
 
     sync(&tokyo, &paris);
-    paris.limit_files("0");
+    paris.limit_file_size("0");
     let mut waiting = paris.client();
     waiting.send(b"SET k v\r\n");
     until_info(&paris, "site=paris,status=unwritable");
@@ -258,18 +275,21 @@ fn a_home_with_a_full_disk_moves_through_the_shared_log() {
 
 #[test]
 fn a_home_whose_log_is_torn_waits_for_every_member() {
-    let (mut paris, _tokyo, proxy) = behind_proxy("");
+    let (mut paris, _tokyo, proxy) = start_proxied_sites("");
     paris.kill();
     proxy.cut();
 
-    let log = paris.newest("log-");
+    let log = paris.open_newest("log-");
     log.write_all_at(&[9, 0, 0], log.metadata().unwrap().len())
         .unwrap();
 
     paris.restart();
     paris.until_reported("may lack earlier decisions, and waits for tokyo");
     move_home(&paris, &["paris", "--force"]);
-    assert_eq!(decided(&mut paris.client(), "SET lock me NX"), "+OK");
+    assert_eq!(
+        retry_while_loading(&mut paris.client(), "SET lock me NX"),
+        "+OK"
+    );
 }
 
 #[test]
@@ -291,7 +311,7 @@ fn a_directory_without_its_manifest_must_be_repaired() {
             .contains("unknown: whether the write-ahead log is complete")
     );
 
-    restore(&site);
+    restore_backup(&site);
     site.restart();
     site.client().expect(&[("GET k", "\"v\"")]);
 }

@@ -4,21 +4,21 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
-use super::{NOTHING, decided};
+use super::{NULL, retry_while_loading};
 use crate::Site;
 use crate::proxy::Proxy;
 
 /// The delay of the link in each direction.
 const DELAY_MS: u64 = 100;
 
-/// Paris, which is the home, and tokyo. Each reaches the other through a proxy.
-pub(super) struct Far {
+/// Paris, which is the home, and tokyo. Each reaches the other through a proxy with a delay of [`DELAY_MS`].
+pub(super) struct DistantPair {
     pub(super) paris: Site,
     pub(super) tokyo: Site,
     pub(super) proxies: [Proxy; 2],
 }
 
-impl Far {
+impl DistantPair {
     /// Starts both sites. `options` apply to paris only.
     pub(super) fn start(options: &str) -> Self {
         let proxies = [Proxy::start(), Proxy::start()];
@@ -37,7 +37,7 @@ impl Far {
         );
         proxies[1].set_target(tokyo.port);
 
-        decided(&mut tokyo.client(), "LPOP none");
+        retry_while_loading(&mut tokyo.client(), "LPOP none");
         for proxy in &proxies {
             proxy.shape(DELAY_MS, None);
         }
@@ -49,13 +49,13 @@ impl Far {
     }
 }
 
-/// Sends all commands at once, and compares their replies.
+/// Sends the commands as one pipeline, and checks that each gets the reply that is paired with it.
 fn expect_pipeline(site: &Site, commands: &[(String, String)]) {
     let (lines, expected): (Vec<String>, Vec<String>) = commands.iter().cloned().unzip();
     assert_eq!(site.client().pipeline(&lines), expected);
 }
 
-fn owned(commands: &[(&str, &str)]) -> Vec<(String, String)> {
+fn to_owned_pairs(commands: &[(&str, &str)]) -> Vec<(String, String)> {
     commands
         .iter()
         .map(|(line, reply)| ((*line).to_owned(), (*reply).to_owned()))
@@ -65,11 +65,11 @@ fn owned(commands: &[(&str, &str)]) -> Vec<(String, String)> {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the link has a real delay")]
 fn a_pipeline_shares_round_trips_and_keeps_its_order() {
-    let far = Far::start("");
+    let far = DistantPair::start("");
     let round = |n: u32| {
         let text = format!("\"{n}\"");
         let number = format!(":{n}");
-        owned(&[
+        to_owned_pairs(&[
             (&format!("RPUSH l {n}"), ":1"),
             ("LPOP l", &text),
             ("LLEN l", ":0"),
@@ -104,7 +104,7 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
 
 #[test]
 fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
-    let far = Far::start("");
+    let far = DistantPair::start("");
     let hash = far
         .paris
         .client()
@@ -123,9 +123,9 @@ fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
         "CLIENT SETNAME me",
     ];
 
-    let mut commands = owned(&[("MULTI", "+OK")]);
-    commands.extend(owned(&queue.map(|line| (line, "+QUEUED"))));
-    commands.extend(owned(&[
+    let mut commands = to_owned_pairs(&[("MULTI", "+OK")]);
+    commands.extend(to_owned_pairs(&queue.map(|line| (line, "+QUEUED"))));
+    commands.extend(to_owned_pairs(&[
         ("EXEC", &format!("*[:1 +OK :1 +PONG \"{hash}\" :7 +OK]")),
         ("GETDEL k", "\"one\""),
         ("CLIENT GETNAME", "\"me\""),
@@ -136,8 +136,8 @@ fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
 }
 
 #[test]
-fn the_commands_of_a_client_that_has_left_still_run_but_take_no_element() {
-    let far = Far::start("");
+fn the_commands_of_a_disconnected_client_still_run_but_pop_no_element() {
+    let far = DistantPair::start("");
     let send_and_leave = |input: &str| {
         let mut stream = TcpStream::connect(("127.0.0.1", far.tokyo.port)).unwrap();
         stream.write_all(input.as_bytes()).unwrap();
@@ -154,12 +154,12 @@ fn the_commands_of_a_client_that_has_left_still_run_but_take_no_element() {
     assert_eq!(send_and_leave("LPOP l\r\nLPOP l\r\nDEL k\r\n"), "");
     far.tokyo
         .client()
-        .expect(&[("LPOP l 2", "*[\"a\" \"b\"]"), ("GET k", NOTHING)]);
+        .expect(&[("LPOP l 2", "*[\"a\" \"b\"]"), ("GET k", NULL)]);
 }
 
 #[test]
-fn local_commands_behind_a_lost_home_still_run() {
-    let far = Far::start("");
+fn local_commands_of_a_pipeline_still_run_while_the_home_is_unreachable() {
+    let far = DistantPair::start("");
     far.proxies.iter().for_each(Proxy::cut);
     far.tokyo
         .client()
@@ -167,13 +167,13 @@ fn local_commands_behind_a_lost_home_still_run() {
     let lost = ("LPOP l", super::UNREACHABLE);
     expect_pipeline(
         &far.tokyo,
-        &owned(&[lost, ("INCR n", ":1"), lost, ("GET n", "\"1\"")]),
+        &to_owned_pairs(&[lost, ("INCR n", ":1"), lost, ("GET n", "\"1\"")]),
     );
 }
 
 #[test]
 fn large_strings_are_read_locally_or_in_batches_of_their_own() {
-    let far = Far::start("--consistency big=strong");
+    let far = DistantPair::start("--consistency big=strong");
     let mut paris = far.paris.client();
     paris.expect(&[
         ("SETRANGE big 99999 x", ":100000"),
@@ -186,7 +186,7 @@ fn large_strings_are_read_locally_or_in_batches_of_their_own() {
 
     let mut tokyo = far.tokyo.client();
     let sent = || far.paris.info("total_net_repl_output_bytes");
-    tokyo.expect(&[("LPOP none", NOTHING)]);
+    tokyo.expect(&[("LPOP none", NULL)]);
     let before = sent();
     let replies = tokyo.pipeline(&["LPOP none", "GET local", "LPOP none"].map(str::to_owned));
     assert!(replies[1].ends_with("x\"") && sent() - before < 50_000);

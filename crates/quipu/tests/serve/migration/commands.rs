@@ -1,39 +1,44 @@
-//! Append-only files that the tests write, and random commands of a real Redis.
+//! Imports of append-only files that the tests write, and migrations of a real Redis after random commands.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use super::{content, import, run};
-use crate::following::request;
+use super::{import, quipu, read_dataset};
+use crate::following::encode_command;
 use crate::proxy::Proxy;
 use crate::ranges::Machine;
 use crate::redis::{Redis, TEMPLATES, random_command};
 use crate::{Client, Site, TempDir, program};
 
-fn file(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
+/// Writes commands, separated by `; `, as an append-only file, and returns its path.
+fn write_aof(dir: &TempDir, name: &str, lines: &str) -> PathBuf {
     let path = dir.0.join(name);
-    fs::write(&path, lines.split("; ").map(request).collect::<String>()).unwrap();
+    fs::write(
+        &path,
+        lines.split("; ").map(encode_command).collect::<String>(),
+    )
+    .unwrap();
     path
 }
 
 #[test]
-fn replacing_changes_only_the_keys_that_the_file_ends_with() {
+fn replace_changes_only_the_keys_that_exist_at_the_end_of_the_file() {
     let site = Site::start("paris", "");
     let dir = TempDir::new();
     let mut client = site.client();
     client.expect(&[("MSET other 1 gone 1 n 100", "+OK")]);
     let lines = "SET old 1; FLUSHALL; SET gone 2; DEL gone; FLUSHDB; SELECT 1; INCR n; PEXPIREAT n 5; PERSIST n; SWAPDB 0 1";
     assert_eq!(
-        import(&file(&dir, "a.aof", lines), &site, &["--replace"]).0,
+        import(&write_aof(&dir, "a.aof", lines), &site, &["--replace"]).0,
         0
     );
     client.expect(&[("MGET other gone n old", "*[\"1\" \"1\" \"1\" $-1]")]);
 
     // An incremental file continues an earlier import.
     let (code, output) = import(
-        &file(&dir, "a.1.incr.aof", "FLUSHALL; INCR n"),
+        &write_aof(&dir, "a.1.incr.aof", "FLUSHALL; INCR n"),
         &site,
         &["--replace"],
     );
@@ -48,14 +53,14 @@ fn replacing_changes_only_the_keys_that_the_file_ends_with() {
 fn commands_of_a_file_combine_keys_of_several_shards() {
     let machine = Machine::start("--cores 2");
     let dir = TempDir::new();
-    let path = file(
+    let path = write_aof(
         &dir,
         "a.aof",
         "MSET a 1 b 2 d 4; DEL a b; RENAME d c; SADD b x; SUNIONSTORE a b",
     );
 
     let server = format!("127.0.0.1:{}", machine.port);
-    let (code, output) = run(&["import", path.to_str().unwrap(), "--server", &server]);
+    let (code, output) = quipu(&["import", path.to_str().unwrap(), "--server", &server]);
     assert!(
         code == 0 && output.contains("imported 3 keys, 5 commands"),
         "{code}: {output}"
@@ -93,16 +98,15 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
         let mut pipe = File::options().write(true).open(path).unwrap();
         pipe.write_all(
             ["SET old 1 PXAT 5", "SET k 1 PXAT 9000000000000"]
-                .map(request)
+                .map(encode_command)
                 .concat()
                 .as_bytes(),
         )
         .unwrap();
-        // The file has no end.
-        let writer =
-            std::thread::spawn(
-                move || while pipe.write_all(request("INCR n").as_bytes()).is_ok() {},
-            );
+        // The file never ends.
+        let writer = std::thread::spawn(move || {
+            while pipe.write_all(encode_command("INCR n").as_bytes()).is_ok() {}
+        });
 
         let mut client = site.client();
         client.until("EXISTS old k", |reply| reply == ":2");
@@ -126,7 +130,7 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
 fn corruption_and_evicted_keys_are_reported() {
     let site = Site::start("paris", "");
     let dir = TempDir::new();
-    let cut = request("MULTI") + &request("SET a 1");
+    let cut = encode_command("MULTI") + &encode_command("SET a 1");
     for (name, bytes, code, text) in [
         ("a.aof", "*0\r\n", 255, "damaged at byte 4"),
         ("a.rdb", "", 255, "the end is missing"),
@@ -142,7 +146,7 @@ fn corruption_and_evicted_keys_are_reported() {
     let lines: Vec<_> = (0..160)
         .map(|n| format!("SET k{n} {}", "x".repeat(100_000)))
         .collect();
-    let (code, output) = import(&file(&dir, "a.aof", &lines.join("; ")), &site, &[]);
+    let (code, output) = import(&write_aof(&dir, "a.aof", &lines.join("; ")), &site, &[]);
     assert!(
         code == 1 && output.contains("has evicted keys"),
         "{code}: {output}"
@@ -165,7 +169,7 @@ fn keys_that_another_site_evicts_are_reported() {
     let lines: Vec<_> = (0..160)
         .map(|n| format!("SET k{n} {}", "x".repeat(100_000)))
         .collect();
-    let (code, output) = import(&file(&dir, "a.aof", &lines.join("; ")), &paris, &[]);
+    let (code, output) = import(&write_aof(&dir, "a.aof", &lines.join("; ")), &paris, &[]);
     assert!(
         code == 1 && output.contains("another site has evicted"),
         "{code}: {output}"
@@ -182,7 +186,7 @@ fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     let mut client = site.client();
     let mut rng = fastrand::Rng::with_seed(1);
 
-    // The bytes of a `HyperLogLog` differ, and `content` recognizes them by the name of the key.
+    // The bytes of a `HyperLogLog` differ, and `read_dataset` recognizes them by the name of the key.
     let templates: Vec<&str> = TEMPLATES
         .split('|')
         .filter(|template| !template.starts_with("PF"))
@@ -203,13 +207,13 @@ fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
 
     client.expect(&[("REPLICAOF NO ONE", "+OK")]);
     let other = Site::start("tokyo", "");
-    let wanted = content(redis.port);
-    assert_eq!(content(site.port), wanted);
+    let wanted = read_dataset(redis.port);
+    assert_eq!(read_dataset(site.port), wanted);
     for options in [&[][..], &["--replace"]] {
         assert_eq!(
             import(&redis.dir.0.join("appendonlydir"), &other, options).0,
             0
         );
-        assert_eq!(content(other.port), wanted);
+        assert_eq!(read_dataset(other.port), wanted);
     }
 }

@@ -1,4 +1,4 @@
-//! The processes of one combination, and clients that find their way among them.
+//! The cluster for one combination of features, and clients that follow its redirections.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use super::table::{Combination, Home, Topology};
 use crate::nats::Nats;
 use crate::process::Process;
-use crate::tls::certificates;
+use crate::tls::create_certificates;
 use crate::{Client, TempDir, free_ports, wait_for};
 
 const USERS: &str =
@@ -17,6 +17,7 @@ const USERS: &str =
 /// The errors of a command that has not run, and that a client repeats.
 const TRANSIENT: [&str; 3] = ["-LOADING", "-CLUSTERDOWN", "-TRYAGAIN"];
 
+/// A site or a witness. It has no process while it is down.
 pub(super) struct Server {
     pub(super) name: &'static str,
     pub(super) port: u16,
@@ -55,7 +56,7 @@ impl Cluster {
         let dir = TempDir::new();
         fs::write(dir.0.join("users.acl"), USERS).unwrap();
         if features.has_tls {
-            certificates(&dir.0, &["site"]);
+            create_certificates(&dir.0, &["site"]);
         }
 
         let nats = (features.topology != Topology::Links).then(Nats::start);
@@ -121,6 +122,7 @@ impl Cluster {
         }
     }
 
+    /// Chooses the port and the arguments of a server, but does not start it.
     fn new_server(&self, name: &'static str, options: &str) -> Server {
         let Combination {
             home,
@@ -206,7 +208,7 @@ impl Cluster {
         client
     }
 
-    /// Returns the header with which that client's user logs in over HTTP.
+    /// Returns the HTTP header that logs in as `admin`, or an empty string without an ACL.
     pub(super) fn authorization(&self) -> String {
         let header = format!(
             "Authorization: Basic {}\r\n",
@@ -219,7 +221,7 @@ impl Cluster {
         }
     }
 
-    /// Calls a command at a server, or where that redirects it.
+    /// Sends a command to the port `first`. Follows `MOVED`, retries after [`TRANSIENT`] errors, and returns the reply.
     pub(super) fn call(&self, first: u16, command: &str) -> String {
         let mut port = first;
         wait_for(&format!("{command:.40} at {first}"), || {

@@ -63,7 +63,7 @@ type Row = [usize; SIZES.len()];
 type Pair = [(usize, usize); 2];
 
 impl Combination {
-    fn of(row: Row) -> Self {
+    fn from_row(row: Row) -> Self {
         let [
             operation,
             home,
@@ -91,10 +91,10 @@ impl Combination {
 
 /// Returns combinations in which each value of a dimension meets each value of every other one.
 pub(super) fn combinations() -> impl Iterator<Item = Combination> {
-    covering_rows().into_iter().map(Combination::of)
+    covering_rows().into_iter().map(Combination::from_row)
 }
 
-/// Takes the row with the most uncovered pairs, until none is left.
+/// Covers all pairs greedily: repeatedly takes the row that has the most uncovered pairs.
 fn covering_rows() -> Vec<Row> {
     let all = all_rows();
     let mut uncovered: BTreeSet<Pair> = all.iter().flat_map(pairs).collect();

@@ -4,13 +4,14 @@ use super::{Cluster, message, send_all};
 use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::ranges::Machine;
-use crate::shared_log::with_replica;
+use crate::shared_log::start_with_replica;
 use crate::{Client, Site, wait_for};
 
 /// The bandwidth of slow links, and the size of a value that keeps one busy for a fifth of a second.
 const BYTES_PER_SECOND: u32 = 1 << 20;
 const LARGE: usize = 200_000;
 
+/// Returns a `SET` of `size` bytes in RESP, without the final line break, which the client appends.
 fn set_large(key: &str, size: usize) -> String {
     format!(
         "*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${size}\r\n{}",
@@ -62,7 +63,7 @@ fn a_message_follows_the_writes_of_its_pipeline_transaction_or_script() {
 
 #[test]
 fn a_message_follows_a_write_of_a_third_site_that_its_publisher_has_read() {
-    // Tokyo and oslo announce ports that lead nowhere, so paris passes their frames on, after a delay.
+    // Tokyo and oslo cannot connect to each other, so paris relays their frames, after a delay.
     let paris = Site::start("paris", "");
     let dead_end = Proxy::start();
     dead_end.cut();
@@ -142,7 +143,7 @@ fn a_subscriber_is_disconnected_if_a_held_message_is_lost() {
     });
 
     cluster.sites[0].kill();
-    assert_eq!(subscriber.rest(), "");
+    assert_eq!(subscriber.read_until_closed(), "");
     assert_eq!(cluster.sites[1].metric("quipu_pubsub_dropped_total"), 1);
 }
 
@@ -162,7 +163,7 @@ fn check_order(mut publisher: Client, mut subscriber: Client, mut reader: Client
 #[ignore = "needs nats-server"]
 fn a_message_follows_its_write_through_the_shared_log() {
     let nats = Nats::start();
-    let (proxy, [paris, replica]) = with_replica(&nats, true);
+    let (proxy, [paris, replica]) = start_with_replica(&nats, true);
     let tokyo = Site::start("tokyo", &nats.option());
     tokyo.client().until("LPOP none", |reply| reply == "$-1");
     proxy.shape(0, Some(BYTES_PER_SECOND));

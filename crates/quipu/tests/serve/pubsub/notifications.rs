@@ -5,8 +5,9 @@ use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::{Client, Site};
 
-/// Returns a subscriber of all events at each site, after a setting has reached all sites.
-fn listen<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client; N] {
+/// Applies one `CONFIG SET` at each site, and waits until all sites have a write that follows it. Returns a subscriber
+/// to all keyspace events at each site.
+fn subscribe_to_events<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client; N] {
     let mut subscribers = cluster.clients();
     for (subscriber, settings) in subscribers.iter_mut().zip(settings) {
         subscriber.expect(&[(&format!("CONFIG SET {settings}"), "+OK")]);
@@ -20,8 +21,9 @@ fn listen<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client;
     subscribers
 }
 
-/// Returns the events of each site, up to a message that follows all writes that `last` has seen.
-fn events<const N: usize>(subscribers: &mut [Client; N], last: &mut Client) -> [String; N] {
+/// Publishes an end marker through `last`, and returns the events that each subscriber receives before it. The marker
+/// follows all writes that the site of `last` has seen.
+fn drain_events<const N: usize>(subscribers: &mut [Client; N], last: &mut Client) -> [String; N] {
     last.call("PUBLISH __keyevent@end x");
     subscribers.each_mut().map(|subscriber| {
         let events = std::iter::from_fn(|| {
@@ -37,12 +39,12 @@ fn events<const N: usize>(subscribers: &mut [Client; N], last: &mut Client) -> [
     })
 }
 
-const ON: &str = "notify-keyspace-events EA";
+const ALL_EVENTS: &str = "notify-keyspace-events EA";
 
 #[test]
 fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
     let cluster = Cluster::<3>::start("");
-    let mut subscribers = listen(&cluster, [ON; 3]);
+    let mut subscribers = subscribe_to_events(&cluster, [ALL_EVENTS; 3]);
     let [mut paris, mut tokyo, _] = cluster.clients();
 
     for (lines, expected) in [
@@ -55,7 +57,7 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
     ] {
         send_all(&mut tokyo, lines);
         assert_eq!(
-            events(&mut subscribers, &mut tokyo),
+            drain_events(&mut subscribers, &mut tokyo),
             [expected, expected, ""],
             "{lines}"
         );
@@ -65,7 +67,7 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
     paris.call("RPUSH q a b");
     tokyo.reply();
     assert_eq!(
-        events(&mut subscribers, &mut tokyo),
+        drain_events(&mut subscribers, &mut tokyo),
         ["rpush q, lpop q", "lpop q", ""]
     );
 }
@@ -73,20 +75,21 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
 #[test]
 fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys() {
     let cluster = Cluster::<3>::start("--consistency order:=strong");
-    let all = format!("{ON} notify-remote-writes yes");
-    let mut subscribers = listen(&cluster, ["notify-keyspace-events Ex", ON, &all]);
+    let all = format!("{ALL_EVENTS} notify-remote-writes yes");
+    let mut subscribers =
+        subscribe_to_events(&cluster, ["notify-keyspace-events Ex", ALL_EVENTS, &all]);
     let [mut paris, mut tokyo, _] = cluster.clients();
 
     send_all(&mut paris, "INCR order:1; SADD cart a; RENAME cart old");
     let everything = "incrby order:1, sadd cart, rename_from cart, rename_to old";
     assert_eq!(
-        events(&mut subscribers, &mut paris),
+        drain_events(&mut subscribers, &mut paris),
         ["", "incrby order:1", everything]
     );
 
     tokyo.call("DEL order:1");
     assert_eq!(
-        events(&mut subscribers, &mut tokyo),
+        drain_events(&mut subscribers, &mut tokyo),
         ["", "del order:1", "del order:1"]
     );
 }
@@ -94,13 +97,16 @@ fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys()
 #[test]
 fn the_events_of_a_partition_arrive_once_when_it_ends() {
     let cluster = Cluster::<2>::start("--notify-remote-writes yes");
-    let mut subscribers = listen(&cluster, [ON; 2]);
+    let mut subscribers = subscribe_to_events(&cluster, [ALL_EVENTS; 2]);
     let [mut paris, _] = cluster.clients();
     cluster.proxies.iter().for_each(Proxy::cut);
     send_all(&mut paris, "SET a 1; DEL a");
     cluster.proxies.iter().for_each(Proxy::heal);
     paris.expect(&[("WAIT 1 0", ":1")]);
-    assert_eq!(events(&mut subscribers, &mut paris), ["set a, del a"; 2]);
+    assert_eq!(
+        drain_events(&mut subscribers, &mut paris),
+        ["set a, del a"; 2]
+    );
 }
 
 #[test]
@@ -121,5 +127,8 @@ fn a_read_replica_raises_the_events_in_the_shared_log() {
     subscriber.call("PSUBSCRIBE __keyevent@*");
 
     send_all(&mut writer, "LPUSH q a; UNLINK k");
-    assert_eq!(events(&mut [subscriber], &mut writer), ["lpush q, del k"]);
+    assert_eq!(
+        drain_events(&mut [subscriber], &mut writer),
+        ["lpush q, del k"]
+    );
 }

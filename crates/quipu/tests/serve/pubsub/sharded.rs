@@ -5,7 +5,7 @@ use crate::Site;
 use crate::ranges::Machine;
 
 #[test]
-fn shard_channels_reach_all_sites_and_are_apart_from_other_channels() {
+fn shard_channels_reach_all_sites_and_are_separate_from_other_channels() {
     let cluster = Cluster::<2>::start("");
     let [mut paris, mut subscriber] = cluster.clients();
     subscriber.expect(&[

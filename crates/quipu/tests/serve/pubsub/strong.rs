@@ -55,7 +55,7 @@ fn a_subscriber_is_disconnected_when_its_home_no_longer_counts_it() {
     let cluster = Cluster::<2>::start(STRONG);
     let [holder, mut other] = ["lock:1", "news"].map(|channel| cluster.subscribe(1, channel));
     cluster.proxies.iter().for_each(crate::proxy::Proxy::cut);
-    assert_eq!(holder.rest(), "");
+    assert_eq!(holder.read_until_closed(), "");
     assert!(other.call("SUBSCRIBE lock:1").starts_with("-LOADING paris"));
     other.expect(&[("PSUBSCRIBE *", "*[\"psubscribe\" \"*\" :2]")]);
 }
@@ -100,7 +100,7 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
 }
 
 #[test]
-fn of_two_clients_that_subscribe_and_count_one_sees_both_in_the_default_mode() {
+fn at_least_one_of_two_concurrent_subscribers_counts_both_in_the_default_mode() {
     let cluster = Cluster::<3>::start("");
     for (channel, sites) in [("near", [0, 1]), ("far", [1, 2])] {
         let mut subscribers = sites.map(|index| cluster.sites[index].client());

@@ -31,12 +31,14 @@ impl Pair {
         }
     }
 
-    fn limit(&self, bytes_per_second: u32) {
+    /// Limits the bandwidth of the link, and adds a delay of 5 ms.
+    fn limit_bandwidth(&self, bytes_per_second: u32) {
         self.proxies
             .iter()
             .for_each(|proxy| proxy.shape(5, Some(bytes_per_second)));
     }
 
+    /// Cuts both proxies, and waits until both sites have noticed it.
     fn cut(&self) {
         self.proxies.iter().for_each(Proxy::cut);
         super::until_linked(&self.paris, 0);
@@ -66,7 +68,7 @@ impl Pair {
     }
 }
 
-fn command(args: &[&str]) -> Vec<u8> {
+fn encode_command(args: &[&str]) -> Vec<u8> {
     let bulks: Vec<String> = args
         .iter()
         .map(|word| format!("${}\r\n{word}\r\n", word.len()))
@@ -102,7 +104,7 @@ fn a_burst_of_messages_arrives_completely_and_in_order() {
 fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     let pair = Pair::start("--maxmemory 8mb --maxmemory-policy allkeys-lru");
     let _subscriber = pair.subscribe("news");
-    pair.limit(200_000);
+    pair.limit_bandwidth(200_000);
 
     let [mut paris, mut first, mut plain, mut script, mut transaction] =
         [(); 5].map(|()| pair.paris.client());
@@ -129,7 +131,7 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
         "{calls}"
     );
 
-    pair.limit(u32::MAX);
+    pair.limit_bandwidth(u32::MAX);
     assert_eq!(
         [plain.reply(), script.reply(), transaction.reply()],
         [":1", ":1", "*[:1]"]
@@ -148,14 +150,14 @@ fn subscribers_that_can_have_missed_a_message_are_disconnected() {
     served.reply();
 
     pair.cut();
-    assert_eq!(served.rest(), "");
+    assert_eq!(served.read_until_closed(), "");
 
     let before = pair.paris.metric("quipu_pubsub_dropped_total");
     paris.expect(&[("PUBLISH missing 1", ":0"), ("PUBLISH nobody 1", ":0")]);
     assert_eq!(pair.paris.metric("quipu_pubsub_dropped_total"), before + 1);
 
     pair.heal();
-    assert_eq!(missing.rest(), "");
+    assert_eq!(missing.read_until_closed(), "");
     paris.until("PUBLISH idle 1", |reply| reply == ":1");
     assert_eq!(idle.reply(), "*[\"message\" \"idle\" \"1\"]");
     assert_eq!(pair.tokyo.metric("quipu_pubsub_disconnected_total"), 2);
@@ -193,7 +195,7 @@ fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
         }
 
         pair.heal();
-        assert_eq!(subscriber.rest(), "", "{ending}");
+        assert_eq!(subscriber.read_until_closed(), "", "{ending}");
         assert_eq!(holder.call("PING"), "*[\"pong\" \"\"]", "{ending}");
     }
 }
@@ -224,7 +226,7 @@ fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
     let mut pair = Pair::start("");
     let mut subscriber = pair.subscribe("news");
 
-    pair.limit(2_000_000);
+    pair.limit_bandwidth(2_000_000);
     pair.paris
         .client()
         .pipeline(&vec![format!("PUBLISH news {}", "x".repeat(10_000)); 50]);
@@ -238,9 +240,9 @@ fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
 #[test]
 fn a_large_value_crosses_a_link_that_keeps_breaking() {
     let pair = Pair::start("");
-    pair.limit(1_000_000);
+    pair.limit_bandwidth(1_000_000);
     let mut paris = pair.paris.client();
-    paris.send(&command(&["SET", "large", &"x".repeat(1_500_000)]));
+    paris.send(&encode_command(&["SET", "large", &"x".repeat(1_500_000)]));
     assert_eq!(paris.reply(), "+OK");
 
     let has_arrived = || pair.tokyo.client().call("STRLEN large") == ":1500000";
