@@ -40,7 +40,8 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
     );
 }
 
-/// Runs `mistaken_counter.py` with a mistake, and returns the sentence of its first cause.
+/// Runs `mistaken_counter.py` with a mistake, and returns the first cause that is reported. Checks that the summary and
+/// the page show the log of a node that the cause names.
 fn cause_of(dir: &TempDir, mistake: &str, options: &str) -> String {
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
     let load = "-w g-counter --rate 100 --time-limit 1 --quiet-time 1 --latency 20 --seed 1";
@@ -144,7 +145,7 @@ fn the_page_and_the_list_name_the_challenge_and_the_page_has_its_goals() {
     assert!(dir.read("store/index.html").contains(">Challenge 1: Echo"));
 }
 
-/// Keeps each log in the memory of the node that was asked.
+/// A node for the `kafka` workload that keeps its logs in memory and never replicates them.
 const LOGS: &str = r#"#!/usr/bin/env python3
 import json, sys
 me, logs, committed = None, {}, {}

@@ -196,7 +196,7 @@ fn a_missing_or_ambiguous_number_is_a_usage_error() {
 }
 
 #[test]
-fn the_summary_admits_that_no_link_was_cut_and_strict_cuts_one() {
+fn the_summary_reports_that_no_link_was_cut_and_strict_cuts_one() {
     let dir = TempDir::new();
     let command = "test --node gossip --node-count 3 --time-limit 4 --nemesis partition --seed 5";
     assert!(

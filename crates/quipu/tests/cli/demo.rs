@@ -18,6 +18,7 @@ fn lock_ports() -> File {
     file
 }
 
+/// A `quipu demo --sites` process. Dropping it kills the process.
 struct Demo {
     child: Child,
     /// `127.0.0.1:PORT` of the page.
@@ -50,7 +51,7 @@ impl Demo {
         }
     }
 
-    /// Sends a request with the headers of another page or of the own one, and returns the status.
+    /// Sends a request with these `Host` and `Origin` headers, and returns the status.
     fn request(&self, method: &str, path: &str, body: &str, host: &str, origin: &str) -> u16 {
         let mut stream = TcpStream::connect(&self.host).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -67,6 +68,7 @@ impl Demo {
         answer.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
+    /// Sends a `POST` as the demo's own page does, and checks that it succeeds.
     fn post(&self, path: &str, body: &str) {
         let status = self.request(
             "POST",
@@ -112,9 +114,9 @@ impl Demo {
         );
     }
 
-    /// Checks that the servers and their directory are gone soon.
+    /// Waits until the demo's directory is gone, and no server listens on the ports.
     #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
-    fn leaves_nothing(&self, ports: &[u16]) {
+    fn until_cleaned_up(&self, ports: &[u16]) {
         let dir = std::env::temp_dir().join(format!("quipu-demo-{}", self.child.id()));
         let begin = Instant::now();
         while dir.exists()
@@ -141,7 +143,7 @@ impl Drop for Demo {
 }
 
 /// Returns the number of commands that a site has run.
-fn commands(port: u16) -> u64 {
+fn commands_processed(port: u16) -> u64 {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream.write_all(b"INFO stats\r\n").unwrap();
@@ -175,7 +177,7 @@ fn likes(state: &Json) -> Vec<&Json> {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
-fn sites_that_are_cut_off_count_and_agree_afterwards() {
+fn partitioned_sites_accept_increments_and_converge_afterwards() {
     let mut demo = Demo::start();
     demo.post("/links/0/1/cut", "");
     demo.post("/links/2/1/cut", "");
@@ -240,9 +242,9 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
     let port = ports(&state)[0];
     let begin = Instant::now();
     while {
-        let before = commands(port);
+        let before = commands_processed(port);
         std::thread::sleep(Duration::from_millis(600));
-        commands(port) > before + 1
+        commands_processed(port) > before + 1
     } {
         assert!(
             begin.elapsed() < TIMEOUT,
@@ -252,7 +254,7 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
 
     demo.signal("-INT");
     assert_eq!(demo.child.wait().unwrap().code(), Some(0));
-    demo.leaves_nothing(&ports(&state));
+    demo.until_cleaned_up(&ports(&state));
 }
 
 #[test]
@@ -344,5 +346,5 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
     let state = demo.until("nothing was counted", |state| likes(state) == [0, 0, 0]);
     demo.signal("-KILL");
     demo.child.wait().unwrap();
-    demo.leaves_nothing(&ports(&state));
+    demo.until_cleaned_up(&ports(&state));
 }

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use crate::TempDir;
 
-/// A single node process. It is killed at the end.
+/// A node process. Dropping it kills the process.
 struct Process {
     child: Child,
     input: ChildStdin,
@@ -33,12 +33,12 @@ impl Process {
         };
 
         let init = json!({"type": "init", "node_id": "n0", "node_ids": ["n0"]});
-        assert_eq!(process.ask(init)["type"], "init_ok");
+        assert_eq!(process.call(init)["type"], "init_ok");
         process
     }
 
     /// Sends a request and returns the body of the reply.
-    fn ask(&mut self, mut body: Json) -> Json {
+    fn call(&mut self, mut body: Json) -> Json {
         body["msg_id"] = 1.into();
         writeln!(
             self.input,
@@ -52,19 +52,19 @@ impl Process {
 
     fn add(&mut self, delta: i64) {
         assert_eq!(
-            self.ask(json!({"type": "add", "delta": delta}))["type"],
+            self.call(json!({"type": "add", "delta": delta}))["type"],
             "add_ok"
         );
     }
 
     fn read(&mut self) -> Json {
-        self.ask(json!({"type": "read"}))["value"].clone()
+        self.call(json!({"type": "read"}))["value"].clone()
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // The process cannot catch this signal, so it writes nothing at its end.
+        // The process cannot catch SIGKILL, so it flushes nothing.
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use crate::{Outcome, TempDir};
 
 /// Starts `quipu`, interrupts it after its first progress line, and waits for its end.
-fn interrupted(dir: &TempDir, args: &str) -> Outcome {
+fn run_and_interrupt(dir: &TempDir, args: &str) -> Outcome {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command.args(args.split_whitespace()).current_dir(&dir.0);
     let mut child = command
@@ -44,7 +44,7 @@ fn interrupt(child: &Child) {
 #[test]
 fn an_interrupted_exploration_gives_the_rate_so_far() {
     let dir = TempDir::new();
-    let outcome = interrupted(
+    let outcome = run_and_interrupt(
         &dir,
         "explore --node cas --seeds 1000000 --time-limit 2 --jobs 1",
     );
@@ -65,7 +65,7 @@ fn an_interrupted_test_reports_its_history_and_ends_its_nodes() {
         "/../../examples/nodes/gossip_counter.py"
     );
     let test = "test -w g-counter --node-count 2 --rate 50 --time-limit 600 --out run --bin";
-    let outcome = interrupted(&dir, &format!("{test} {program}"));
+    let outcome = run_and_interrupt(&dir, &format!("{test} {program}"));
 
     assert_eq!(outcome.code, Some(130), "{outcome:?}");
     assert!(

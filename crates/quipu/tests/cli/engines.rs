@@ -1,4 +1,4 @@
-//! `quipu compare --engine` on the engine in memory: output and usage errors.
+//! `quipu compare --engine` with the in-memory engine: output and usage errors.
 
 use crate::TempDir;
 
@@ -13,7 +13,7 @@ const MECHANISMS: [&str; 7] = [
 ];
 
 #[test]
-fn each_mechanism_has_a_row_and_a_right_count_where_it_promises_one() {
+fn each_mechanism_has_a_row_and_the_safe_ones_count_correctly() {
     let dir = TempDir::new();
     let outcome = dir.quipu("compare --engine memory --clients 1,3 --seconds 0.05 --json");
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
@@ -35,7 +35,7 @@ fn each_mechanism_has_a_row_and_a_right_count_where_it_promises_one() {
 }
 
 #[test]
-fn rows_as_csv_have_one_line_each_below_their_names() {
+fn the_csv_has_a_header_and_one_line_per_mechanism() {
     let dir = TempDir::new();
     let outcome = dir.quipu("compare --engine memory --clients 2 --seconds 0.05 --csv");
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
@@ -53,7 +53,7 @@ fn rows_as_csv_have_one_line_each_below_their_names() {
 }
 
 #[test]
-fn the_page_has_its_results_and_its_picture_beside_it() {
+fn the_page_links_to_its_csv_and_its_chart() {
     let dir = TempDir::new();
     let outcome =
         dir.quipu("compare --engine memory --clients 2 --seconds 0.05 --rounds 2 --out page");

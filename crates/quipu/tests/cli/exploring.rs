@@ -87,9 +87,9 @@ fn the_json_of_an_exploration_is_one_document() {
 #[test]
 fn the_same_seeds_give_the_same_exploration_on_any_number_of_cores() {
     let dir = TempDir::new();
-    let with = |jobs| {
+    let explore_with_jobs = |jobs| {
         let command = "explore --node keys --time-limit 5 --seeds 20 --shrink-runs 0 --json";
         dir.quipu(&format!("{command} --jobs {jobs}")).json()
     };
-    assert_eq!(with(1), with(3));
+    assert_eq!(explore_with_jobs(1), explore_with_jobs(3));
 }

@@ -39,8 +39,8 @@ fn an_unconfirmed_claim_is_reported_and_sets_the_exit_code() {
     let dir = TempDir::new();
     // With one seed, some claims are not confirmed. The exit code must then be 1.
     let outcome = dir.quipu("learn laws --seeds 1 --no-progress");
-    let shown = !outcome.stdout.contains("NOT SHOWN");
-    assert_eq!(outcome.code, Some(i32::from(!shown)), "{outcome:?}");
+    let all_confirmed = !outcome.stdout.contains("NOT SHOWN");
+    assert_eq!(outcome.code, Some(i32::from(!all_confirmed)), "{outcome:?}");
 }
 
 #[test]

@@ -84,7 +84,7 @@ impl Outcome {
         serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error} in {self:?}"))
     }
 
-    /// The rest of the summary line that begins with `name`.
+    /// Returns the rest of the first stdout line that begins with `name`, trimmed. Panics if there is none.
     fn line(&self, name: &str) -> &str {
         let mut lines = self.stdout.lines();
         let found = lines.find_map(|line| line.strip_prefix(name));
@@ -94,6 +94,7 @@ impl Outcome {
     }
 }
 
+/// Runs a program in `directory` until it exits.
 fn run(program: &str, args: &[&str], directory: &Path) -> Outcome {
     let output = Command::new(program)
         .args(args)

@@ -7,13 +7,14 @@ use clap::Parser;
 use clap::error::ErrorKind;
 use quipu::Cli;
 
-fn pages(directory: &Path) -> Vec<PathBuf> {
+/// Returns the Markdown files in a directory, recursively.
+fn markdown_files(directory: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path());
     let paths = paths.flat_map(|path| {
         if path.is_dir() {
-            pages(&path)
+            markdown_files(&path)
         } else {
             vec![path]
         }
@@ -24,7 +25,7 @@ fn pages(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// The arguments of the first command in a line of shell code. Quotes group words.
-fn arguments(line: &str) -> Vec<String> {
+fn split_arguments(line: &str) -> Vec<String> {
     let mut args = vec![String::new()];
     let mut quote = None;
 
@@ -52,7 +53,7 @@ fn every_quipu_command_in_a_shell_block_is_accepted() {
     let mut count = 0;
     let mut rejected = Vec::new();
 
-    for page in pages(&root.join("docs"))
+    for page in markdown_files(&root.join("docs"))
         .into_iter()
         .chain([root.join("README.md")])
     {
@@ -68,7 +69,7 @@ fn every_quipu_command_in_a_shell_block_is_accepted() {
             .filter(|line| line.starts_with("quipu ") && !line.contains('$'))
         {
             count += 1;
-            match Cli::try_parse_from(arguments(line)) {
+            match Cli::try_parse_from(split_arguments(line)) {
                 Err(error)
                     if ![ErrorKind::DisplayHelp, ErrorKind::DisplayVersion]
                         .contains(&error.kind()) =>

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use crate::{Outcome, TempDir, run};
 
-/// A counter that gossips its own sum. The first argument selects an error.
+/// A counter that gossips its own sum. The first argument selects a bug.
 const COUNTER: &str = r#"#!/usr/bin/env python3
 import json, sys
 mistake = sys.argv[1] if len(sys.argv) > 1 else "none"
@@ -48,7 +48,8 @@ fn write_counter(dir: &TempDir) {
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-fn tested(dir: &TempDir, args: &str) -> Outcome {
+/// Writes [`COUNTER`] to `counter.py`, and runs a short `quipu test` with these further arguments.
+fn test_counter(dir: &TempDir, args: &str) -> Outcome {
     write_counter(dir);
     let test =
         "test -w pn-counter --node-count 2 --rate 50 --time-limit 1 --quiet-time 1 --out run";
@@ -59,7 +60,7 @@ fn tested(dir: &TempDir, args: &str) -> Outcome {
 #[ignore = "needs python3"]
 fn a_program_in_another_language_is_checked() {
     let dir = TempDir::new();
-    let outcome = tested(&dir, "--json --bin ./counter.py");
+    let outcome = test_counter(&dir, "--json --bin ./counter.py");
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
 
     let results = outcome.json();
@@ -80,7 +81,7 @@ fn a_program_in_another_language_is_checked() {
 #[ignore = "needs python3"]
 fn garbage_on_stdout_makes_the_run_invalid_and_the_last_line_says_why() {
     let dir = TempDir::new();
-    let outcome = tested(&dir, "--bin ./counter.py -- garbage");
+    let outcome = test_counter(&dir, "--bin ./counter.py -- garbage");
 
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
@@ -115,9 +116,9 @@ fn garbage_on_stdout_makes_the_run_invalid_and_the_last_line_says_why() {
 
 #[test]
 #[ignore = "needs python3"]
-fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
+fn an_interpreter_on_the_path_finds_a_script_in_the_current_directory() {
     let dir = TempDir::new();
-    let outcome = tested(&dir, "--bin python3 -- counter.py");
+    let outcome = test_counter(&dir, "--bin python3 -- counter.py");
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
     assert!(
         outcome
@@ -127,14 +128,17 @@ fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
     );
 }
 
-/// Ignored nodes give no final read. Maelstrom accepts this; here the verdict is unknown.
+/// Maelstrom ignores a node after garbage on its stdout, so there are no final reads. Maelstrom calls that valid; here
+/// the verdict is unknown.
 #[test]
 #[ignore = "needs python3"]
 fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
-    let deaf = "--seed 1 --like-maelstrom --bin ./counter.py -- garbage";
+    let garbage_args = "--seed 1 --like-maelstrom --bin ./counter.py -- garbage";
     // Both runs mostly wait for client timeouts.
-    let other = std::thread::spawn(move || tested(&TempDir::new(), &format!("--strict {deaf}")));
-    let outcome = tested(&TempDir::new(), deaf);
+    let other = std::thread::spawn(move || {
+        test_counter(&TempDir::new(), &format!("--strict {garbage_args}"))
+    });
+    let outcome = test_counter(&TempDir::new(), garbage_args);
 
     assert_eq!(outcome.code, Some(2), "{outcome:?}");
     assert!(
@@ -164,7 +168,7 @@ fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
 #[ignore = "needs python3"]
 fn a_node_that_exits_makes_the_run_a_crash() {
     let dir = TempDir::new();
-    let outcome = tested(&dir, "--bin ./counter.py -- exit");
+    let outcome = test_counter(&dir, "--bin ./counter.py -- exit");
     assert_eq!(outcome.code, Some(255), "{outcome:?}");
     assert!(
         outcome
@@ -204,7 +208,7 @@ fn the_reason_of_a_crash_is_shown_before_its_long_trace() {
 #[ignore = "needs python3"]
 fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
     let dir = TempDir::new();
-    let outcome = tested(&dir, "--bin ./counter.py -- mute");
+    let outcome = test_counter(&dir, "--bin ./counter.py -- mute");
     assert_eq!(
         (outcome.code, &*outcome.stdout),
         (Some(255), ""),
@@ -227,8 +231,8 @@ fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
 
 #[test]
 #[ignore = "needs python3"]
-fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed() {
-    let outcome = tested(&TempDir::new(), "--seed 1 --bin ./counter.py -- traceback");
+fn the_summary_of_a_failed_run_shows_the_end_of_a_nodes_stderr() {
+    let outcome = test_counter(&TempDir::new(), "--seed 1 --bin ./counter.py -- traceback");
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
         outcome.line("stderr").starts_with("the last lines of n"),
@@ -261,12 +265,13 @@ fn nothing_is_left_running_when_the_harness_is_killed() {
         .spawn()
         .unwrap();
 
-    let started = || fs::read_to_string(dir.path("run/node-logs/n0.log")).unwrap_or_default();
-    wait_until(|| started().ends_with('\n'));
+    let logged_pid = || fs::read_to_string(dir.path("run/node-logs/n0.log")).unwrap_or_default();
+    wait_until(|| logged_pid().ends_with('\n'));
     harness.kill().unwrap();
     harness.wait().unwrap();
 
-    let stat = format!("/proc/{}/stat", started().trim());
+    let stat = format!("/proc/{}/stat", logged_pid().trim());
+    // The node must be gone, or a zombie.
     wait_until(|| !fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")));
 }
 
@@ -283,8 +288,8 @@ fn our_own_programs_pass_their_own_test() {
     let counter = env!("CARGO_BIN_EXE_maelstrom-counter");
     let quipu = env!("CARGO_BIN_EXE_quipu");
     let short = "--node-count 3 --rate 50 --time-limit 1 --nemesis partition --strict";
-    // Gossiping nodes need some quiet time before the final reads: a partition may last until the load ends, and the next
-    // round of anti-entropy may start two seconds later.
+    // Gossiping nodes need some quiet time before the final reads: a partition may last until the load ends, and the
+    // next round of anti-entropy may start two seconds later.
     for (workload, quiet, program) in [
         ("g-counter", 0.5, counter.to_owned()),
         ("pn-counter", 0.5, format!("{counter} -- --node slots")),
@@ -341,7 +346,7 @@ fn nodes_can_have_any_names() {
 }
 
 #[test]
-fn an_exploration_of_a_program_is_a_flake_meter() {
+fn an_exploration_of_a_program_counts_its_failures() {
     let dir = TempDir::new();
     let counter = env!("CARGO_BIN_EXE_maelstrom-counter");
     let options = "-w g-counter --rate 50 --time-limit 1 --quiet-time 2 --seeds 2 --jobs 2 --json";

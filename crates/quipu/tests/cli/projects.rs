@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::{Outcome, TempDir};
 
-/// Returns a command whose progress stays in the directory.
+/// Returns a `quipu` command that runs in `dir`, and also stores the learner's progress there.
 fn command(dir: &TempDir, args: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
@@ -31,7 +31,7 @@ fn quipu(dir: &TempDir, args: &str) -> Outcome {
 }
 
 #[test]
-fn new_changes_no_file_and_suggests_names() {
+fn new_overwrites_no_file_and_suggests_names() {
     let dir = TempDir::new();
     assert_eq!(quipu(&dir, "new or-set --lang py").code, Some(0));
     fs::write(dir.path("or-set-python/node.py"), "my work").unwrap();

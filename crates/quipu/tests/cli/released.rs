@@ -1,6 +1,6 @@
 //! Runs that released versions saved. Every later release checks and replays them with the same results.
 //!
-//! `tests/released/COMMIT` has a run of a program, and one that `quipu explore` shortened. A set never changes. This
+//! `tests/released/COMMIT` has a run of a program, and one that `quipu explore` shrank. A set never changes. This
 //! records the current program:
 //!
 //! ```sh
@@ -14,14 +14,14 @@ use serde_json::Value as Json;
 
 use crate::{TempDir, run};
 
-/// The files of a run that are kept. The others follow from them.
+/// The files of a run that are kept. The others are derived from them.
 const FILES: [&str; 3] = ["run.json", "history.jsonl", "results.json"];
 
-fn sets() -> PathBuf {
+fn released_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_run(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for file in FILES.iter().filter(|file| from.join(file).exists()) {
         fs::copy(from.join(file), to.join(file)).unwrap();
@@ -35,18 +35,21 @@ fn saved_runs_are_checked_and_replayed_with_their_recorded_results() {
     }
 
     let mut runs = 0;
-    for set in fs::read_dir(sets()).unwrap().map(|set| set.unwrap().path()) {
+    for set in fs::read_dir(released_dir())
+        .unwrap()
+        .map(|set| set.unwrap().path())
+    {
         for name in ["failed", "program"] {
             let dir = TempDir::new();
-            copy(&set.join(name), &dir.path("run"));
+            copy_run(&set.join(name), &dir.path("run"));
             let mut recorded: Json = serde_json::from_str(&dir.read("run/results.json")).unwrap();
-            correct(&mut recorded);
+            remove_wrong_agreement(&mut recorded);
 
             for command in ["analyze run --out again --json", "replay run --json"] {
                 let mut current = dir.quipu(command).json();
                 // For a run in real time, `replay` prints the stored results as they are.
                 if name == "program" && command.starts_with("replay") {
-                    correct(&mut current);
+                    remove_wrong_agreement(&mut current);
                 }
 
                 for part in [
@@ -80,8 +83,8 @@ fn saved_runs_are_checked_and_replayed_with_their_recorded_results() {
     assert!(runs >= 2, "the sets are missing");
 }
 
-/// Removes a wrong result: releases reported that final reads agree even if a wrong one differed.
-fn correct(results: &mut Json) {
+/// Removes a wrong result of earlier releases, which could report that the final reads agree although they differ.
+fn remove_wrong_agreement(results: &mut Json) {
     let finals = results["workload"]["final-reads"].as_array().unwrap();
     if finals.iter().any(|read| *read != finals[0])
         && results["reads"]["final-reads-agree"]["valid?"] == true
@@ -93,11 +96,12 @@ fn correct(results: &mut Json) {
     }
 }
 
+/// Records two runs of the current program, as the set of the current commit.
 fn record() {
     let dir = TempDir::new();
     let args = ["rev-parse", "--short=7", "HEAD"];
     let commit = run("git", &args, Path::new(env!("CARGO_MANIFEST_DIR"))).stdout;
-    let set = sets().join(commit.trim());
+    let set = released_dir().join(commit.trim());
     assert!(
         !set.exists(),
         "{} exists: a recorded set never changes",
@@ -116,6 +120,6 @@ fn record() {
     ));
     dir.quipu(&format!("explore --node cas {load} --rate 60 --seeds 3000"));
 
-    copy(&dir.path("program"), &set.join("program"));
-    copy(&dir.path("store/g-counter/latest"), &set.join("failed"));
+    copy_run(&dir.path("program"), &set.join("program"));
+    copy_run(&dir.path("store/g-counter/latest"), &set.join("failed"));
 }

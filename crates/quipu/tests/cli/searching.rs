@@ -3,7 +3,7 @@
 use crate::TempDir;
 
 #[test]
-fn the_table_says_of_each_counter_what_is_claimed_of_it() {
+fn the_table_has_the_documented_verdict_for_each_counter() {
     let dir = TempDir::new();
     let outcome = dir.quipu("search --operations 3");
     assert_eq!(outcome.code, Some(0), "{outcome:?}");

@@ -11,8 +11,8 @@ const UNKNOWN: i32 = 2;
 const USAGE_ERROR: i32 = 254;
 const CRASH: i32 = 255;
 
-/// Counts with `INCRBY`. With the argument `forgetful`, it acknowledges every third change without making it, and with
-/// `full` it refuses these changes.
+/// A RESP server with `INCRBY` and `GET`. With the argument `forgetful`, it acknowledges every third increment without
+/// applying it. With `full`, it rejects those increments.
 const COUNTER: &str = r#"
 import os, socketserver, sys, threading
 totals, lock, changes = {}, threading.Lock(), 0
@@ -125,7 +125,7 @@ fn a_fault_schedule_needs_servers_that_the_test_starts() {
     );
 }
 
-/// Tests three sites at a distance and under faults, with two workloads that need a single order of operations.
+/// Runs `lin-kv` and `txn-list-append`, each against three sites with latency and faults.
 fn run_linearizability_tests(command: &str) -> [Outcome; 2] {
     // With this seed, the home is available for about half of the time.
     let load = "--rate 60 --concurrency 2n --time-limit 6 --quiet-time 0 --seed 8 --out run --json";
@@ -166,7 +166,7 @@ fn three_sites_in_the_default_mode_are_not_linearizable() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_server_that_forgets_acknowledged_changes_is_found_out() {
+fn a_server_that_loses_acknowledged_changes_is_detected() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let correct =
         std::thread::spawn(move || run_test(&TempDir::new(), one, "python3 counter.py correct"));
@@ -178,7 +178,7 @@ fn a_server_that_forgets_acknowledged_changes_is_found_out() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_refused_change_has_not_happened() {
+fn a_refused_change_is_a_definite_failure() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let outcome = run_test(&TempDir::new(), one, "python3 counter.py full");
     let stats = &outcome.json()["stats"];

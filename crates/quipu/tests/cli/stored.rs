@@ -1,4 +1,4 @@
-//! Stored runs: checked again, listed, and their messages.
+//! Stored runs: `quipu analyze`, the index of runs, recorded messages and older files. Also `quipu demo`.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use crate::TempDir;
 
 #[test]
-fn a_stored_run_is_checked_again_as_it_was() {
+fn analyzing_a_stored_run_gives_its_original_results() {
     let dir = TempDir::new();
     let faults = "--node-count 3 --rate 50 --time-limit 5 --nemesis-interval 2 --strict";
     for (test, code) in [
@@ -181,29 +181,35 @@ fn every_message_is_recorded_with_its_fate() {
         .collect();
     assert_eq!(results["net"]["all"]["send-count"], messages.len());
 
-    let of = |fate: &str| {
+    let with_fate = |fate: &str| {
         messages
             .iter()
             .filter(|message| message["fate"] == fate)
             .collect::<Vec<_>>()
     };
     assert!(
-        of("lost").iter().all(
+        with_fate("lost").iter().all(
             |message| message["lost"] == "loss" && message["received"] == serde_json::json!([])
         )
     );
     assert!(
-        of("duplicated")
+        with_fate("duplicated")
             .iter()
             .all(|message| message["received"].as_array().unwrap().len() == 2)
     );
-    assert!(!of("lost").is_empty() && !of("duplicated").is_empty() && !of("delivered").is_empty());
+    assert!(
+        !with_fate("lost").is_empty()
+            && !with_fate("duplicated").is_empty()
+            && !with_fate("delivered").is_empty()
+    );
 
-    let asked = messages
+    let request = messages
         .iter()
         .find(|message| message["body"]["type"] == "broadcast")
         .unwrap();
-    assert!(asked["src"].as_str().unwrap().starts_with('c') && asked["body"]["message"].is_u64());
+    assert!(
+        request["src"].as_str().unwrap().starts_with('c') && request["body"]["message"].is_u64()
+    );
 }
 
 #[test]

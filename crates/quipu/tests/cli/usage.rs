@@ -6,8 +6,8 @@ use std::process::Command;
 
 use crate::{TempDir, run};
 
-/// Checks that the command ends with 254, prints `error` on stderr, and does nothing else.
-fn refused(dir: &TempDir, args: &str, error: &str) {
+/// Checks that `quipu` exits with 254 and a message that contains `error`, prints no results, and stores no run.
+fn expect_usage_error(dir: &TempDir, args: &str, error: &str) {
     let outcome = dir.quipu(args);
     assert_eq!(outcome.code, Some(254), "quipu {args}: {outcome:?}");
     assert_eq!(outcome.stdout, "", "quipu {args} printed results");
@@ -106,7 +106,7 @@ fn options_that_cannot_work_are_refused() {
         ("search --operations 1", "--operations"),
         ("juggle", "'juggle'"),
     ] {
-        refused(&dir, args, error);
+        expect_usage_error(&dir, args, error);
     }
 }
 
@@ -139,7 +139,7 @@ fn options_that_cannot_work_with_servers_are_refused() {
             "servers support partition, kill and pause",
         ),
     ] {
-        refused(&dir, args, error);
+        expect_usage_error(&dir, args, error);
     }
 }
 
@@ -159,7 +159,7 @@ fn nodes_that_do_not_fit_are_refused() {
         ("test --like-maelstrom", "--bin"),
         ("test -- argument", "--bin"),
     ] {
-        refused(&dir, args, error);
+        expect_usage_error(&dir, args, error);
     }
 }
 
@@ -177,17 +177,17 @@ fn programs_that_cannot_be_started_are_refused() {
     }
 
     for command in ["test", "explore"] {
-        refused(
+        expect_usage_error(
             &dir,
             &format!("{command} --bin missing"),
             "program `missing` was not found in this directory or on the PATH",
         );
-        refused(
+        expect_usage_error(
             &dir,
             &format!("{command} --bin directory"),
             "`directory` is a directory",
         );
-        refused(
+        expect_usage_error(
             &dir,
             &format!("{command} --bin text"),
             "`text` is not executable (try: chmod +x text)",
@@ -196,12 +196,12 @@ fn programs_that_cannot_be_started_are_refused() {
 
     let out = dir.path("out");
     let out = out.display();
-    refused(
+    expect_usage_error(
         &dir,
         &format!("test --out {out} --bin headless"),
         "a script needs a first line",
     );
-    refused(
+    expect_usage_error(
         &dir,
         &format!("test --out {out} --bin orphan"),
         "the interpreter in its first line",
@@ -213,7 +213,7 @@ fn a_directory_that_cannot_be_written_is_reported_before_the_run() {
     let dir = TempDir::new();
     fs::write(dir.path("file"), "").unwrap();
     for command in ["test", "explore --node cas --seeds 4", "replay --seed 1"] {
-        refused(
+        expect_usage_error(
             &dir,
             &format!("{command} --out file/below"),
             "cannot write to file/below",
@@ -230,19 +230,19 @@ fn an_exploration_without_failures_leaves_no_directory_behind() {
 }
 
 #[test]
-fn saved_runs_that_make_no_sense_are_refused() {
+fn invalid_saved_runs_are_refused() {
     let dir = TempDir::new();
     fs::create_dir(dir.path("empty")).unwrap();
     fs::write(dir.path("garbage"), "hello").unwrap();
 
-    refused(&dir, "replay", "nothing to replay");
-    refused(&dir, "replay missing", "cannot replay missing");
-    refused(
+    expect_usage_error(&dir, "replay", "nothing to replay");
+    expect_usage_error(&dir, "replay missing", "cannot replay missing");
+    expect_usage_error(
         &dir,
         "replay empty",
         "cannot replay empty/run.json: the file does not exist",
     );
-    refused(
+    expect_usage_error(
         &dir,
         "replay garbage",
         "cannot replay garbage: expected value",
@@ -281,10 +281,10 @@ fn saved_runs_that_make_no_sense_are_refused() {
         let edited = saved.replacen(from, to, 1);
         assert_ne!(edited, saved, "{from} is not in {saved}");
         fs::write(dir.path("edited"), edited).unwrap();
-        refused(&dir, "replay edited", error);
+        expect_usage_error(&dir, "replay edited", error);
     }
 
-    refused(
+    expect_usage_error(
         &dir,
         "replay shrunk --node gossip",
         "cannot be used with '--node",
@@ -350,7 +350,7 @@ fn the_overview_groups_the_commands_at_any_width() {
         assert!(page.lines().all(|line| line.len() <= width), "{page}");
     }
 
-    refused(&TempDir::new(), "serv", "'serve'");
+    expect_usage_error(&TempDir::new(), "serv", "'serve'");
 }
 
 #[cfg(feature = "server")]
@@ -374,8 +374,8 @@ fn the_shared_log_has_two_names_in_a_configuration_file() {
     let dir = TempDir::new();
     for name in ["log", "shared-log"] {
         fs::write(dir.path("quipu.conf"), format!("{name} nowhere\n")).unwrap();
-        refused(&dir, "serve --config quipu.conf", "nats://HOST:PORT/NAME");
+        expect_usage_error(&dir, "serve --config quipu.conf", "nats://HOST:PORT/NAME");
         fs::write(dir.path("quipu.conf"), format!("{name}-credentials file\n")).unwrap();
-        refused(&dir, "serve --config quipu.conf", "requires a shared log");
+        expect_usage_error(&dir, "serve --config quipu.conf", "requires a shared log");
     }
 }

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use crate::{Outcome, TempDir};
 
-/// A counter for one node with a thread per request. An add reads and writes the total under two separate locks.
-/// The macro `BEFORE_ADD` is a statement.
+/// A counter for one node with a thread per request. An add reads and writes the total in two separate critical
+/// sections. The macro `BEFORE_ADD` is a statement that runs between them.
 const COUNTER: &str = r#"
 #include <pthread.h>
 #include <stdio.h>
@@ -50,7 +50,7 @@ int main(void) {
 "#;
 
 /// Compiles [`COUNTER`], and returns the directory with the program `counter`.
-fn compiled(before_add: &str) -> TempDir {
+fn compile_counter(before_add: &str) -> TempDir {
     let dir = TempDir::new();
     fs::write(dir.path("counter.c"), COUNTER).unwrap();
 
@@ -64,7 +64,8 @@ fn compiled(before_add: &str) -> TempDir {
     dir
 }
 
-fn tested(dir: &TempDir, step_timeout: u32) -> Outcome {
+/// Tests the program `counter` in virtual time. `step_timeout` is in seconds.
+fn test_counter(dir: &TempDir, step_timeout: u32) -> Outcome {
     let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {step_timeout}");
     dir.quipu(&format!("test {options} --virtual --bin counter"))
 }
@@ -72,8 +73,8 @@ fn tested(dir: &TempDir, step_timeout: u32) -> Outcome {
 #[test]
 #[ignore = "needs cc"]
 fn a_race_between_native_threads_is_found_and_shrunk() {
-    let dir = compiled("usleep(5000)");
-    let outcome = tested(&dir, 60);
+    let dir = compile_counter("usleep(5000)");
+    let outcome = test_counter(&dir, 60);
     assert_eq!(
         outcome.code,
         Some(0),
@@ -108,7 +109,7 @@ fn a_native_program_that_cannot_be_simulated_gets_the_cause_and_a_hint_to_use_re
     ];
 
     for (code, step_timeout, cause) in cases {
-        let outcome = tested(&compiled(code), step_timeout);
+        let outcome = test_counter(&compile_counter(code), step_timeout);
         assert_eq!(outcome.code, Some(255), "{outcome:?}");
         assert!(
             outcome.stderr.contains(cause) && outcome.stderr.contains("leave out --virtual"),
@@ -125,7 +126,7 @@ fn a_native_program_that_cannot_be_simulated_gets_the_cause_and_a_hint_to_use_re
         &dir.0,
     );
 
-    let outcome = tested(&dir, 60);
+    let outcome = test_counter(&dir, 60);
     assert_eq!(outcome.code, Some(254), "{outcome:?}");
     assert!(
         outcome.stderr.contains("linked statically")
@@ -137,7 +138,7 @@ fn a_native_program_that_cannot_be_simulated_gets_the_cause_and_a_hint_to_use_re
 #[test]
 #[ignore = "needs cc"]
 fn a_missing_c_compiler_is_named() {
-    let dir = compiled("");
+    let dir = compile_counter("");
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command
         .args(["test", "--virtual", "--bin", "counter"])

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{Outcome, TempDir};
 
-/// A counter on `seq-kv` with plain reads, for one client. The first argument is Python code that runs before each add.
+/// A counter on `seq-kv` with plain reads, for one client. Its arguments are Python code that runs before each add.
 const COUNTER: &str = r#"
 import json, os, random, sys
 def send(dest, body):
@@ -36,18 +36,18 @@ for line in sys.stdin:
         ask("cas", to=total + request["body"]["delta"], create_if_not_exists=True, **{"from": total})
 "#;
 
-fn with_counter() -> TempDir {
+fn dir_with_counter() -> TempDir {
     let dir = TempDir::new();
     fs::write(dir.path("counter.py"), COUNTER).unwrap();
     dir
 }
 
 /// Tests one node that runs `code` before each add.
-fn tested(code: &str) -> Outcome {
+fn test_counter(code: &str) -> Outcome {
     // A short timeout could expire in the other cases, on a busy machine.
     let timeout = if code.starts_with("while") { 1 } else { 60 };
     let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {timeout}");
-    with_counter().quipu(&format!(
+    dir_with_counter().quipu(&format!(
         "test {options} --virtual --bin counter.py -- {code}"
     ))
 }
@@ -55,7 +55,7 @@ fn tested(code: &str) -> Outcome {
 #[test]
 #[ignore = "needs python3"]
 fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
-    let dir = with_counter();
+    let dir = dir_with_counter();
     let options =
         "--node-count 1 --time-limit 9 --nemesis kill,pause --nemesis-interval 3 --seed 1";
     let outcome = dir.quipu(&format!(
@@ -95,7 +95,7 @@ fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
 #[ignore = "needs python3"]
 fn explore_shrinks_a_failure_and_names_the_stale_read() {
     let options = "--node-count 2 --time-limit 1 --seq-kv adversary --seeds 2 --shrink-runs 4";
-    let outcome = with_counter().quipu(&format!(
+    let outcome = dir_with_counter().quipu(&format!(
         "explore {options} --virtual --bin counter.py --json"
     ));
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
@@ -131,7 +131,7 @@ fn a_program_that_cannot_be_simulated_fails_with_the_cause() {
     ];
 
     for (code, cause) in cases {
-        let outcome = tested(code);
+        let outcome = test_counter(code);
         assert_eq!(outcome.code, Some(255), "{outcome:?}");
         assert!(
             outcome
@@ -149,7 +149,7 @@ fn a_program_that_cannot_be_simulated_fails_with_the_cause() {
 #[test]
 #[ignore = "needs python3"]
 fn mistakes_and_crashes_are_reported_as_in_real_time() {
-    let outcome = tested("print('adding')");
+    let outcome = test_counter("print('adding')");
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert!(
         outcome
@@ -157,7 +157,7 @@ fn mistakes_and_crashes_are_reported_as_in_real_time() {
             .starts_with("n0 printed a line on stdout that is not a JSON object")
     );
 
-    let outcome = tested("raise KeyError('sum')");
+    let outcome = test_counter("raise KeyError('sum')");
     assert_eq!(outcome.code, Some(255), "{outcome:?}");
     assert!(
         outcome

@@ -4,14 +4,14 @@ use crate::{Outcome, TempDir};
 
 const TEST: &str = "test -w g-counter --node-count 3 --rate 100 --time-limit 5";
 
-/// A seed with which `cas` fails this short test.
+/// Returns a seed with which the node `cas` fails [`TEST`].
 fn failing_seed(dir: &TempDir) -> u64 {
     let outcome = dir.quipu("explore --node cas --time-limit 5 --seeds 20 --shrink-runs 0 --json");
     outcome.json()["first-failure"].as_u64().unwrap()
 }
 
 #[test]
-fn a_valid_run_ends_with_0_and_leaves_all_its_files() {
+fn a_valid_run_exits_with_0_and_writes_all_its_files() {
     let dir = TempDir::new();
     let outcome = dir.quipu(&format!("{TEST} --nemesis partition --seed 3 --out run"));
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
@@ -50,7 +50,7 @@ fn a_valid_run_ends_with_0_and_leaves_all_its_files() {
 }
 
 #[test]
-fn an_invalid_run_ends_with_1_and_says_what_is_wrong() {
+fn an_invalid_run_exits_with_1_and_says_what_is_wrong() {
     let dir = TempDir::new();
     let seed = failing_seed(&dir);
     let plain = dir.quipu(&format!("{TEST} --node cas --seed {seed}"));
@@ -82,7 +82,7 @@ fn an_invalid_run_ends_with_1_and_says_what_is_wrong() {
 }
 
 #[test]
-fn a_run_that_shows_nothing_ends_with_2() {
+fn a_run_without_a_verdict_exits_with_2() {
     let dir = TempDir::new();
     let outcome = dir.quipu("test -w g-set --rate 0 --time-limit 1 --json");
     assert_eq!(outcome.code, Some(2), "{outcome:?}");
@@ -100,7 +100,7 @@ fn a_run_can_be_replayed_from_its_directory_and_from_the_printed_command() {
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
 
     let first = dir.read("first/history.jsonl");
-    let same = |outcome: Outcome, out: &str| {
+    let expect_same_history = |outcome: Outcome, out: &str| {
         assert_eq!(outcome.code, Some(0), "{outcome:?}");
         assert!(
             dir.read(&format!("{out}/history.jsonl")) == first,
@@ -109,15 +109,15 @@ fn a_run_can_be_replayed_from_its_directory_and_from_the_printed_command() {
     };
 
     let again = outcome.line("again").strip_prefix("quipu ").unwrap();
-    same(dir.quipu(&format!("{again} --out again")), "again");
-    same(dir.quipu("replay first --out replayed"), "replayed");
-    same(
+    expect_same_history(dir.quipu(&format!("{again} --out again")), "again");
+    expect_same_history(dir.quipu("replay first --out replayed"), "replayed");
+    expect_same_history(
         dir.quipu("replay first/run.json --story --out told"),
         "told",
     );
 
     let as_replay = again.replacen("test", "replay", 1);
-    same(
+    expect_same_history(
         dir.quipu(&format!("{as_replay} --out by-flags")),
         "by-flags",
     );

@@ -1,6 +1,6 @@
 //! The starters and solutions of all exercises, through `quipu new` and `quipu check`.
 //!
-//! The step `runtimes` takes one task with few seeds, and the step `projects` takes everything.
+//! The step `runtimes` of `cargo xtask` checks one task with few seeds, and the step `projects` checks all exercises.
 
 use std::{env, fs};
 
@@ -13,74 +13,76 @@ use crate::TempDir;
 /// The evidence that a starter fails for the reason that its exercise teaches.
 enum Reason {
     /// The verdict contains all of these.
-    Says(&'static [&'static str]),
+    Phrases(&'static [&'static str]),
     /// This goal of a challenge is missed.
-    Misses(&'static str),
-    /// The wrong final reads of a counter, and the right sum, have this relation.
-    Reads(fn(&[i64], i64) -> bool),
+    MissedGoal(&'static str),
+    /// This predicate holds for the wrong final reads of a counter and the correct sum.
+    WrongReads(fn(&[i64], i64) -> bool),
 }
 
-fn reason(exercise: Exercise) -> Reason {
-    use Reason::{Misses, Reads, Says};
+fn expected_reason(exercise: Exercise) -> Reason {
+    use Reason::{MissedGoal, Phrases, WrongReads};
 
     match exercise.id().as_str() {
-        "lost-update" => Reads(|reads, sum| agree(reads) && reads[0] < sum),
-        "stale-reads" | "official" => Says(&["Cause: Stale read"]),
-        "compare-and-swap" | "4" => Says(&["is lost", "overwrote"]),
+        "lost-update" => WrongReads(|reads, sum| all_equal(reads) && reads[0] < sum),
+        "stale-reads" | "official" => Phrases(&["Cause: Stale read"]),
+        "compare-and-swap" | "4" => Phrases(&["is lost", "overwrote"]),
         // This task loses no messages, so only overwriting can lose adds.
-        "shared-integer" => Reads(|reads, sum| reads.iter().all(|read| *read < sum)),
-        "maximum" => Says(&["Cause: Maximum of totals"]),
-        "g-counter" => Says(&["adds up the numbers it receives"]),
-        "implement" => Says(&["`counts` is not commutative"]),
-        "laws" => Says(&[
+        "shared-integer" => WrongReads(|reads, sum| reads.iter().all(|read| *read < sum)),
+        "maximum" => Phrases(&["Cause: Maximum of totals"]),
+        "g-counter" => Phrases(&["adds up the numbers it receives"]),
+        "implement" => Phrases(&["`counts` is not commutative"]),
+        "laws" => Phrases(&[
             "`likes` is not idempotent",
             "`title` is not commutative",
             "`status` is not associative",
         ]),
         // The maximum undoes decrements.
-        "pn-counter" => Reads(|reads, sum| reads.iter().all(|read| *read > sum)),
+        "pn-counter" => WrongReads(|reads, sum| reads.iter().all(|read| *read > sum)),
         // An update stops at the next of six nodes, which have two readers each.
-        "gossip" => Reads(|reads, _| reads.len() < 12 || !agree(reads)),
-        "or-set" => Says(&["although removes had seen every add"]),
-        "mv-register" => Says(&["no later writer had read it"]),
-        "text" => Says(&["Result: the final read"]),
-        "cart" => Says(&["Result: the final read", "; expected"]),
-        "locks" => Says(&["- `likes`:", "- `orders`:", "- `invoices`:"]),
-        "local-reads" => Says(&["sent no message to another node"]),
-        "tick-only" => Says(&["Correct, but too slow"]),
+        "gossip" => WrongReads(|reads, _| reads.len() < 12 || !all_equal(reads)),
+        "or-set" => Phrases(&["although removes had seen every add"]),
+        "mv-register" => Phrases(&["no later writer had read it"]),
+        "text" => Phrases(&["Result: the final read"]),
+        "cart" => Phrases(&["Result: the final read", "; expected"]),
+        "locks" => Phrases(&["- `likes`:", "- `orders`:", "- `invoices`:"]),
+        "local-reads" => Phrases(&["sent no message to another node"]),
+        "tick-only" => Phrases(&["Correct, but too slow"]),
         // Each node lacks the decrements of the others.
-        "half-merged" => Reads(|reads, sum| !agree(reads) && reads.iter().all(|read| *read > sum)),
-        "fixed-point" => Says(&["Cause: Rounding error"]),
-        "1" => Misses("each reply repeats the payload"),
-        "2" => Says(&["does not contain the node's name"]),
-        "3a" | "3b" | "3c" | "3d" | "3e" => Misses("no acknowledged value is lost"),
-        "5a" => Misses("committed offsets are kept"),
-        "5b" | "5c" => Misses("no message is lost or reordered"),
-        "6a" => Misses("a missing key reads as null"),
-        "6b" | "6c" => Misses("writes reach all nodes"),
+        "half-merged" => {
+            WrongReads(|reads, sum| !all_equal(reads) && reads.iter().all(|read| *read > sum))
+        }
+        "fixed-point" => Phrases(&["Cause: Rounding error"]),
+        "1" => MissedGoal("each reply repeats the payload"),
+        "2" => Phrases(&["does not contain the node's name"]),
+        "3a" | "3b" | "3c" | "3d" | "3e" => MissedGoal("no acknowledged value is lost"),
+        "5a" => MissedGoal("committed offsets are kept"),
+        "5b" | "5c" => MissedGoal("no message is lost or reordered"),
+        "6a" => MissedGoal("a missing key reads as null"),
+        "6b" | "6c" => MissedGoal("writes reach all nodes"),
         id => panic!("no reason is listed for {id}"),
     }
 }
 
-fn agree(reads: &[i64]) -> bool {
+fn all_equal(reads: &[i64]) -> bool {
     reads.iter().all(|read| *read == reads[0])
 }
 
 impl Reason {
     fn is_in(&self, verdict: &str) -> bool {
         match self {
-            Self::Says(phrases) => phrases.iter().all(|phrase| verdict.contains(phrase)),
-            Self::Misses(goal) => verdict
+            Self::Phrases(phrases) => phrases.iter().all(|phrase| verdict.contains(phrase)),
+            Self::MissedGoal(goal) => verdict
                 .lines()
                 .any(|line| line.starts_with("missed ") && line.contains(goal)),
-            Self::Reads(holds) => {
+            Self::WrongReads(holds) => {
                 wrong_reads(verdict).is_some_and(|(reads, sum)| holds(&reads, sum))
             }
         }
     }
 }
 
-/// Reads the numbers in `final reads are wrong: n0 read 3, n1 read 3; acceptable: 6.`
+/// Parses the reads and the correct sum from `final reads are wrong: n0 read 3, n1 read 3; acceptable: 6.`
 fn wrong_reads(verdict: &str) -> Option<(Vec<i64>, i64)> {
     let line = verdict.lines().find(|line| line.contains(" final read"))?;
     let (reads, sum) = line
@@ -94,8 +96,9 @@ fn wrong_reads(verdict: &str) -> Option<(Vec<i64>, i64)> {
     Some((reads?, sum.trim_end_matches('.').parse().ok()?))
 }
 
-/// Checks that the starter fails for its reason, and that the solution passes `seeds` runs.
-fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String> {
+/// Checks that the starter fails for its expected reason, and that the solution passes. A task's solution runs with
+/// `seeds` seeds. Of the challenges, only number 4 has its solution checked.
+fn check_exercise(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String> {
     let dir = TempDir::new();
     let created = quipu(
         &dir,
@@ -106,7 +109,7 @@ fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String
     }
 
     let start = quipu(&dir, "check p --no-shrink");
-    if start.code != Some(1) || !reason(exercise).is_in(&start.stdout) {
+    if start.code != Some(1) || !expected_reason(exercise).is_in(&start.stdout) {
         return Err(format!(
             "the starter does not fail for its reason:\n{}{}",
             start.stdout, start.stderr
@@ -138,12 +141,13 @@ fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String
     Ok(())
 }
 
-/// Takes all exercises. The parts of a challenge share their starter, so only Rust, the fastest, takes every part.
+/// Checks all exercises, or those in `QUIPU_PROJECTS`. The parts of a challenge share their starter, so the later parts
+/// are checked only in Rust, which is the fastest.
 #[expect(
     clippy::print_stdout,
     reason = "the step takes long, so it shows its progress"
 )]
-fn take_all(language: Language) {
+fn check_all_exercises(language: Language) {
     let seeds =
         env::var("QUIPU_PROJECT_SEEDS").map_or(PROGRAM_RUNS, |seeds| seeds.parse().unwrap());
     let chosen: Vec<_> = match env::var("QUIPU_PROJECTS") {
@@ -157,15 +161,14 @@ fn take_all(language: Language) {
     let mut failed = Vec::new();
     let mut previous = None;
     for exercise in chosen {
-        if previous
+        let is_later_part = previous
             .replace(exercise)
-            .is_some_and(|one| exercise.continues(one))
-            && language != Language::Rust
-        {
+            .is_some_and(|one| exercise.continues(one));
+        if is_later_part && language != Language::Rust {
             continue;
         }
 
-        let outcome = take(exercise, language, seeds);
+        let outcome = check_exercise(exercise, language, seeds);
         println!(
             "{} in {language}: {}",
             exercise.label(),
@@ -202,23 +205,23 @@ fn a_rust_project_is_never_checked_with_the_binary_of_another() {
 #[test]
 #[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_go() {
-    take_all(Language::Go);
+    check_all_exercises(Language::Go);
 }
 
 #[test]
 #[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_rust() {
-    take_all(Language::Rust);
+    check_all_exercises(Language::Rust);
 }
 
 #[test]
 #[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_python() {
-    take_all(Language::Python);
+    check_all_exercises(Language::Python);
 }
 
 #[test]
 #[ignore = "run by the step runtimes"]
 fn every_starter_fails_and_every_solution_passes_in_js() {
-    take_all(Language::JavaScript);
+    check_all_exercises(Language::JavaScript);
 }
