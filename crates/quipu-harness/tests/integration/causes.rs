@@ -19,7 +19,7 @@ use quipu_node::{
     PeerMessage, Reply, ReplyTo, Request, RpcId, Service, Value,
 };
 
-fn counter() -> Options {
+fn counter_options() -> Options {
     Options {
         node_count: 3,
         concurrency: 3,
@@ -35,8 +35,8 @@ fn built_in(kind: NodeKind, change: impl FnOnce(&mut Settings)) -> MakeNode {
     Arc::new(move || kind.build(&settings))
 }
 
-/// The causes of each failed run among 20 seeds.
-fn causes(make: &MakeNode, options: &Options) -> Vec<Vec<Cause>> {
+/// Runs 20 seeds, and returns the causes of each failed run. At least three must fail.
+fn causes_of_failed_runs(make: &MakeNode, options: &Options) -> Vec<Vec<Cause>> {
     let runs = (0..20).map(|seed| {
         let options = Options {
             seed,
@@ -54,9 +54,14 @@ fn causes(make: &MakeNode, options: &Options) -> Vec<Vec<Cause>> {
     failed.into_iter().map(|checked| checked.causes).collect()
 }
 
-/// Checks that every failed run has this cause, and that it is sure.
-fn all_are(make: &MakeNode, options: &Options, kind: CauseKind, lesson: &str) -> Vec<Cause> {
-    let found = causes(make, options);
+/// Asserts that the first cause of every failed run is verified, and has this kind and lesson. Returns these causes.
+fn assert_first_causes(
+    make: &MakeNode,
+    options: &Options,
+    kind: CauseKind,
+    lesson: &str,
+) -> Vec<Cause> {
+    let found = causes_of_failed_runs(make, options);
     let first = |causes: Vec<Cause>| causes.into_iter().next().expect("a cause is found");
     let found: Vec<Cause> = found.into_iter().map(first).collect();
 
@@ -70,9 +75,14 @@ fn all_are(make: &MakeNode, options: &Options, kind: CauseKind, lesson: &str) ->
 }
 
 #[test]
-fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
+fn a_stale_read_is_named_with_the_change_that_it_missed() {
     let cas = built_in(NodeKind::Cas, |_| {});
-    let found = all_are(&cas, &counter(), CauseKind::StaleAnswer, "stale-reads");
+    let found = assert_first_causes(
+        &cas,
+        &counter_options(),
+        CauseKind::StaleAnswer,
+        "stale-reads",
+    );
     assert!(
         found[0].sentence.contains("Stale read: seq-kv "),
         "{found:?}"
@@ -84,18 +94,28 @@ fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
     );
 
     let identity = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity);
-    all_are(&identity, &counter(), CauseKind::StaleAnswer, "fences");
+    assert_first_causes(
+        &identity,
+        &counter_options(),
+        CauseKind::StaleAnswer,
+        "fences",
+    );
 
     let keys = built_in(NodeKind::Keys, |_| {});
-    let found = all_are(&keys, &counter(), CauseKind::StaleAnswer, "key-per-node");
+    let found = assert_first_causes(
+        &keys,
+        &counter_options(),
+        CauseKind::StaleAnswer,
+        "key-per-node",
+    );
     assert!(found[0].sentence.contains(" for key total-n"), "{found:?}");
 
     // The answers for two concurrent reads are mixed in the trace.
-    all_are(
+    assert_first_causes(
         &keys,
         &Options {
             concurrency: 6,
-            ..counter()
+            ..counter_options()
         },
         CauseKind::StaleAnswer,
         "key-per-node",
@@ -103,15 +123,20 @@ fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
 
     let adversary = Options {
         seq_kv: SeqKv::Adversary,
-        ..counter()
+        ..counter_options()
     };
-    all_are(&cas, &adversary, CauseKind::StaleAnswer, "stale-reads");
+    assert_first_causes(&cas, &adversary, CauseKind::StaleAnswer, "stale-reads");
 }
 
 #[test]
 fn an_overwritten_change_is_named_and_all_losses_add_up() {
     let lossy = built_in(NodeKind::Lossy, |_| {});
-    let found = all_are(&lossy, &counter(), CauseKind::LostUpdate, "lost-update");
+    let found = assert_first_causes(
+        &lossy,
+        &counter_options(),
+        CauseKind::LostUpdate,
+        "lost-update",
+    );
     assert!(found[0].sentence.contains(" is lost: "), "{found:?}");
 
     // A write that repeats the stored value looks like an add of 0.
@@ -121,9 +146,9 @@ fn an_overwritten_change_is_named_and_all_losses_add_up() {
         latency: 5,
         rate: 1000.0,
         max_operations: Some(12),
-        ..counter()
+        ..counter_options()
     };
-    all_are(
+    assert_first_causes(
         &scripted(read_add_write),
         &small,
         CauseKind::LostUpdate,
@@ -131,7 +156,7 @@ fn an_overwritten_change_is_named_and_all_losses_add_up() {
     );
 }
 
-/// Gossips its own count, and merges by the maximum of a size.
+/// Gossips its own count. Of two counts of a peer, it keeps the one for which the function returns more.
 struct Maximum(BTreeMap<NodeId, i128>, fn(&i128) -> i128);
 
 impl Node for Maximum {
@@ -179,9 +204,9 @@ fn a_decrement_that_a_maximum_discards_is_named() {
     let options = Options {
         workload: Workload::PnCounter,
         max_operations: Some(1),
-        ..counter()
+        ..counter_options()
     };
-    let found = all_are(&make, &options, CauseKind::TotalsMerged, "pn-counter");
+    let found = assert_first_causes(&make, &options, CauseKind::TotalsMerged, "pn-counter");
     assert!(
         found[0].sentence.starts_with("Decrement lost in a merge: "),
         "{found:?}"
@@ -194,10 +219,10 @@ fn a_merge_by_the_absolute_value_is_named_and_is_not_a_rounding_error() {
     let options = Options {
         workload: Workload::PnCounter,
         max_operations: Some(20),
-        ..counter()
+        ..counter_options()
     };
 
-    let found = causes(&make, &options).concat();
+    let found = causes_of_failed_runs(&make, &options).concat();
     assert!(
         found.iter().all(|cause| cause.kind != CauseKind::Rounding),
         "{found:?}"
@@ -219,9 +244,9 @@ fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
     });
     let lossy_network = Options {
         loss: 0.02,
-        ..counter()
+        ..counter_options()
     };
-    let found = all_are(&retrying, &lossy_network, CauseKind::DoneTwice, "retries");
+    let found = assert_first_causes(&retrying, &lossy_network, CauseKind::DoneTwice, "retries");
     assert!(
         found
             .iter()
@@ -236,10 +261,13 @@ fn an_update_that_a_killed_node_had_not_sent_is_named() {
     let kills = Options {
         nemesis: vec![NemesisKind::Kill],
         nemesis_interval: 1.0,
-        ..counter()
+        ..counter_options()
     };
 
-    let found: Vec<Cause> = causes(&gossip, &kills).into_iter().flatten().collect();
+    let found: Vec<Cause> = causes_of_failed_runs(&gossip, &kills)
+        .into_iter()
+        .flatten()
+        .collect();
     assert!(
         found.iter().all(|cause| cause.kind == CauseKind::Forgotten),
         "{found:?}"
@@ -249,7 +277,7 @@ fn an_update_that_a_killed_node_had_not_sent_is_named() {
         "{found:?}"
     );
 
-    let ids = Options {
+    let set_options = Options {
         workload: Workload::GSet,
         ..kills
     };
@@ -257,7 +285,7 @@ fn an_update_that_a_killed_node_had_not_sent_is_named() {
     let runs = (0..20).map(|seed| {
         let options = Options {
             seed,
-            ..ids.clone()
+            ..set_options.clone()
         };
         simulate(&options, &Plan::Random, world_seed(seed), &set, true)
             .unwrap()
@@ -297,7 +325,7 @@ impl Node for Alone {
 #[test]
 fn a_node_that_receives_no_updates_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 0 }));
-    let found = all_are(&make, &counter(), CauseKind::NeverSent, "g-counter");
+    let found = assert_first_causes(&make, &counter_options(), CauseKind::NeverSent, "g-counter");
     assert!(
         found[0]
             .sentence
@@ -312,9 +340,9 @@ fn a_node_that_only_computes_wrongly_gets_an_unexplained_cause() {
     let one_node = Options {
         node_count: 1,
         concurrency: 1,
-        ..counter()
+        ..counter_options()
     };
-    for causes in causes(&make, &one_node) {
+    for causes in causes_of_failed_runs(&make, &one_node) {
         let [cause] = &causes[..] else {
             panic!("{causes:?}")
         };
@@ -386,10 +414,10 @@ fn giving_up_after_three_swaps_marks_the_acknowledgement() {
         concurrency: 6,
         rate: 300.0,
         time_limit: 1,
-        ..counter()
+        ..counter_options()
     };
 
-    let found = all_are(
+    let found = assert_first_causes(
         &make,
         &options,
         CauseKind::RefusalIgnored,
@@ -415,9 +443,9 @@ fn giving_up_after_three_swaps_marks_the_acknowledgement() {
 fn a_register_read_from_an_old_state_is_explained() {
     let options = Options {
         workload: Workload::LinKv,
-        ..counter()
+        ..counter_options()
     };
-    let mut found = causes(&built_in(NodeKind::StaleKv, |_| {}), &options).concat();
+    let mut found = causes_of_failed_runs(&built_in(NodeKind::StaleKv, |_| {}), &options).concat();
     found.retain(|cause| cause.kind != CauseKind::Unexplained);
     assert!(found.len() >= 3, "{found:?}");
     for cause in &found {
@@ -433,9 +461,9 @@ fn a_register_read_from_an_old_state_is_explained() {
 fn a_message_that_another_node_overwrote_is_named() {
     let options = Options {
         workload: Workload::Kafka,
-        ..counter()
+        ..counter_options()
     };
-    let found = all_are(
+    let found = assert_first_causes(
         &built_in(NodeKind::LossyKafka, |_| {}),
         &options,
         CauseKind::LostUpdate,
@@ -454,9 +482,9 @@ fn anomalies_of_transactions_are_explained() {
     let options = Options {
         workload: Workload::TxnRwRegister,
         consistency_models: "read-committed".parse().unwrap(),
-        ..counter()
+        ..counter_options()
     };
-    let kept = all_are(
+    let kept = assert_first_causes(
         &built_in(NodeKind::DirtyTxn, |_| {}),
         &options,
         CauseKind::NotUndone,
@@ -468,7 +496,7 @@ fn anomalies_of_transactions_are_explained() {
         consistency_models: "strict-serializable".parse().unwrap(),
         ..options
     };
-    let old = causes(&built_in(NodeKind::StaleTxn, |_| {}), &options);
+    let old = causes_of_failed_runs(&built_in(NodeKind::StaleTxn, |_| {}), &options);
     for cause in old.iter().flatten() {
         assert_eq!(
             (cause.kind, cause.lesson),
@@ -479,7 +507,7 @@ fn anomalies_of_transactions_are_explained() {
     assert!(old.iter().all(|causes| !causes.is_empty()), "{old:?}");
 }
 
-/// Given a request and the values that its reads have returned so far, the next request to `lin-kv`, or the reply.
+/// Takes the node's name, a request and the results of its RPCs so far. Returns the next RPC to `lin-kv`, or the reply.
 type Script = fn(&str, &Request, &[Value]) -> ControlFlow<Reply, KvRequest>;
 
 /// A node that serves each request by a script. A write and a missing key both return null.
@@ -541,9 +569,9 @@ fn read_add_write(me: &str, request: &Request, values: &[Value]) -> ControlFlow<
 
 #[test]
 fn the_keys_that_a_read_left_out_are_named() {
-    let found = all_are(
+    let found = assert_first_causes(
         &scripted(read_add_write),
-        &counter(),
+        &counter_options(),
         CauseKind::NeverSent,
         "key-per-node",
     );
@@ -587,7 +615,7 @@ fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
         time_limit: 3,
         ..Challenge::ReadCommitted.runs(0).swap_remove(0)
     };
-    let found = all_are(
+    let found = assert_first_causes(
         &write_through,
         &options,
         CauseKind::DirtyRead,
@@ -640,7 +668,7 @@ fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
         rate: 200.0,
         ..Challenge::SingleNodeLog.runs(0).swap_remove(0)
     };
-    let found = all_are(&make, &options, CauseKind::LostUpdate, "logs");
+    let found = assert_first_causes(&make, &options, CauseKind::LostUpdate, "logs");
     assert!(
         found[0]
             .sentence

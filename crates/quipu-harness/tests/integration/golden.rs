@@ -23,7 +23,7 @@ use quipu_node::nodes::{Fence, NodeKind, Settings};
 use quipu_sim::{Fault, Partition};
 
 /// The line between the script and the story.
-const BORDER: &str = "---\n";
+const SEPARATOR: &str = "---\n";
 
 /// The content of a script.
 struct Situation {
@@ -41,11 +41,12 @@ fn parse<T: FromStr<Err: Debug>>(text: &str) -> T {
         .unwrap_or_else(|error| panic!("`{text}`: {error:?}"))
 }
 
-fn node<T: FromStr<Err: Debug>>(name: &str) -> T {
+/// Parses `n2` or `2` as a number.
+fn parse_node<T: FromStr<Err: Debug>>(name: &str) -> T {
     parse(name.strip_prefix('n').unwrap_or(name))
 }
 
-fn action(text: &str) -> Action {
+fn parse_action(text: &str) -> Action {
     match *text.split(' ').collect::<Vec<_>>() {
         ["read"] => Action::Read,
         ["add", delta] => Action::Add(parse(delta)),
@@ -73,7 +74,7 @@ fn action(text: &str) -> Action {
 }
 
 impl Situation {
-    fn of(script: &str) -> Self {
+    fn parse(script: &str) -> Self {
         let kind = NodeKind::Echo;
         let settings = Settings::default();
         let options = Options {
@@ -98,6 +99,7 @@ impl Situation {
         situation
     }
 
+    /// Applies a line of the form `name: value`.
     fn set(&mut self, name: &str, value: &str) {
         match (name, value.split_once(' ')) {
             ("nodes", Some((count, kind))) => {
@@ -110,34 +112,39 @@ impl Situation {
             ("fence", _) => self.settings.fence = parse(value),
             ("without", _) => self.settings.without = Some(parse(value)),
             ("seq-kv", _) => self.options.seq_kv = parse(value),
-            ("final reads", _) => self.script.final_reads = value.split(", ").map(node).collect(),
+            ("final reads", _) => {
+                self.script.final_reads = value.split(", ").map(parse_node).collect()
+            }
             ("search", Some((operations, "operations"))) => self.search = Some(parse(operations)),
             _ => panic!("there is no setting `{name}: {value}`"),
         }
     }
 
+    /// Adds an operation (`n0: add 3`) or a fault (`kill n0`) to the script.
     fn add(&mut self, at: Duration, event: &str) {
         if let Some((name, text)) = event.split_once(": ") {
             let operation = ScriptedOperation {
                 at,
-                worker: node(name),
-                action: action(text),
+                worker: parse_node(name),
+                action: parse_action(text),
             };
             return self.script.operations.push(operation);
         }
 
         let fault = match event.split_once(' ') {
             None if event == "heal" => Fault::Heal,
-            Some(("isolate", name)) => {
-                Fault::Partition(Partition::isolating(&[node(name)], self.options.node_count))
-            }
-            Some(("kill", name)) => Fault::Kill(vec![node(name)]),
-            Some(("restart", name)) => Fault::Restart(vec![node(name)]),
+            Some(("isolate", name)) => Fault::Partition(Partition::isolating(
+                &[parse_node(name)],
+                self.options.node_count,
+            )),
+            Some(("kill", name)) => Fault::Kill(vec![parse_node(name)]),
+            Some(("restart", name)) => Fault::Restart(vec![parse_node(name)]),
             _ => panic!("`{event}` is not a fault"),
         };
         self.script.faults.push(TimedFault { at, fault });
     }
 
+    /// Runs or searches the situation, and returns its story.
     fn story(self) -> String {
         let Self {
             kind,
@@ -201,8 +208,8 @@ fn every_story_matches_its_golden_file() {
     for file in fs::read_dir(dir).expect("the directory exists") {
         let path = file.expect("the directory can be listed").path();
         let text = fs::read_to_string(&path).expect("a text file");
-        let script = text.split(BORDER).next().unwrap_or_default();
-        let actual = format!("{script}{BORDER}{}", Situation::of(script).story());
+        let script = text.split(SEPARATOR).next().unwrap_or_default();
+        let actual = format!("{script}{SEPARATOR}{}", Situation::parse(script).story());
         if write {
             fs::write(&path, actual).expect("the file can be written");
         } else if text != actual {

@@ -11,9 +11,9 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Time};
 use quipu_sim::{Fault, NetworkStats, TraceEvent};
 
-/// Every 50th step takes 200 ms longer than requested.
+/// A world that answers every request at once, and in which every 50th wait takes 200 ms longer than requested.
 #[derive(Default)]
-struct Halting {
+struct StallingWorld {
     now: Time,
     steps: u64,
     arrivals: VecDeque<Arrival>,
@@ -21,7 +21,7 @@ struct Halting {
     topologies: Vec<(u16, Time)>,
 }
 
-impl World for Halting {
+impl World for StallingWorld {
     fn now(&self) -> Time {
         self.now
     }
@@ -50,12 +50,12 @@ impl World for Halting {
         let arrival = self.arrivals.pop_front();
         if arrival.is_none() {
             self.steps += 1;
-            let halt = Duration::from_millis(if self.steps.is_multiple_of(50) {
+            let stall = Duration::from_millis(if self.steps.is_multiple_of(50) {
                 200
             } else {
                 0
             });
-            self.now = self.now.max(until) + halt;
+            self.now = self.now.max(until) + stall;
         }
         arrival
     }
@@ -90,7 +90,7 @@ fn operations_do_not_come_in_a_burst_after_a_delay() {
     let run = run(
         &options,
         &Plan::Random,
-        &mut Halting::default(),
+        &mut StallingWorld::default(),
         &mut |_| ControlFlow::Continue(()),
     )
     .unwrap();
@@ -132,7 +132,7 @@ fn a_node_that_starts_again_gets_the_topology_again() {
         ..Script::default()
     });
 
-    let mut world = Halting::default();
+    let mut world = StallingWorld::default();
     run(&options, &plan, &mut world, &mut |_| {
         ControlFlow::Continue(())
     })

@@ -74,7 +74,7 @@ fn try_search(
     )
 }
 
-fn searched(
+fn run_search(
     kind: NodeKind,
     settings: &Settings,
     rule: Rule,
@@ -86,7 +86,7 @@ fn searched(
 /// Checks that all executions are right, and that there were enough of them.
 #[track_caller]
 fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> SearchStats {
-    let (verdict, stats) = searched(kind, settings, rule, bounds);
+    let (verdict, stats) = run_search(kind, settings, rule, bounds);
     assert_eq!(verdict, Verdict::Right, "{kind} by {rule}");
     assert!(stats.executions > 100 && stats.reads > 10, "{stats:?}");
     assert!(
@@ -104,7 +104,7 @@ fn counterexample(
     rule: Rule,
     bounds: Bounds,
 ) -> Counterexample {
-    match searched(kind, settings, rule, bounds) {
+    match run_search(kind, settings, rule, bounds) {
         (Verdict::Wrong(found), _) => found,
         (verdict, stats) => panic!("{kind} by {rule} is {verdict:?}: {stats:?}"),
     }
@@ -277,7 +277,7 @@ fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost()
 }
 
 #[test]
-fn what_a_lost_answer_does_to_those_that_write_blindly() {
+fn a_lost_answer_breaks_blind_writes_and_blind_retries() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
     let keys = counterexample(
         NodeKind::Keys,
@@ -305,7 +305,7 @@ fn what_a_lost_answer_does_to_those_that_write_blindly() {
 }
 
 #[test]
-fn all_others_are_refuted_by_the_definition() {
+fn the_other_counters_are_wrong_on_some_sequentially_consistent_store() {
     let unfenced = Settings {
         fencing: false,
         ..settings()
@@ -346,7 +346,7 @@ fn the_classic_mistakes_are_refuted_on_maelstroms_store_too() {
 }
 
 #[test]
-fn an_identity_swap_may_itself_run_in_the_past() {
+fn an_identity_swap_may_succeed_on_an_old_state() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         let found = counterexample(NodeKind::Cas, &fenced(Fence::Identity), rule, BOUNDS);
         let swap = "cas counter 0 -> 0; the answer is cas_ok from an old state (0 of 1)";
@@ -358,7 +358,7 @@ fn an_identity_swap_may_itself_run_in_the_past() {
 }
 
 #[test]
-fn what_cannot_be_searched_is_refused() {
+fn unsupported_nodes_and_bounds_are_refused() {
     let refused =
         |kind, bounds| try_search(kind, &settings(), Rule::Maelstrom, bounds).expect_err("refused");
     assert_eq!(
@@ -380,7 +380,7 @@ fn what_cannot_be_searched_is_refused() {
         Unsearchable::Bounds
     );
 
-    let (verdict, stats) = searched(
+    let (verdict, stats) = run_search(
         NodeKind::Chain,
         &settings(),
         Rule::Definition,

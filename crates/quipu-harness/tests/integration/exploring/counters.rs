@@ -6,7 +6,8 @@ use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 
 use crate::exploring::{
-    assert_caught, assert_right, explored, explored_until, lossy_links, node, shortest, stock, with,
+    assert_caught, assert_right, challenge_options, explore_seeds, explore_until, lossy_links,
+    node, node_with, shortest,
 };
 
 const OVER_A_STORE: [NodeKind; 6] = [
@@ -19,7 +20,7 @@ const OVER_A_STORE: [NodeKind; 6] = [
 ];
 
 fn fenced(kind: NodeKind, fence: Fence) -> MakeNode {
-    with(
+    node_with(
         kind,
         Settings {
             fence,
@@ -31,7 +32,7 @@ fn fenced(kind: NodeKind, fence: Fence) -> MakeNode {
 fn adversary() -> Options {
     Options {
         seq_kv: SeqKv::Adversary,
-        ..stock()
+        ..challenge_options()
     }
 }
 
@@ -39,7 +40,7 @@ fn adversary() -> Options {
 fn the_right_counters_survive_partitions() {
     let options = Options {
         nemesis: vec![NemesisKind::Partition],
-        ..stock()
+        ..challenge_options()
     };
     for kind in [NodeKind::Chain, NodeKind::Slots, NodeKind::Gossip] {
         assert_right(&options, kind, 15);
@@ -65,7 +66,7 @@ fn the_right_counters_survive_loss_and_duplication_on_links_to_peers_and_store()
 fn counters_whose_state_is_in_the_store_survive_kills() {
     let options = Options {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
-        ..stock()
+        ..challenge_options()
     };
     for kind in [NodeKind::Chain, NodeKind::Slots] {
         assert_right(&options, kind, 15);
@@ -76,18 +77,18 @@ fn counters_whose_state_is_in_the_store_survive_kills() {
 fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
     let options = Options {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
-        ..stock()
+        ..challenge_options()
     };
     assert_caught(&options, &node(NodeKind::Gossip), 60, "lost updates");
 
-    let durable = with(
+    let durable = node_with(
         NodeKind::Gossip,
         Settings {
             durable: true,
             ..Settings::default()
         },
     );
-    let found = explored(&options, &durable, 20);
+    let found = explore_seeds(&options, &durable, 20);
     assert_eq!(
         found.failures, 0,
         "{:?}, first seed {:?}",
@@ -100,19 +101,19 @@ fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
 fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_write() {
     let kills = Options {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
-        ..stock()
+        ..challenge_options()
     };
     let pauses = Options {
         nemesis: vec![NemesisKind::Pause],
-        ..stock()
+        ..challenge_options()
     };
-    // A leader is never asked twice, so a final read may stay without an answer.
+    // Requests to the leader are not retried, so a final read may get no answer.
     let links = Options {
         strict: false,
         ..lossy_links()
     };
     let right = [BuiltIn::Leader, BuiltIn::LeaderLock, BuiltIn::Quorum];
-    let spread = [
+    let replicated = [
         BuiltIn::FullState,
         NodeKind::Gossip.into(),
         NodeKind::BoundedCounter.into(),
@@ -121,7 +122,7 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
     for workload in [Workload::GCounter, Workload::Counters] {
         let mut kinds = right.to_vec();
         if workload == Workload::Counters {
-            kinds.extend(spread);
+            kinds.extend(replicated);
         }
 
         for kind in kinds {
@@ -130,7 +131,7 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
                     workload,
                     ..options.clone()
                 };
-                let found = explored(&options, &node(kind), 8);
+                let found = explore_seeds(&options, &node(kind), 8);
                 assert_eq!(
                     found.failures, 0,
                     "{kind}: {:?}, seed {:?}",
@@ -141,24 +142,30 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
 
         let options = Options {
             workload,
-            ..stock()
+            ..challenge_options()
         };
         assert_caught(&options, &node(BuiltIn::LeaderLossy), 10, "lost updates");
-        assert_eq!(explored(&options, &node(BuiltIn::LeaderCas), 8).failures, 0);
+        assert_eq!(
+            explore_seeds(&options, &node(BuiltIn::LeaderCas), 8).failures,
+            0
+        );
     }
 }
 
 #[test]
 fn chain_and_gossip_are_right_on_every_sequentially_consistent_store() {
     for seq_kv in [SeqKv::Strict, SeqKv::Adversary] {
-        let options = Options { seq_kv, ..stock() };
+        let options = Options {
+            seq_kv,
+            ..challenge_options()
+        };
         assert_right(&options, NodeKind::Chain, 20);
         assert_right(&options, NodeKind::Gossip, 10);
     }
 }
 
 #[test]
-fn the_adversary_catches_what_is_right_on_maelstroms_store_by_luck() {
+fn the_adversary_catches_counters_that_rely_on_maelstroms_store() {
     assert_caught(&adversary(), &node(NodeKind::Slots), 60, "stale");
     assert_caught(&adversary(), &node(NodeKind::Locked), 120, "stale");
     for fence in [
@@ -176,7 +183,7 @@ fn the_adversary_catches_what_is_right_on_maelstroms_store_by_luck() {
 fn retrying_blindly_counts_twice_and_reporting_does_not() {
     let options = Options {
         loss: 0.01,
-        ..stock()
+        ..challenge_options()
     };
     let fresh = Settings {
         fence: Fence::Fresh,
@@ -185,7 +192,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
 
     assert_caught(
         &options,
-        &with(
+        &node_with(
             NodeKind::Cas,
             Settings {
                 blind_retry: true,
@@ -196,7 +203,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
         "counted twice",
     );
 
-    let found = explored(&options, &with(NodeKind::Cas, fresh), 20);
+    let found = explore_seeds(&options, &node_with(NodeKind::Cas, fresh), 20);
     assert!(
         found
             .kinds
@@ -215,10 +222,10 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
         nemesis_interval: 3.0,
         latency: 20,
         strict: false,
-        ..stock()
+        ..challenge_options()
     };
 
-    let unfenced = with(
+    let unfenced = node_with(
         NodeKind::Locked,
         Settings {
             fencing: false,
@@ -227,7 +234,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
     );
     assert_caught(&options, &unfenced, 60, "lost updates");
 
-    let found = explored(&options, &node(NodeKind::Locked), 20);
+    let found = explore_seeds(&options, &node(NodeKind::Locked), 20);
     assert!(
         found
             .kinds
@@ -241,16 +248,16 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
 #[test]
 fn the_result_does_not_depend_on_the_number_of_threads() {
     let make = node(NodeKind::Cas);
-    let explored = |jobs| {
-        explored_until(
-            &stock(),
+    let explore_with = |jobs| {
+        explore_until(
+            &challenge_options(),
             &make,
             (20, jobs),
             |_, _, checked| checked,
             &|_| false,
         )
     };
-    assert_eq!(explored(1), explored(3));
+    assert_eq!(explore_with(1), explore_with(3));
 }
 
 #[test]
@@ -273,7 +280,7 @@ fn a_seed_gives_the_same_run_twice() {
 }
 
 #[test]
-fn a_run_written_down_does_the_same_as_the_run_it_was_drawn_as() {
+fn a_random_run_and_its_script_have_the_same_history() {
     for (workload, kind) in [
         (Workload::GCounter, NodeKind::Cas),
         (Workload::Kafka, NodeKind::LossyKafka),
@@ -281,7 +288,7 @@ fn a_run_written_down_does_the_same_as_the_run_it_was_drawn_as() {
         let options = Options {
             workload,
             nemesis: vec![NemesisKind::Partition],
-            ..stock()
+            ..challenge_options()
         };
 
         let make = node(kind);
@@ -305,7 +312,7 @@ fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another()
     let shortest = shortest(
         &Options {
             strict: false,
-            ..stock()
+            ..challenge_options()
         },
         &node(NodeKind::Cas),
         "",
@@ -333,7 +340,7 @@ fn every_request_is_answered_in_time_whatever_the_network_does() {
             duplicate: 0.05,
             concurrency: 30,
             time_limit: 5,
-            ..stock()
+            ..challenge_options()
         };
 
         for (kind, seed) in OVER_A_STORE
@@ -358,7 +365,7 @@ fn every_request_is_answered_in_time_whatever_the_network_does() {
 }
 
 #[test]
-fn chain_answers_with_results_also_where_the_store_is_far_away() {
+fn chain_stays_available_with_many_nodes_or_a_slow_store() {
     for (node_count, latency, availability) in
         [(1, 0, 1.0), (3, 0, 1.0), (10, 0, 1.0), (3, 50, 0.95)]
     {
@@ -366,14 +373,14 @@ fn chain_answers_with_results_also_where_the_store_is_far_away() {
             node_count,
             latency,
             availability: Some(availability),
-            ..stock()
+            ..challenge_options()
         };
         assert_right(&options, NodeKind::Chain, 5);
     }
 }
 
 #[test]
-fn messages_per_operation_stay_what_they_are() {
+fn messages_per_operation_stay_within_their_known_ranges() {
     for (kind, expected) in [
         (NodeKind::Lossy, 2.6..2.8),
         (NodeKind::Cas, 2.9..3.3),
@@ -382,7 +389,7 @@ fn messages_per_operation_stay_what_they_are() {
         (NodeKind::Slots, 4.5..4.8),
         (NodeKind::Chain, 3.2..3.5),
     ] {
-        let messages = explored(&stock(), &node(kind), 5).messages_per_operation();
+        let messages = explore_seeds(&challenge_options(), &node(kind), 5).messages_per_operation();
         assert!(expected.contains(&messages), "{kind}: {messages:.2}");
     }
 }
@@ -393,7 +400,7 @@ fn the_lock_of_a_killed_holder_is_taken_over() {
         nemesis: vec![NemesisKind::Kill],
         nemesis_interval: 4.0,
         latency: 5,
-        ..stock()
+        ..challenge_options()
     };
     assert_right(&options, NodeKind::Locked, 10);
 }

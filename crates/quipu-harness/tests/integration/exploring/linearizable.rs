@@ -10,7 +10,9 @@ use quipu_harness::workload::check;
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Safeguard, Settings};
 
-use crate::exploring::{explored_until, lossy_links, node, stock, times, with, without};
+use crate::exploring::{
+    challenge_options, explore_until, lossy_links, node, node_with, node_without, seed_factor,
+};
 
 /// Checks a run as if one node had served all its operations.
 fn as_one_node(options: &Options, run: &Run, _: Checked) -> Checked {
@@ -35,7 +37,13 @@ fn as_one_node(options: &Options, run: &Run, _: Checked) -> Checked {
 
 #[track_caller]
 pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64) {
-    let found = explored_until(options, make, (seeds * times(), 2), as_one_node, &|_| false);
+    let found = explore_until(
+        options,
+        make,
+        (seeds * seed_factor(), 2),
+        as_one_node,
+        &|_| false,
+    );
     let Exploration {
         kinds,
         first_failure,
@@ -56,7 +64,7 @@ fn chain_is_linearizable_on_every_store_and_through_every_fault() {
         concurrency: 30,
         rate: 1000.0,
         time_limit: 2,
-        ..stock()
+        ..challenge_options()
     };
     let rough = Options {
         latency: 10,
@@ -64,13 +72,19 @@ fn chain_is_linearizable_on_every_store_and_through_every_fault() {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
         ..lossy_links()
     };
-    let with_signs = Options {
+    let pn_counter = Options {
         workload: Workload::PnCounter,
         ..rough.clone()
     };
-    let stores = [SeqKv::Strict, SeqKv::Adversary].map(|seq_kv| Options { seq_kv, ..stock() });
+    let stores = [SeqKv::Strict, SeqKv::Adversary].map(|seq_kv| Options {
+        seq_kv,
+        ..challenge_options()
+    });
 
-    for options in [stock(), busy, rough, with_signs].into_iter().chain(stores) {
+    for options in [challenge_options(), busy, rough, pn_counter]
+        .into_iter()
+        .chain(stores)
+    {
         assert_linearizable(&options, &node(NodeKind::Chain), 6);
     }
 }
@@ -81,7 +95,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
         assert_linearizable(
             &Options {
                 node_count,
-                ..stock()
+                ..challenge_options()
             },
             &node(NodeKind::Slots),
             4,
@@ -93,15 +107,15 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
         ..Settings::default()
     };
     for kind in [NodeKind::Cas, NodeKind::Keys] {
-        assert_linearizable(&stock(), &with(kind, fresh.clone()), 6);
+        assert_linearizable(&challenge_options(), &node_with(kind, fresh.clone()), 6);
     }
 }
 
 #[test]
 fn without_the_barrier_reads_are_stale() {
     for kind in [NodeKind::Chain, NodeKind::Slots] {
-        let make = without(kind, Safeguard::Barrier);
-        let found = explored_until(&stock(), &make, (5, 2), as_one_node, &|found| {
+        let make = node_without(kind, Safeguard::Barrier);
+        let found = explore_until(&challenge_options(), &make, (5, 2), as_one_node, &|found| {
             found.failures > 0
         });
         assert!(found.failures > 0, "{kind}");

@@ -1,9 +1,9 @@
-//! Logs in the manner of Kafka.
+//! The built-in nodes for the `kafka` workload under faults, and the shrinking of a lost message.
 
 use quipu_harness::history::{Action, LatencyDistribution, NemesisKind, Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::exploring::{assert_right, lossy_links, node, shortest, stock};
+use crate::exploring::{assert_right, challenge_options, lossy_links, node, shortest};
 
 #[test]
 fn logs_survive_partitions_crashes_and_lost_messages() {
@@ -25,7 +25,7 @@ fn the_shortest_run_that_loses_a_message_is_two_sends_and_a_final_poll() {
     let options = Options {
         workload: Workload::Kafka,
         time_limit: 5,
-        ..stock()
+        ..challenge_options()
     };
 
     let shortest = shortest(&options, &node(NodeKind::LossyKafka), "lost");

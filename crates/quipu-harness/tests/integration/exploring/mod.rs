@@ -1,6 +1,6 @@
 //! Explores runs of the built-in nodes in the simulator over many seeds, with different stores and faults.
 //!
-//! `QUIPU_TIMES=30` runs 30 times as many seeds of the right nodes. `cargo xtask test --all` does.
+//! `QUIPU_TIMES=30` runs 30 times as many seeds for the correct nodes, as `cargo xtask test --all` does.
 
 mod counters;
 mod linearizable;
@@ -20,17 +20,17 @@ use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{BuiltIn, NodeKind, Safeguard, Settings};
 
-fn with(kind: impl Into<BuiltIn>, settings: Settings) -> MakeNode {
+fn node_with(kind: impl Into<BuiltIn>, settings: Settings) -> MakeNode {
     let kind = kind.into();
     Arc::new(move || kind.build(&settings))
 }
 
 fn node(kind: impl Into<BuiltIn>) -> MakeNode {
-    with(kind, Settings::default())
+    node_with(kind, Settings::default())
 }
 
-fn without(kind: NodeKind, safeguard: Safeguard) -> MakeNode {
-    with(
+fn node_without(kind: NodeKind, safeguard: Safeguard) -> MakeNode {
+    node_with(
         kind,
         Settings {
             without: Some(safeguard),
@@ -39,8 +39,8 @@ fn without(kind: NodeKind, safeguard: Safeguard) -> MakeNode {
     )
 }
 
-/// The options of the challenge's test, with `strict`.
-fn stock() -> Options {
+/// The options of challenge 4, with `strict` and without faults.
+fn challenge_options() -> Options {
     Options {
         node_count: 3,
         concurrency: 3,
@@ -51,17 +51,19 @@ fn stock() -> Options {
     }
 }
 
+/// Options with partitions, and with lost and duplicated messages.
 fn lossy_links() -> Options {
     Options {
         loss: 0.02,
         duplicate: 0.02,
         nemesis: vec![NemesisKind::Partition],
-        ..stock()
+        ..challenge_options()
     }
 }
 
-/// Runs seeds on `jobs` threads until the results are `enough`.
-fn explored_until(
+/// Runs up to `seeds` seeds on `jobs` threads, and stops early once `enough` returns true. `recheck` may replace the
+/// verdict of each run.
+fn explore_until(
     options: &Options,
     make: &MakeNode,
     (seeds, jobs): (u64, usize),
@@ -89,21 +91,21 @@ fn explored_until(
     explore(0, seeds, jobs, &run_seed, &watch).expect("built-in nodes answer the set-up")
 }
 
-fn explored(options: &Options, make: &MakeNode, seeds: u64) -> Exploration {
-    explored_until(options, make, (seeds, 2), |_, _, checked| checked, &|_| {
+fn explore_seeds(options: &Options, make: &MakeNode, seeds: u64) -> Exploration {
+    explore_until(options, make, (seeds, 2), |_, _, checked| checked, &|_| {
         false
     })
 }
 
-/// The factor for the numbers of seeds of right nodes.
-fn times() -> u64 {
+/// The factor by which `QUIPU_TIMES` multiplies the number of seeds for correct nodes.
+fn seed_factor() -> u64 {
     std::env::var("QUIPU_TIMES").map_or(1, |text| text.parse().expect("a number"))
 }
 
 /// Checks that all seeds pass. A failure prints a command that reproduces it.
 #[track_caller]
 fn assert_right(options: &Options, kind: NodeKind, seeds: u64) {
-    let found = explored(options, &node(kind), seeds * times());
+    let found = explore_seeds(options, &node(kind), seeds * seed_factor());
     assert_eq!(
         (found.failures, found.unknown),
         (0, 0),
@@ -118,7 +120,7 @@ fn assert_right(options: &Options, kind: NodeKind, seeds: u64) {
 #[track_caller]
 fn assert_caught(options: &Options, make: &MakeNode, seeds: u64, kind: &str) {
     let caught = |found: &Exploration| found.kinds.keys().any(|name| name.contains(kind));
-    let found = explored_until(options, make, (seeds, 2), |_, _, checked| checked, &caught);
+    let found = explore_until(options, make, (seeds, 2), |_, _, checked| checked, &caught);
     assert!(
         caught(&found),
         "no `{kind}` in {seeds} seeds: {:?}",
@@ -126,7 +128,7 @@ fn assert_caught(options: &Options, make: &MakeNode, seeds: u64, kind: &str) {
     );
 }
 
-/// Shrinks the first failing run with a kind of failure that contains `kind`.
+/// Shrinks the first run whose kind of failure contains `kind`, and asserts that the shrunk run still fails.
 fn shortest(options: &Options, make: &MakeNode, kind: &str) -> ScriptedRun {
     let failing = (0..20).find_map(|seed| {
         let options = Options {

@@ -1,12 +1,14 @@
-//! The replicated types on a cluster under every fault, and their failures without the safeguard against their specific
-//! problem.
+//! The replicated types under every fault, and the failure that each has when its safeguard is left out.
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Options, Plan, Workload};
 use quipu_harness::run::simulate;
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::exploring::{assert_caught, assert_right, node, shortest, stock, without};
+use crate::exploring::{
+    assert_caught, assert_right, challenge_options, node, node_without, shortest,
+};
 
+/// For each type: its workload, its node, its safeguard, and the kind of failure without that safeguard.
 const TYPES: [(Workload, NodeKind, Safeguard, &str); 5] = [
     (
         Workload::OrSet,
@@ -45,7 +47,7 @@ fn options(workload: Workload) -> Options {
         workload,
         loss: 0.05,
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
-        ..stock()
+        ..challenge_options()
     }
 }
 
@@ -57,7 +59,7 @@ fn every_type_is_right_through_partitions_kills_and_loss() {
 }
 
 #[test]
-fn every_type_is_right_where_messages_overtake_one_another_and_come_twice() {
+fn every_type_is_right_with_reordered_and_duplicated_messages() {
     for (workload, kind, _, _) in TYPES {
         let options = Options {
             latency: 50,
@@ -76,7 +78,12 @@ fn every_type_is_right_where_messages_overtake_one_another_and_come_twice() {
 #[test]
 fn leaving_out_a_safeguard_causes_the_failure_that_it_prevents() {
     for (workload, kind, safeguard, failure) in TYPES {
-        assert_caught(&options(workload), &without(kind, safeguard), 30, failure);
+        assert_caught(
+            &options(workload),
+            &node_without(kind, safeguard),
+            30,
+            failure,
+        );
     }
 }
 
@@ -85,7 +92,7 @@ fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
     for (workload, kind, _, _) in TYPES {
         assert_caught(
             &options(workload),
-            &without(kind, Safeguard::Incarnation),
+            &node_without(kind, Safeguard::Incarnation),
             30,
             "",
         );
@@ -94,7 +101,7 @@ fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
 
 #[test]
 fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_read() {
-    let make = without(NodeKind::OrSet, Safeguard::Context);
+    let make = node_without(NodeKind::OrSet, Safeguard::Context);
     let shortest = shortest(&options(Workload::OrSet), &make, "came back");
     assert_eq!(
         (
@@ -112,14 +119,14 @@ fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_re
 
 /// The first failing run fails only under rare world seeds.
 #[test]
-fn what_fails_by_a_rare_coincidence_shrinks_to_a_handful_as_well() {
+fn a_rare_failure_also_shrinks_to_a_few_operations() {
     let options = Options {
         strict: false,
         ..options(Workload::OrSet)
     };
     let shortest = shortest(
         &options,
-        &without(NodeKind::OrSet, Safeguard::Incarnation),
+        &node_without(NodeKind::OrSet, Safeguard::Incarnation),
         "",
     );
     assert!(
@@ -128,7 +135,7 @@ fn what_fails_by_a_rare_coincidence_shrinks_to_a_handful_as_well() {
     );
 }
 
-/// An ordinary read may come before the message. It proves no loss.
+/// Only a final read proves a loss, because an ordinary read may precede the message's arrival.
 #[test]
 fn the_shortest_run_that_loses_a_broadcast_has_a_crash_and_a_final_read() {
     let nemesis = vec![NemesisKind::Kill];
@@ -138,7 +145,7 @@ fn the_shortest_run_that_loses_a_broadcast_has_a_crash_and_a_final_read() {
         time_limit: 5,
         nemesis,
         nemesis_interval: 2.0,
-        ..stock()
+        ..challenge_options()
     };
 
     let shortest = shortest(&options, &node(NodeKind::Broadcast), "");

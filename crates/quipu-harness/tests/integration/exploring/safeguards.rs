@@ -3,11 +3,11 @@
 use quipu_harness::history::{NemesisKind, Options};
 use quipu_node::nodes::{NodeKind, Safeguard};
 
-use crate::exploring::{assert_caught, assert_right, lossy_links, stock, without};
+use crate::exploring::{assert_caught, assert_right, challenge_options, lossy_links, node_without};
 
 #[test]
 fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
-    // The next answer shows a busy node whether the lost swap succeeded.
+    // The rate is low, because a busy node learns from its next RPC whether the unanswered swap succeeded.
     let options = Options {
         rate: 3.0,
         loss: 0.05,
@@ -18,7 +18,7 @@ fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
         assert_right(&options, kind, 8);
         assert_caught(
             &options,
-            &without(kind, Safeguard::Settling),
+            &node_without(kind, Safeguard::Settling),
             40,
             "counted twice",
         );
@@ -36,7 +36,7 @@ fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
         assert_right(&options, kind, 4);
         assert_caught(
             &options,
-            &without(kind, Safeguard::Incarnation),
+            &node_without(kind, Safeguard::Incarnation),
             10,
             "lost updates",
         );
@@ -44,18 +44,18 @@ fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
 }
 
 #[test]
-fn without_help_most_requests_find_no_answer_where_the_store_is_far_away() {
+fn without_helping_too_few_requests_succeed_with_a_slow_store() {
     let options = Options {
         node_count: 10,
         concurrency: 30,
         latency: 100,
         availability: Some(0.9),
-        ..stock()
+        ..challenge_options()
     };
     assert_right(&options, NodeKind::Chain, 5);
     assert_caught(
         &options,
-        &without(NodeKind::Chain, Safeguard::Helping),
+        &node_without(NodeKind::Chain, Safeguard::Helping),
         5,
         "too few operations succeeded",
     );

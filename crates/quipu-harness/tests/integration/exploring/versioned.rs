@@ -4,7 +4,7 @@ use quipu_harness::history::{NemesisKind, Options, SeqKv};
 use quipu_node::nodes::BuiltIn;
 
 use crate::exploring::linearizable::assert_linearizable;
-use crate::exploring::{explored, lossy_links, node, stock};
+use crate::exploring::{challenge_options, explore_seeds, lossy_links, node};
 
 #[track_caller]
 fn assert_right_on_every_store(options: &Options, seeds: u64) {
@@ -25,7 +25,7 @@ fn reads_are_fresh_and_every_request_succeeds_in_partitions() {
         &Options {
             nemesis: vec![NemesisKind::Partition],
             availability,
-            ..stock()
+            ..challenge_options()
         },
         2,
     );
@@ -62,7 +62,7 @@ fn no_final_read_publishes_an_add_that_timed_out() {
         nemesis_interval: 6.0,
         concurrency: 6,
         rate: 20.0,
-        ..stock()
+        ..challenge_options()
     };
     assert_linearizable(&options, &node(BuiltIn::Versioned), 20);
 }
@@ -74,9 +74,9 @@ fn an_add_that_times_out_gets_an_indefinite_error() {
     let options = Options {
         latency: 200,
         concurrency: 30,
-        ..stock()
+        ..challenge_options()
     };
-    let found = explored(&options, &node(BuiltIn::Versioned), 20);
+    let found = explore_seeds(&options, &node(BuiltIn::Versioned), 20);
     assert!(
         found
             .kinds

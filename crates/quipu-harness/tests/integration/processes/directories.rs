@@ -7,7 +7,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 use quipu_sim::Fault;
 
-use super::{TempDir, next, read};
+use super::{TempDir, next_reply, read};
 
 /// A counter that appends each delta to a file in its working directory, and reads the sum of all lines.
 const APPENDER: &str = r#"
@@ -28,7 +28,7 @@ fn each_node_has_a_directory_of_its_own_which_outlives_the_process_but_not_the_r
     for _ in 0..2 {
         let mut world = dir.start(APPENDER, 2);
         world.request(9, 0, 1, &Request::Add(5), ReplyShape::Add);
-        next(&mut world);
+        next_reply(&mut world);
         assert_eq!(
             read(&mut world, 10, 1).reply,
             Ok(Reply::Counter(0)),

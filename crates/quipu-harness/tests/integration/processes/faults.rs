@@ -16,11 +16,11 @@ use quipu_sim::{Fault, Partition, TraceKind};
 
 #[cfg(target_os = "linux")]
 use super::is_running;
-use super::{TempDir, next, only, read};
+use super::{TempDir, next_reply, only_mistake, read};
 
 #[test]
 #[ignore = "needs python3"]
-fn a_node_that_ends_in_the_middle_is_reported_and_the_others_continue() {
+fn a_node_that_exits_during_the_run_is_reported_and_the_others_continue() {
     let dir = TempDir::new();
     let mut world = dir.start(
         r#"
@@ -44,10 +44,10 @@ main(handle)"#,
 
     let mistakes = world.finish();
     assert_eq!(
-        (only(&mistakes).kind, &*only(&mistakes).node),
+        (only_mistake(&mistakes).kind, &*only_mistake(&mistakes).node),
         (MistakeKind::Exited, "n0")
     );
-    let example = &only(&mistakes).examples[0];
+    let example = &only_mistake(&mistakes).examples[0];
     assert!(example.contains("signal: 6 (SIGABRT)"), "{example}");
     let middle = "\n    line 7\n    ... 11 more lines ...\n    line 19\n";
     assert!(
@@ -80,7 +80,7 @@ main(handle)"#;
 fn add_and_settle(world: &mut ProcessWorld, client: u32) {
     let before = world.network_stats().servers.send_count;
     world.request(client, 0, 1, &Request::Add(1), ReplyShape::Add);
-    assert_eq!(next(world).reply, Ok(Reply::AddOk));
+    assert_eq!(next_reply(world).reply, Ok(Reply::AddOk));
     while world.network_stats().servers.send_count < before + 2 {
         let until = world.now() + Duration::from_millis(5);
         world.run_until(until);
@@ -126,11 +126,11 @@ fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_h
 #[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs python3"]
-fn a_killed_node_forgets_loses_what_is_sent_to_it_and_is_initialised_again() {
+fn a_killed_node_loses_its_state_and_its_messages_and_is_initialised_again() {
     let dir = TempDir::new();
     let mut world = dir.start("main(serve)", 2);
     world.request(10, 0, 1, &Request::Add(5), ReplyShape::Add);
-    next(&mut world);
+    next_reply(&mut world);
 
     let before = world.process_ids()[0].unwrap();
     world.inject(&Fault::Kill(vec![0]));
@@ -167,7 +167,7 @@ fn a_paused_node_answers_once_it_resumes() {
     assert_eq!(world.run_until(until), None);
 
     world.inject(&Fault::Resume(vec![0, 1]));
-    assert_eq!(next(&mut world).client, 10);
+    assert_eq!(next_reply(&mut world).client, 10);
 
     world.inject(&Fault::Pause(vec![1]));
     let pids = world.process_ids();
@@ -180,7 +180,7 @@ fn a_paused_node_answers_once_it_resumes() {
 
 #[test]
 #[ignore = "needs python3"]
-fn half_a_line_of_a_node_that_was_killed_is_nobodys_mistake_but_one_of_a_node_that_ended_is() {
+fn an_incomplete_line_is_a_mistake_if_the_node_exited_but_not_if_it_was_killed() {
     let dir = TempDir::new();
     let script = r#"
 def handle(message):

@@ -10,7 +10,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request, Value};
 use quipu_sim::{Fault, Partition};
 
-use super::{TempDir, next, only, read};
+use super::{TempDir, next_reply, only_mistake, read};
 
 #[test]
 #[ignore = "needs python3"]
@@ -31,7 +31,7 @@ fn a_node_in_another_language_answers_and_makes_no_mistakes() {
             msg_id: 1,
             reply: Ok(Reply::AddOk),
         };
-        assert_eq!(next(&mut world), expected);
+        assert_eq!(next_reply(&mut world), expected);
     }
     assert_eq!(read(&mut world, 20, 1).reply, Ok(Reply::Counter(5)));
 
@@ -49,7 +49,7 @@ fn a_node_in_another_language_answers_and_makes_no_mistakes() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_second_answer_and_one_to_an_earlier_request_are_passed_over() {
+fn duplicate_and_outdated_replies_are_ignored() {
     let dir = TempDir::new();
     let mut world = dir.start(
         r#"
@@ -62,7 +62,7 @@ main(handle)"#,
     );
     assert_eq!(read(&mut world, 9, 0).reply, Ok(Reply::Counter(0)));
     world.request(9, 0, 2, &Request::Add(1), ReplyShape::Add);
-    assert_eq!(next(&mut world).msg_id, 2);
+    assert_eq!(next_reply(&mut world).msg_id, 2);
     assert_eq!(world.finish(), []);
 }
 
@@ -70,7 +70,7 @@ main(handle)"#,
 /// sender, and answers the client.
 #[test]
 #[ignore = "needs python3"]
-fn a_message_is_from_whoever_wrote_it_whatever_name_it_bears() {
+fn a_message_comes_from_the_process_that_wrote_it_regardless_of_its_src() {
     let dir = TempDir::new();
     let script = r#"
 def handle(message):
@@ -102,11 +102,11 @@ main(handle)"#;
 
     let mistakes = world.finish();
     assert_eq!(
-        (only(&mistakes).kind, only(&mistakes).count),
+        (only_mistake(&mistakes).kind, only_mistake(&mistakes).count),
         (MistakeKind::WrongSource, 2)
     );
     assert!(
-        only(&mistakes).examples[0]
+        only_mistake(&mistakes).examples[0]
             .starts_with("line 2 of its stdout: its `src` is c10 instead of n0: {"),
         "{mistakes:?}"
     );
@@ -114,7 +114,7 @@ main(handle)"#;
 
 #[test]
 #[ignore = "needs python3"]
-fn replies_that_come_together_are_handed_out_without_waiting_for_anything_else() {
+fn replies_that_arrive_together_are_delivered_without_delay() {
     let dir = TempDir::new();
     let mut world = dir.start(
         r#"
@@ -134,7 +134,7 @@ main(handle)"#,
     }
 
     let began = world.now();
-    let clients: Vec<u32> = (0..5).map(|_| next(&mut world).client).collect();
+    let clients: Vec<u32> = (0..5).map(|_| next_reply(&mut world).client).collect();
     assert_eq!(clients, [10, 11, 12, 13, 14]);
     assert!(
         world.now().since(began) < Duration::from_secs(10),
@@ -158,7 +158,7 @@ main(handle)"#;
 
 #[test]
 #[ignore = "needs python3"]
-fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
+fn services_answer_through_the_network_and_unknown_requests_are_reported() {
     let dir = TempDir::new();
     let mut world = dir.start(STORE, 1);
     let exchange = |world: &mut ProcessWorld, msg_id: i64, request: &str| {
@@ -189,7 +189,7 @@ fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
 
     for (msg_id, (request, expected)) in (1..).zip(cases) {
         exchange(&mut world, msg_id, request);
-        let Ok(Reply::Echo(answer)) = next(&mut world).reply else {
+        let Ok(Reply::Echo(answer)) = next_reply(&mut world).reply else {
             panic!("no answer to {request}")
         };
         let answer = serde_json::to_string(&answer).unwrap();
@@ -198,11 +198,16 @@ fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
 
     exchange(&mut world, 20, r#"["lin-kv",{"type":"delete","key":[1]}]"#);
     exchange(&mut world, 21, r#"["lin-tso",{"type":"ts"}]"#);
-    assert_eq!(next(&mut world).msg_id, 21);
+    assert_eq!(next_reply(&mut world).msg_id, 21);
 
     let mistakes = world.finish();
-    assert_eq!(only(&mistakes).kind, MistakeKind::UnknownServiceRequest);
-    assert!(only(&mistakes).examples[0].starts_with("lin-kv never answers such a request: {"));
+    assert_eq!(
+        only_mistake(&mistakes).kind,
+        MistakeKind::UnknownServiceRequest
+    );
+    assert!(
+        only_mistake(&mistakes).examples[0].starts_with("lin-kv never answers such a request: {")
+    );
 }
 
 /// A set of numbers kept as a bit mask, which is common in languages with integers of any size.
@@ -229,7 +234,7 @@ main(handle)"#;
     let mut world = dir.start(script, 1);
     for client in 10..13 {
         world.request(client, 0, 1, &Request::Add(1), ReplyShape::Add);
-        assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
+        assert_eq!(next_reply(&mut world).reply, Ok(Reply::AddOk));
     }
     assert_eq!(world.finish(), []);
 }
@@ -263,6 +268,6 @@ main(handle)"#,
     }
 
     let mistakes = world.finish();
-    assert_eq!(only(&mistakes).kind, MistakeKind::Garbage);
-    assert_eq!(only(&mistakes).examples.len(), 5);
+    assert_eq!(only_mistake(&mistakes).kind, MistakeKind::Garbage);
+    assert_eq!(only_mistake(&mistakes).examples.len(), 5);
 }

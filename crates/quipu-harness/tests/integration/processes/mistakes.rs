@@ -10,7 +10,7 @@ use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};
 use quipu_sim::Fault;
 
-use super::{TempDir, next, only, read};
+use super::{TempDir, next_reply, only_mistake, read};
 
 /// Prints lines that are not valid messages before each answer.
 const BABBLER: &str = r#"
@@ -33,7 +33,7 @@ fn a_line_that_is_not_a_message_is_reported_and_later_messages_still_arrive() {
     let mut world = dir.start(BABBLER, 1);
     for msg_id in 1..=2 {
         world.request(9, 0, msg_id, &Request::Add(1), ReplyShape::Add);
-        assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
+        assert_eq!(next_reply(&mut world).reply, Ok(Reply::AddOk));
     }
 
     let mistakes = world.finish();
@@ -103,14 +103,14 @@ fn like_maelstrom_a_node_is_ignored_after_its_first_line_that_is_not_a_message()
 
     let mistakes = world.finish();
     assert_eq!(
-        (only(&mistakes).kind, only(&mistakes).count),
+        (only_mistake(&mistakes).kind, only_mistake(&mistakes).count),
         (MistakeKind::Garbage, 1)
     );
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn an_answer_to_a_client_that_has_given_up_is_a_late_reply_that_says_to_what() {
+fn a_reply_after_the_timeout_is_reported_as_late_with_its_request() {
     let dir = TempDir::new();
     let mut world = dir.start(
         r#"
@@ -131,8 +131,8 @@ main(handle)"#,
     assert_eq!(read(&mut world, 10, 0).reply, Ok(Reply::Counter(3)));
 
     let mistakes = world.finish();
-    assert_eq!(only(&mistakes).kind, MistakeKind::LateReply);
-    let example = &only(&mistakes).examples[0];
+    assert_eq!(only_mistake(&mistakes).kind, MistakeKind::LateReply);
+    let example = &only_mistake(&mistakes).examples[0];
     assert!(
         example.starts_with("line 2 of its stdout: answers `add 3` of c9 0."),
         "{example}"
@@ -159,17 +159,17 @@ main(handle)"#,
 
     for msg_id in 1..=2 {
         world.request(9, 0, msg_id, &Request::Add(3), ReplyShape::Add);
-        assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
+        assert_eq!(next_reply(&mut world).reply, Ok(Reply::AddOk));
     }
 
     world.request(9, 0, 3, &Request::Read, ReplyShape::ReadCounter);
     // Messages from one node arrive in order, so the answer to the second client comes after the one to the first.
     world.request(10, 0, 1, &Request::Add(3), ReplyShape::Add);
-    assert_eq!(next(&mut world).client, 10);
+    assert_eq!(next_reply(&mut world).client, 10);
 
     world.close_client(9);
     let mistakes = world.finish();
-    let report = only(&mistakes).to_string();
+    let report = only_mistake(&mistakes).to_string();
     assert_eq!(
         report,
         "n0 sent again with in_reply_to 1 instead of 3 (asked by c9: `read`)"
@@ -178,7 +178,7 @@ main(handle)"#,
 
 #[test]
 #[ignore = "needs python3"]
-fn a_reply_of_the_wrong_shape_reaches_the_client_as_such() {
+fn a_reply_of_the_wrong_shape_reaches_the_client_as_an_error() {
     let dir = TempDir::new();
     let mut world = dir.start(
         "main(lambda m: reply(m, {'type': 'read_ok', 'value': 1.0}))",
@@ -189,8 +189,11 @@ fn a_reply_of_the_wrong_shape_reaches_the_client_as_such() {
     assert!(text.starts_with(expected), "{text}");
 
     let mistakes = world.finish();
-    assert_eq!(only(&mistakes).kind, MistakeKind::MalformedReply);
-    assert!(only(&mistakes).examples[0].starts_with("the answer to `read` of c9: `value` is not"));
+    assert_eq!(only_mistake(&mistakes).kind, MistakeKind::MalformedReply);
+    assert!(
+        only_mistake(&mistakes).examples[0]
+            .starts_with("the answer to `read` of c9: `value` is not")
+    );
 }
 
 /// The answer is late because the harness paused the node.
@@ -212,23 +215,23 @@ fn an_answer_that_is_late_because_its_node_was_paused_is_not_a_mistake() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_reply_with_half_a_character_reaches_the_client_as_one_that_cannot_be_read() {
+fn a_reply_with_an_unpaired_surrogate_is_malformed() {
     let dir = TempDir::new();
     let mut world = dir.start(
         r"main(lambda m: reply(m, {'type': 'echo_ok', 'echo': '\ud800'}))",
         1,
     );
     world.request(9, 0, 1, &Request::Echo("hi".into()), ReplyShape::Echo);
-    let error = next(&mut world).reply.unwrap_err().to_string();
+    let error = next_reply(&mut world).reply.unwrap_err().to_string();
     assert!(
         error.contains("(half a character: a surrogate without its pair): {"),
         "{error}"
     );
 
     let mistakes = world.finish();
-    assert_eq!(only(&mistakes).kind, MistakeKind::MalformedReply);
+    assert_eq!(only_mistake(&mistakes).kind, MistakeKind::MalformedReply);
     assert!(
-        only(&mistakes).examples[0].contains(r"\ud800"),
+        only_mistake(&mistakes).examples[0].contains(r"\ud800"),
         "{mistakes:?}"
     );
 }

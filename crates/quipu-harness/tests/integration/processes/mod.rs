@@ -75,6 +75,7 @@ impl TempDir {
         path
     }
 
+    /// Writes a Python node that consists of [`PRELUDE`] and `script`, and returns the configuration that runs it.
     fn config(&self, script: &str, node_count: u16) -> ProcessConfig {
         let program = self.file("node", &format!("{PRELUDE}{script}\n"), 0o755);
         ProcessConfig {
@@ -108,17 +109,19 @@ impl Drop for TempDir {
 }
 
 /// The next reply to any client. Fails if none arrives within 20 s.
-fn next(world: &mut ProcessWorld) -> Arrival {
+fn next_reply(world: &mut ProcessWorld) -> Arrival {
     let until = world.now() + Duration::from_secs(20);
     world.run_until(until).expect("a reply")
 }
 
+/// Sends a read of the counter, and waits for the next reply.
 fn read(world: &mut ProcessWorld, client: u32, node: u16) -> Arrival {
     world.request(client, node, 1, &Request::Read, ReplyShape::ReadCounter);
-    next(world)
+    next_reply(world)
 }
 
-fn only(mistakes: &[Mistake]) -> &Mistake {
+/// Asserts that there is exactly one mistake, and returns it.
+fn only_mistake(mistakes: &[Mistake]) -> &Mistake {
     assert_eq!(mistakes.len(), 1, "{mistakes:?}");
     &mistakes[0]
 }

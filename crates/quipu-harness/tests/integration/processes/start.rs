@@ -9,7 +9,7 @@ use quipu_node::{Reply, Request, Value};
 
 #[cfg(target_os = "linux")]
 use super::is_running;
-use super::{TempDir, next, only};
+use super::{TempDir, next_reply, only_mistake};
 
 #[test]
 fn a_program_that_cannot_be_started_is_reported_in_one_line_before_anything_runs() {
@@ -61,7 +61,7 @@ fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
     let mut world = ProcessWorld::start(config).unwrap();
     world.request(9, 0, 1, &Request::Echo(Value::Null), ReplyShape::Echo);
     let expected = Value::List(["--a", "b c"].map(Value::from).into());
-    assert_eq!(next(&mut world).reply, Ok(Reply::Echo(expected)));
+    assert_eq!(next_reply(&mut world).reply, Ok(Reply::Echo(expected)));
 }
 
 /// Maelstrom would ignore the node's `init_ok`, and end the run after ten seconds.
@@ -87,7 +87,7 @@ fn text_on_stdout_before_init_ok_ends_the_set_up_at_once() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_node_that_answers_init_otherwise_ends_the_set_up() {
+fn a_wrong_reply_to_init_ends_the_set_up() {
     let dir = TempDir::new();
     let config = dir.config("main(serve, lambda m: reply(m, {'type': 'ok'}))", 1);
     let error = ProcessWorld::start(config).unwrap_err();
@@ -102,7 +102,7 @@ fn a_node_that_answers_init_otherwise_ends_the_set_up() {
 
 #[test]
 #[ignore = "needs python3"]
-fn a_node_that_ends_before_init_ok_is_reported_with_its_status_and_last_output() {
+fn a_node_that_exits_before_init_ok_is_reported_with_its_status_and_last_output() {
     let dir = TempDir::new();
     let config = dir.config(
         "sys.stderr.write('cannot find my config\\n'); sys.exit(3)",
@@ -113,7 +113,7 @@ fn a_node_that_ends_before_init_ok_is_reported_with_its_status_and_last_output()
     let StartError::NoInitOk { mistakes, .. } = &error else {
         panic!("{error}")
     };
-    let example = &only(mistakes).examples[0];
+    let example = &only_mistake(mistakes).examples[0];
     assert!(example.starts_with("exit status: 3 after "), "{example}");
     assert!(
         example.ends_with("last lines on stderr:\n    cannot find my config"),

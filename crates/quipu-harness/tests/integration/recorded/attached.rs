@@ -1,4 +1,4 @@
-//! Histories in the encodings in which people save and attach them.
+//! Loads histories in the forms in which users share them: other encodings, archives, logs and truncated files.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -88,6 +88,7 @@ fn tar(files: &[(&str, &str)]) -> Vec<u8> {
     tar.into_inner().unwrap()
 }
 
+/// The name and the text of each sample history.
 fn samples() -> impl Iterator<Item = (String, String)> {
     fs::read_dir(fixture("samples")).unwrap().map(|entry| {
         let path = entry.unwrap().path();
@@ -98,8 +99,8 @@ fn samples() -> impl Iterator<Item = (String, String)> {
     })
 }
 
-/// The lines of `history.txt`: process, type, function, value and error.
-fn printed(events: &str) -> String {
+/// Converts a history in EDN to the lines of `history.txt`: process, type, function, value and error.
+fn to_history_txt(events: &str) -> String {
     let after = |line: &str, key: &str| line.split_once(key).map(|(_, rest)| rest.to_owned());
     let mut text = String::new();
     for line in events
@@ -171,8 +172,11 @@ fn the_verdict_does_not_depend_on_the_encoding() {
             ("packed.gz", gzip(text.as_bytes())),
             ("whole.tar", tar(&[("a/history.edn", &text)])),
             ("whole.tgz", gzip(&tar(&[("a/history.edn", &text)]))),
-            ("history.txt", printed(&text).into()),
-            ("copied.txt", printed(&text).replace('\t', "  ").into()),
+            ("history.txt", to_history_txt(&text).into()),
+            (
+                "copied.txt",
+                to_history_txt(&text).replace('\t', "  ").into(),
+            ),
         ];
 
         for (encoding, bytes) in encodings {
@@ -189,7 +193,7 @@ fn the_verdict_does_not_depend_on_the_encoding() {
 }
 
 #[test]
-fn a_log_shows_its_operations() {
+fn the_operations_in_jepsens_log_are_checked() {
     let dir = TempDir::new("log");
     let log = |end: &str| {
         format!(
@@ -252,7 +256,7 @@ fn a_history_without_times_has_no_latencies() {
 }
 
 #[test]
-fn a_last_event_without_its_end_is_left_out() {
+fn a_truncated_last_event_is_left_out() {
     let dir = TempDir::new("cut");
     let events = "{:type :invoke, :process 0, :f :generate, :time 1}\n\
                   {:type :ok, :process 0, :f :generate, :value \"é7\", :time 2}\n";
@@ -342,7 +346,7 @@ fn json_may_have_any_layout() {
 }
 
 #[test]
-fn jepsens_history_of_one_key_is_one_of_registers() {
+fn jepsens_history_of_one_key_is_read_as_lin_kv() {
     let dir = TempDir::new("key");
     let event = |kind: &str, f: &str, value: &str| {
         format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n")
@@ -434,7 +438,7 @@ fn several_histories_are_listed_and_one_can_be_named() {
 }
 
 #[test]
-fn a_store_means_its_latest_run() {
+fn the_path_of_a_store_selects_its_latest_run() {
     let dir = TempDir::new("store");
     let [old, new] = ["store/echo/1", "store/echo/2"];
     for (run, echo) in [(old, "b"), (new, "a")] {
@@ -466,7 +470,7 @@ fn a_store_means_its_latest_run() {
 }
 
 #[test]
-fn other_files_get_a_reason() {
+fn unreadable_files_get_a_specific_error() {
     let dir = TempDir::new("other");
     for (bytes, expected) in [
         (
@@ -495,7 +499,7 @@ fn other_files_get_a_reason() {
 
 /// Names of nodes, settings and saved runs are read like this.
 #[test]
-fn other_texts_take_the_same_encodings() {
+fn other_text_files_may_have_the_same_encodings() {
     let dir = TempDir::new("texts");
     let text = "\u{feff}alpha\r\nbeta\n";
     for bytes in [text.into(), gzip(text.as_bytes()), tar(&[("nodes", text)])] {

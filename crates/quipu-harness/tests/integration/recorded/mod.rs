@@ -106,7 +106,7 @@ fn results_leave_out_what_the_files_do_not_record() {
 }
 
 #[test]
-fn a_check_of_what_maelstrom_does_not_record_has_not_passed() {
+fn a_check_without_recorded_data_is_not_reported_as_passed() {
     let (recorded, checked) =
         load_and_check("samples/kafka-valid.edn", &OptionOverrides::default());
     let offsets = checked
@@ -130,7 +130,7 @@ fn a_check_of_what_maelstrom_does_not_record_has_not_passed() {
 }
 
 #[test]
-fn partitions_are_those_of_the_nemesis() {
+fn partitions_are_read_from_the_nemesis_events() {
     let (recorded, _) = load_and_check("samples/broadcast-valid.edn", &OptionOverrides::default());
     let faults: Vec<_> = recorded
         .run
@@ -174,7 +174,7 @@ fn anomalies_of_logs_are_found() {
             text.replace(from, to)
         });
 
-        let checked = read("kafka.edn", &text).unwrap().check();
+        let checked = load_text("kafka.edn", &text).unwrap().check();
         let problems = checked.workload().details["problems"].as_array().unwrap();
         let found: Vec<_> = problems
             .iter()
@@ -187,7 +187,7 @@ fn anomalies_of_logs_are_found() {
 
 /// Clocks may be coarse or go back. The order of the file counts.
 #[test]
-fn what_the_file_shows_first_happened_first() {
+fn the_order_in_the_file_overrides_the_times() {
     for (ended, read) in [(10, 10), (10, 4)] {
         let text = format!(
             "{{:process 0, :type :invoke, :f :write, :value [0 1], :time 5}}\
@@ -195,20 +195,20 @@ fn what_the_file_shows_first_happened_first() {
              {{:process 1, :type :invoke, :f :read, :value [0 nil], :time {read}}}\
              {{:process 1, :type :ok, :f :read, :value [0 nil], :time 11}}"
         );
-        assert_eq!(read_text(&text), Validity::Invalid);
+        assert_eq!(verdict_of(&text), Validity::Invalid);
         assert_eq!(
-            read_text(&text.replace("[0 nil], :time 11", "[0 1], :time 11")),
+            verdict_of(&text.replace("[0 nil], :time 11", "[0 1], :time 11")),
             Validity::Valid
         );
     }
 }
 
-fn read_text(text: &str) -> Validity {
-    read("order.edn", text).unwrap().check().verdict
+fn verdict_of(text: &str) -> Validity {
+    load_text("order.edn", text).unwrap().check().verdict
 }
 
-/// Writes a history and reads it.
-fn read(name: &str, text: &str) -> Result<Recorded, FileError> {
+/// Writes a history to a temporary file with this name, and loads it.
+fn load_text(name: &str, text: &str) -> Result<Recorded, FileError> {
     let dir = std::env::temp_dir().join(format!("quipu-recorded-{}", std::process::id()));
     fs::create_dir_all(&dir).unwrap();
     let file = dir.join(name);
@@ -220,13 +220,13 @@ fn read(name: &str, text: &str) -> Result<Recorded, FileError> {
 
 /// The error of reading a history.
 fn error_of(name: &str, text: &str) -> String {
-    let error = read(name, text).unwrap_err().to_string();
+    let error = load_text(name, text).unwrap_err().to_string();
     error.split_once(&format!("{name}: ")).unwrap().1.to_owned()
 }
 
 /// Extreme numbers, times that run backwards, and values of the wrong type must not end in a panic.
 #[test]
-fn strange_histories_get_some_verdict() {
+fn malformed_histories_do_not_panic_and_are_never_valid() {
     let dir = std::env::temp_dir().join(format!("quipu-strange-{}", std::process::id()));
     fs::create_dir_all(&dir).unwrap();
     let file = dir.join("history.edn");

@@ -6,7 +6,7 @@ use quipu_node::{ErrorKind, Reply, Request};
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::log::{every_peer, replicate, sum};
-use crate::verdicts::node::{answering, asked, node};
+use crate::verdicts::node::{map_replies, map_requests, node};
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -44,7 +44,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "never sells anything",
             "buyers were refused",
-            asked(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
                 Request::Add(delta) if delta < 0 => Request::Checkout,
                 other => other,
             }),
@@ -52,7 +52,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "sells the first five pieces only",
             "buyers were refused",
-            asked(
+            map_requests(
                 NodeKind::BoundedCounter,
                 |sales: &mut u64, _, request| match request {
                     Request::Add(delta) if delta < 0 => {
@@ -70,7 +70,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "sells single pieces only",
             "buyers were refused",
-            asked(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
                 Request::Add(delta) if delta < -1 => Request::Checkout,
                 other => other,
             }),
@@ -78,7 +78,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "never sells anything at n1",
             "buyers were refused",
-            asked(NodeKind::BoundedCounter, |(), cx, request| match request {
+            map_requests(NodeKind::BoundedCounter, |(), cx, request| match request {
                 Request::Add(delta) if delta < 0 && cx.me().as_str() == "n1" => Request::Checkout,
                 other => other,
             }),
@@ -91,7 +91,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "shows what there was before the last sale",
             "not the sum",
-            answering(
+            map_replies(
                 NodeKind::BoundedCounter,
                 |before: &mut Option<Reply>, _, reply| match reply {
                     Reply::Counter(_) => Some(before.replace(reply.clone()).unwrap_or(reply)),
@@ -102,7 +102,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes in one delivery and refuses the others",
             "refuses nearly all requests",
-            asked(
+            map_requests(
                 NodeKind::BoundedCounter,
                 |count: &mut u64, _, request| match request {
                     Request::Add(delta) if delta > 0 => {
@@ -120,7 +120,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "sells and leaves the pieces in stock",
             "not the sum",
-            asked(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
                 Request::Add(-1) => Request::Add(0),
                 other => other,
             }),
@@ -128,7 +128,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "loses what comes in by tens",
             "not the sum",
-            asked(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
                 Request::Add(10) => Request::Add(0),
                 other => other,
             }),
@@ -136,7 +136,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "refuses every tenth sale and takes the pieces",
             "not the sum",
-            answering(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let refused = reply == Reply::AddOk && count.is_multiple_of(10);
                 Some(if refused {
@@ -153,7 +153,7 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "refuses every other sale",
-            asked(
+            map_requests(
                 NodeKind::BoundedCounter,
                 |sales: &mut u64, _, request| match request {
                     Request::Add(delta) if delta < 0 => {
@@ -170,7 +170,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "gives no answer to one change in fifty, but makes it",
-            answering(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 (reply != Reply::AddOk || !count.is_multiple_of(50)).then_some(reply)
             }),

@@ -6,10 +6,10 @@ use quipu_node::{Event, NodeId, PeerMessage, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::log::{every_peer, last_peer, list, nobody, replicate, up_to_the_highest};
-use crate::verdicts::node::{answering, asked, node};
+use crate::verdicts::node::{map_replies, map_requests, node};
 
 const LOST: &str = "elements lost";
-const STRANGE: &str = "a read shows an element that was never added";
+const NEVER_ADDED: &str = "a read shows an element that was never added";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -37,7 +37,7 @@ fn losing_messages() -> Vec<Case> {
         Case::wrong(
             "replaces every tenth message by the one before",
             LOST,
-            asked(
+            map_requests(
                 NodeKind::Broadcast,
                 |sent: &mut Vec<Value>, _, request| match request {
                     Request::Broadcast(message) => {
@@ -71,7 +71,7 @@ fn losing_messages() -> Vec<Case> {
         }),
         Case::wrong(
             "keeps the highest message only, and shows all up to it",
-            STRANGE,
+            NEVER_ADDED,
             node(|log, cx, event| replicate(log, cx, event, every_peer, up_to_the_highest)),
         ),
         Case::wrong(
@@ -114,7 +114,7 @@ fn wrong_answers() -> Vec<Case> {
     vec![
         Case::wrong(
             "shows a message that nobody has sent",
-            STRANGE,
+            NEVER_ADDED,
             node(|log, cx, event| {
                 replicate(log, cx, event, every_peer, |log| {
                     list(&[log, &[Value::from(1_000_000_i64)]].concat())
@@ -124,7 +124,7 @@ fn wrong_answers() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes five messages and refuses the others",
             "refuses nearly all requests",
-            asked(NodeKind::Broadcast, |count: &mut u64, _, request| {
+            map_requests(NodeKind::Broadcast, |count: &mut u64, _, request| {
                 *count += u64::from(matches!(request, Request::Broadcast(_)));
                 if *count > 5 && matches!(request, Request::Broadcast(_)) {
                     Request::Checkout
@@ -143,7 +143,7 @@ fn wrong_answers() -> Vec<Case> {
         Case::wrong_if_strict(
             "answers nothing but the topology at n1",
             "a final read is missing",
-            answering(NodeKind::Broadcast, |(), cx, reply| {
+            map_replies(NodeKind::Broadcast, |(), cx, reply| {
                 (cx.me().as_str() != "n1" || reply == Reply::TopologyOk).then_some(reply)
             }),
         ),
@@ -166,7 +166,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "refuses every third message",
-            asked(NodeKind::Broadcast, |count: &mut u64, _, request| {
+            map_requests(NodeKind::Broadcast, |count: &mut u64, _, request| {
                 *count += 1;
                 // Broadcast nodes do not serve this request, and refuse it.
                 if count.is_multiple_of(3) && matches!(request, Request::Broadcast(_)) {

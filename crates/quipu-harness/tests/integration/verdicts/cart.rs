@@ -9,14 +9,15 @@ use quipu_node::{ChangeKind, Cx, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::central::central;
-use crate::verdicts::node::altered;
+use crate::verdicts::node::map_requests_and_replies;
 use crate::verdicts::store::{
-    Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults,
+    Store, change_reply, high_latency, replicated, replicated_lazily, single_node, under_faults,
+    unreplicated, with_kills,
 };
 
-const LEFT: &str = "a removal or replacement was incomplete";
-const BACK: &str = "a removed line came back, or counts twice";
-const UNLIKE: &str = "a read does not match its own node's acknowledged changes";
+const INCOMPLETE: &str = "a removal or replacement was incomplete";
+const RESURRECTED: &str = "a removed line came back, or counts twice";
+const MISSES_OWN_CHANGES: &str = "a read does not match its own node's acknowledged changes";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -36,25 +37,25 @@ fn nodes_get_their_verdicts() {
 /// A correct cart. Each addition and each setting is an entry. Of concurrent settings, the largest counts.
 fn cart(store: &mut Store, request: &Request) -> Reply {
     match request {
-        Request::AddItem { product, quantity } => changed(
+        Request::AddItem { product, quantity } => change_reply(
             ChangeKind::AddItem,
             &[add(store, "added", product, *quantity)],
             &[],
         ),
         Request::SetQuantity { product, quantity } => {
             let replaced = store.remove(|entry| is_of(entry, product));
-            changed(
+            change_reply(
                 ChangeKind::SetQuantity,
                 &[add(store, "set", product, *quantity)],
                 &replaced,
             )
         }
-        Request::RemoveItem(product) => changed(
+        Request::RemoveItem(product) => change_reply(
             ChangeKind::RemoveItem,
             &[],
             &store.remove(|entry| is_of(entry, product)),
         ),
-        Request::Checkout => changed(ChangeKind::Checkout, &[], &store.remove(|_| true)),
+        Request::Checkout => change_reply(ChangeKind::Checkout, &[], &store.remove(|_| true)),
         Request::Read => lines(store, u64::max),
         other => Reply::not_served(other),
     }
@@ -62,7 +63,7 @@ fn cart(store: &mut Store, request: &Request) -> Reply {
 
 fn add(store: &mut Store, how: &str, product: &Arc<str>, quantity: u64) -> Arc<str> {
     let product = ("product", Value::Text(Arc::clone(product)));
-    store.make(Value::map([
+    store.create(Value::map([
         ("how", Value::from(how)),
         product,
         ("quantity", Value::from(quantity)),
@@ -111,8 +112,8 @@ fn wrong_additions() -> Vec<Case> {
     vec![
         Case::wrong(
             "adds by reading and setting",
-            BACK,
-            served(|store, request| match request {
+            RESURRECTED,
+            replicated(|store, request| match request {
                 Request::AddItem {
                     product,
                     quantity: more,
@@ -123,7 +124,7 @@ fn wrong_additions() -> Vec<Case> {
 
                     let sum = seen.get(product).unwrap_or(&0) + more;
                     let replaced = store.remove(|entry| is_of(entry, product));
-                    changed(
+                    change_reply(
                         ChangeKind::AddItem,
                         &[add(store, "set", product, sum)],
                         &replaced,
@@ -132,20 +133,20 @@ fn wrong_additions() -> Vec<Case> {
                 _ => cart(store, request),
             }),
         )
-        .with(far_apart),
+        .with(high_latency),
         Case::wrong(
             "adds up what was set at the same time",
-            BACK,
-            served(|store, request| match request {
+            RESURRECTED,
+            replicated(|store, request| match request {
                 Request::Read => lines(store, |one, other| one + other),
                 _ => cart(store, request),
             }),
         )
-        .with(far_apart),
+        .with(high_latency),
         Case::wrong(
             "shows the largest addition instead of their sum",
-            UNLIKE,
-            served(|store, request| match request {
+            MISSES_OWN_CHANGES,
+            replicated(|store, request| match request {
                 Request::Read => {
                     let mut lines: BTreeMap<Arc<str>, u64> = BTreeMap::new();
                     for entry in store.live.values() {
@@ -160,8 +161,8 @@ fn wrong_additions() -> Vec<Case> {
         .with(|options| options.strict = true),
         Case::wrong(
             "sets a quantity by adding the difference",
-            UNLIKE,
-            served(|store, request| match request {
+            MISSES_OWN_CHANGES,
+            replicated(|store, request| match request {
                 Request::SetQuantity { product, quantity } => {
                     let Reply::Lines(seen) = lines(store, u64::max) else {
                         unreachable!("it gives lines")
@@ -172,8 +173,8 @@ fn wrong_additions() -> Vec<Case> {
                         return cart(store, request);
                     }
 
-                    let replaced = store.named(|entry| is_of(entry, product));
-                    changed(
+                    let replaced = store.names_where(|entry| is_of(entry, product));
+                    change_reply(
                         ChangeKind::SetQuantity,
                         &[add(store, "added", product, more)],
                         &replaced,
@@ -183,7 +184,7 @@ fn wrong_additions() -> Vec<Case> {
             }),
         )
         .with(|options| {
-            far_apart(options);
+            high_latency(options);
             options.strict = true;
         }),
     ]
@@ -194,23 +195,23 @@ fn losing_lines() -> Vec<Case> {
         Case::wrong(
             "stores nothing",
             "does not name the new change",
-            served(|store, request| match request {
-                Request::AddItem { .. } => changed(ChangeKind::AddItem, &[], &[]),
+            replicated(|store, request| match request {
+                Request::AddItem { .. } => change_reply(ChangeKind::AddItem, &[], &[]),
                 _ => cart(store, request),
             }),
         ),
         Case::wrong(
             "keeps everything to itself",
             "final reads differ",
-            silent(cart),
+            unreplicated(cart),
         ),
         Case::wrong(
             "forgets what it has acknowledged when it is killed",
-            UNLIKE,
-            lazy(cart),
+            MISSES_OWN_CHANGES,
+            replicated_lazily(cart),
         )
         .with(|options| {
-            killed(options);
+            with_kills(options);
             options.strict = true;
         }),
     ]
@@ -220,43 +221,43 @@ fn wrong_removals() -> Vec<Case> {
     vec![
         Case::wrong(
             "removes nothing, and says so",
-            LEFT,
-            served(|store, request| match request {
-                Request::RemoveItem(_) => changed(ChangeKind::RemoveItem, &[], &[]),
+            INCOMPLETE,
+            replicated(|store, request| match request {
+                Request::RemoveItem(_) => change_reply(ChangeKind::RemoveItem, &[], &[]),
                 _ => cart(store, request),
             }),
         ),
         Case::wrong(
             "removes nothing, and says otherwise",
-            BACK,
-            served(|store, request| match request {
-                Request::RemoveItem(product) => changed(
+            RESURRECTED,
+            replicated(|store, request| match request {
+                Request::RemoveItem(product) => change_reply(
                     ChangeKind::RemoveItem,
                     &[],
-                    &store.named(|entry| is_of(entry, product)),
+                    &store.names_where(|entry| is_of(entry, product)),
                 ),
                 _ => cart(store, request),
             }),
         ),
         Case::wrong(
             "removes a product at its own node only",
-            BACK,
-            served(|store, request| match request {
+            RESURRECTED,
+            replicated(|store, request| match request {
                 Request::RemoveItem(product) => {
-                    let removed = store.named(|entry| is_of(entry, product));
+                    let removed = store.names_where(|entry| is_of(entry, product));
                     for name in &removed {
                         store.live.remove(name);
                     }
-                    changed(ChangeKind::RemoveItem, &[], &removed)
+                    change_reply(ChangeKind::RemoveItem, &[], &removed)
                 }
                 _ => cart(store, request),
             }),
         ),
         Case::wrong(
             "keeps single pieces at a checkout",
-            LEFT,
-            served(|store, request| match request {
-                Request::Checkout => changed(
+            INCOMPLETE,
+            replicated(|store, request| match request {
+                Request::Checkout => change_reply(
                     ChangeKind::Checkout,
                     &[],
                     &store.remove(|entry| quantity(entry) > 1),
@@ -267,9 +268,9 @@ fn wrong_removals() -> Vec<Case> {
         Case::wrong(
             "removes all products instead of one",
             "cannot have been present",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::RemoveItem(_) => {
-                    changed(ChangeKind::RemoveItem, &[], &store.remove(|_| true))
+                    change_reply(ChangeKind::RemoveItem, &[], &store.remove(|_| true))
                 }
                 _ => cart(store, request),
             }),
@@ -282,9 +283,9 @@ fn unknown() -> Vec<Case> {
         Case::unknown(
             "gives no answer to its second checkout, refuses later ones, and shows an empty cart ever after",
             "inconclusive",
-            altered(NodeKind::Cart, refuse_later_checkouts, show_empty),
+            map_requests_and_replies(NodeKind::Cart, refuse_later_checkouts, show_empty),
         )
-        .with(alone),
+        .with(single_node),
     ]
 }
 
@@ -310,11 +311,11 @@ fn show_empty(checkouts: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("shows lines of quantity 0", served(cart)),
+        Case::right("shows lines of quantity 0", replicated(cart)),
         Case::right("lets the first node do all the work", central(cart)).with(under_faults),
         Case::right(
             "puts its additions to a product together",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::AddItem {
                     product,
                     quantity: more,
@@ -327,9 +328,9 @@ fn right() -> Vec<Case> {
                     });
 
                     let names: Vec<_> = own_additions.keys().cloned().collect();
-                    store.take(&names);
+                    store.remove_names(&names);
                     let sum = more + own_additions.values().map(quantity).sum::<u64>();
-                    changed(
+                    change_reply(
                         ChangeKind::AddItem,
                         &[add(store, "added", product, sum)],
                         &names,

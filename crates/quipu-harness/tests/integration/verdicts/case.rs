@@ -16,7 +16,7 @@ const MIN_RIGHT: usize = 2;
 /// A node and its expected verdict.
 pub(crate) struct Case {
     /// The behaviour of the node, as a verb phrase.
-    does: &'static str,
+    behaviour: &'static str,
     make: MakeNode,
     verdict: Verdict,
     /// A part of the cause that every run must name.
@@ -40,23 +40,27 @@ enum Verdict {
 
 impl Case {
     /// A node that must be found invalid, with a kind of failure that contains `kind`.
-    pub(crate) fn wrong(does: &'static str, kind: &'static str, make: MakeNode) -> Self {
-        Self::new(does, make, Verdict::Wrong(kind))
+    pub(crate) fn wrong(behaviour: &'static str, kind: &'static str, make: MakeNode) -> Self {
+        Self::new(behaviour, make, Verdict::Wrong(kind))
     }
 
     /// A node that must be found invalid with `--strict`, and valid without.
-    pub(crate) fn wrong_if_strict(does: &'static str, kind: &'static str, make: MakeNode) -> Self {
-        Self::new(does, make, Verdict::WrongIfStrict(kind))
+    pub(crate) fn wrong_if_strict(
+        behaviour: &'static str,
+        kind: &'static str,
+        make: MakeNode,
+    ) -> Self {
+        Self::new(behaviour, make, Verdict::WrongIfStrict(kind))
     }
 
     /// A node whose verdict must be unknown, for a reason that contains `why`.
-    pub(crate) fn unknown(does: &'static str, why: &'static str, make: MakeNode) -> Self {
-        Self::new(does, make, Verdict::Unknown(why))
+    pub(crate) fn unknown(behaviour: &'static str, why: &'static str, make: MakeNode) -> Self {
+        Self::new(behaviour, make, Verdict::Unknown(why))
     }
 
     /// A correct node that must be found valid, also with `--strict`.
-    pub(crate) fn right(does: &'static str, make: MakeNode) -> Self {
-        Self::new(does, make, Verdict::Right)
+    pub(crate) fn right(behaviour: &'static str, make: MakeNode) -> Self {
+        Self::new(behaviour, make, Verdict::Right)
     }
 
     /// Changes the options of the case.
@@ -72,9 +76,9 @@ impl Case {
         }
     }
 
-    fn new(does: &'static str, make: MakeNode, verdict: Verdict) -> Self {
+    fn new(behaviour: &'static str, make: MakeNode, verdict: Verdict) -> Self {
         Self {
-            does,
+            behaviour,
             make,
             verdict,
             because: None,
@@ -195,9 +199,11 @@ pub(crate) fn assert_verdicts(workload: Workload, cases: &[Case]) {
     for case in cases {
         for seed in 0..SEEDS {
             if let Err(instead) = case.run_seed(workload, seed) {
-                let Case { does, verdict, .. } = case;
+                let Case {
+                    behaviour, verdict, ..
+                } = case;
                 mismatches.push(format!(
-                    "a node that {does}: seed {seed} must be {verdict:?}, but is {instead}"
+                    "a node that {behaviour}: seed {seed} must be {verdict:?}, but is {instead}"
                 ));
                 break;
             }

@@ -22,8 +22,8 @@ pub(crate) fn central(serve: Serve) -> MakeNode {
         Box::new(Central {
             store: Store::default(),
             serve,
-            asked: BTreeMap::new(),
-            count: 0,
+            forwarded: BTreeMap::new(),
+            last_msg_id: 0,
         })
     })
 }
@@ -32,9 +32,9 @@ struct Central {
     store: Store,
     serve: Serve,
     /// The requests forwarded to the first node, by number.
-    asked: BTreeMap<i64, ReplyTo>,
+    forwarded: BTreeMap<i64, ReplyTo>,
     /// The last number used. Each incarnation of this node uses different numbers.
-    count: i64,
+    last_msg_id: i64,
 }
 
 /// The possible answers of the first node.
@@ -71,7 +71,7 @@ impl Central {
             let reply = SHAPES
                 .iter()
                 .find_map(|shape| check_reply(*shape, &body).ok());
-            if let (Some(to), Some(reply)) = (self.asked.remove(&number), reply) {
+            if let (Some(to), Some(reply)) = (self.forwarded.remove(&number), reply) {
                 cx.reply(to, reply);
             }
         } else if let Incoming {
@@ -105,7 +105,7 @@ impl Node for Central {
         let first = cx.nodes()[0].clone();
         match event {
             Event::Start { recovered } => {
-                self.count = i64::try_from(cx.boot() / 2).unwrap_or(0);
+                self.last_msg_id = i64::try_from(cx.boot() / 2).unwrap_or(0);
                 // Replaying the requests in order produces the same names again.
                 for Record(bytes) in recovered {
                     if let Ok(request) = decode_request(&String::from_utf8_lossy(&bytes)).request {
@@ -118,9 +118,9 @@ impl Node for Central {
                 cx.reply(from, reply);
             }
             Event::Request { from, request } => {
-                self.count += 1;
-                self.asked.insert(self.count, from);
-                send_text(cx, &first, &encoded(&request, self.count));
+                self.last_msg_id += 1;
+                self.forwarded.insert(self.last_msg_id, from);
+                send_text(cx, &first, &encoded(&request, self.last_msg_id));
             }
             Event::Peer {
                 from,

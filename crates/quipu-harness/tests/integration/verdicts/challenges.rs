@@ -13,7 +13,7 @@ use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 use quipu_node::{Cx, Event, Overlay, PeerMessage, Reply, Request};
 
 use crate::verdicts::log;
-use crate::verdicts::node::{answering, node};
+use crate::verdicts::node::{map_replies, node};
 
 /// Runs the first test of a challenge, with a shorter load.
 fn attempt(number: &str, make: &MakeNode) -> (Options, Run, Checked) {
@@ -28,7 +28,7 @@ fn attempt(number: &str, make: &MakeNode) -> (Options, Run, Checked) {
 }
 
 /// The goals that a node misses although Maelstrom calls its run valid.
-fn missed(number: &str, make: &MakeNode) -> Vec<&'static str> {
+fn missed_goals(number: &str, make: &MakeNode) -> Vec<&'static str> {
     let (_, _, checked) = attempt(number, make);
     let missed = checked
         .goals
@@ -91,16 +91,16 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
     });
 
     assert_eq!(
-        missed("3d", &over_the_grid),
+        missed_goals("3d", &over_the_grid),
         ["median-latency", "maximum-latency"]
     );
-    assert_eq!(missed("3d", &to_all_peers()), [""; 0]);
+    assert_eq!(missed_goals("3d", &to_all_peers()), [""; 0]);
 
     let in_batches = built_in(NodeKind::Broadcast, |settings| {
         settings.gossip.flush = Duration::from_millis(500);
     });
-    assert!(missed("3d", &in_batches).contains(&"maximum-latency"));
-    assert_eq!(missed("3e", &in_batches), [""; 0]);
+    assert!(missed_goals("3d", &in_batches).contains(&"maximum-latency"));
+    assert_eq!(missed_goals("3e", &in_batches), [""; 0]);
 
     let twice = node(|values, cx, event| {
         let peers_twice = |cx: &Cx<'_>| [log::every_peer(cx), log::every_peer(cx)].concat();
@@ -108,12 +108,12 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
             Reply::Messages(log.into())
         });
     });
-    assert_eq!(missed("3e", &twice), ["messages-per-operation"]);
+    assert_eq!(missed_goals("3e", &twice), ["messages-per-operation"]);
 }
 
 #[test]
 fn a_single_node_must_list_a_value_at_once() {
-    let lagging = answering(
+    let lagging = map_replies(
         NodeKind::Broadcast,
         |last: &mut Option<Reply>, cx, reply| match reply {
             Reply::Messages(_) if cx.now().as_secs_f64() < 5.0 => {
@@ -122,22 +122,22 @@ fn a_single_node_must_list_a_value_at_once() {
             other => Some(other),
         },
     );
-    assert_eq!(missed("3a", &lagging), ["read-your-writes"]);
+    assert_eq!(missed_goals("3a", &lagging), ["read-your-writes"]);
 }
 
 #[test]
 fn every_node_must_answer_its_final_read() {
-    let unresponsive = answering(NodeKind::Gossip, |(), cx, reply| {
+    let unresponsive = map_replies(NodeKind::Gossip, |(), cx, reply| {
         (cx.now().as_secs_f64() < 10.0 || cx.me().as_str() != "n1").then_some(reply)
     });
     assert_eq!(
-        missed("4", &unresponsive),
+        missed_goals("4", &unresponsive),
         ["final-reads-present", "seq-kv-requests"]
     );
 }
 
 /// The goals that a node does not meet in the two runs of challenge 4 that Maelstrom lacks.
-fn unmet_in_rounds(make: &MakeNode, seed: u64) -> Vec<&'static str> {
+fn unmet_goals_of_extra_runs(make: &MakeNode, seed: u64) -> Vec<&'static str> {
     let runs = Challenge::Counter
         .runs(seed)
         .into_iter()
@@ -170,7 +170,7 @@ fn flaky_counters_fail_challenge_4_with_every_seed() {
     for (name, make) in flaky {
         for seed in 0..100 {
             assert!(
-                unmet_in_rounds(&make, seed).contains(&"fresh-reads"),
+                unmet_goals_of_extra_runs(&make, seed).contains(&"fresh-reads"),
                 "{name}, seed {seed}"
             );
         }
@@ -195,7 +195,11 @@ fn correct_counters_pass_challenge_4_with_every_seed() {
 
     for (name, make) in correct {
         for seed in 0..100 {
-            assert_eq!(unmet_in_rounds(&make, seed), [""; 0], "{name}, seed {seed}");
+            assert_eq!(
+                unmet_goals_of_extra_runs(&make, seed),
+                [""; 0],
+                "{name}, seed {seed}"
+            );
         }
     }
 }
@@ -203,17 +207,17 @@ fn correct_counters_pass_challenge_4_with_every_seed() {
 #[test]
 fn a_counter_must_be_stateless_and_use_the_store() {
     let in_memory = built_in(NodeKind::Gossip, |_| {});
-    assert_eq!(missed("4", &in_memory), ["seq-kv-requests"]);
-    assert!(unmet_in_rounds(&in_memory, 1).contains(&"stateless"));
+    assert_eq!(missed_goals("4", &in_memory), ["seq-kv-requests"]);
+    assert!(unmet_goals_of_extra_runs(&in_memory, 1).contains(&"stateless"));
 
     let on_disk = built_in(NodeKind::Gossip, |settings| settings.durable = true);
-    assert!(unmet_in_rounds(&on_disk, 1).contains(&"stateless"));
+    assert!(unmet_goals_of_extra_runs(&on_disk, 1).contains(&"stateless"));
 }
 
 #[test]
 fn committed_offsets_must_reach_the_other_node() {
     assert_eq!(
-        missed("5b", &built_in(NodeKind::OwnedKafka, |_| {})),
+        missed_goals("5b", &built_in(NodeKind::OwnedKafka, |_| {})),
         ["commits-shared"]
     );
 }
@@ -284,7 +288,7 @@ fn messages_that_trigger_each_other_are_reported_and_gossip_is_not() {
 
 #[test]
 fn a_wrong_reply_is_shown_with_its_request() {
-    let forgetful = answering(NodeKind::Txn, |count: &mut u32, _, reply| {
+    let forgetful = map_replies(NodeKind::Txn, |count: &mut u32, _, reply| {
         *count += 1;
         Some(if *count == 7 {
             Reply::Transacted([].into())

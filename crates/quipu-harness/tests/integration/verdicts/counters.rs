@@ -11,10 +11,10 @@ use quipu_node::{
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::log::{every_peer, last_peer, nobody, replicate, sum};
-use crate::verdicts::node::{answering, asked, node, over};
+use crate::verdicts::node::{map_replies, map_requests, node, with_service};
 
 /// The kind of failure with positive and negative adds, where losing some looks like repeating others.
-const EITHER: &str = "or counted twice";
+const LOST_OR_REPEATED: &str = "or counted twice";
 
 #[test]
 fn nodes_that_only_add_get_their_verdicts() {
@@ -23,7 +23,7 @@ fn nodes_that_only_add_get_their_verdicts() {
         unavailable(),
         wrong_if_strict(),
         unknown(),
-        right_without_signs(),
+        right_without_decrements(),
         right(),
     ];
     assert_verdicts(
@@ -34,7 +34,7 @@ fn nodes_that_only_add_get_their_verdicts() {
 
 #[test]
 fn nodes_that_add_and_subtract_get_their_verdicts() {
-    let cases = [wrong_with_signs(), unknown(), right()];
+    let cases = [wrong_with_decrements(), unknown(), right()];
     assert_verdicts(
         Workload::PnCounter,
         &cases.into_iter().flatten().collect::<Vec<_>>(),
@@ -72,21 +72,21 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "loses every add of 4",
             "lost updates",
-            asked(NodeKind::Gossip, |(), _, request| {
+            map_requests(NodeKind::Gossip, |(), _, request| {
                 with_delta(request, |delta| delta % 4)
             }),
         ),
         Case::wrong(
             "adds 4 twice",
             "counted twice",
-            asked(NodeKind::Gossip, |(), _, request| {
+            map_requests(NodeKind::Gossip, |(), _, request| {
                 with_delta(request, |delta| if delta == 4 { 8 } else { delta })
             }),
         ),
         Case::wrong(
             "cannot count beyond 100",
             "lost updates",
-            answering(NodeKind::Gossip, |(), _, reply| {
+            map_replies(NodeKind::Gossip, |(), _, reply| {
                 Some(with_value(reply, |value| value.min(100)))
             }),
         ),
@@ -119,32 +119,32 @@ fn wrong() -> Vec<Case> {
 
 /// Nodes that count correctly, but leave some requests unserved.
 fn unavailable() -> Vec<Case> {
-    let few = "serves too few requests";
-    let every = |options: &mut Options| options.node_availability = Some(0.95);
+    let too_few_served = "serves too few requests";
+    let require_availability = |options: &mut Options| options.node_availability = Some(0.95);
 
     vec![
         Case::wrong(
             "refuses every other request to add",
-            few,
-            asked(NodeKind::Gossip, |count: &mut u64, _, request| {
+            too_few_served,
+            map_requests(NodeKind::Gossip, |count: &mut u64, _, request| {
                 *count += 1;
                 let refused = matches!(request, Request::Add(_)) && count.is_multiple_of(2);
                 if refused { Request::Checkout } else { request }
             }),
         )
-        .with(every),
+        .with(require_availability),
         Case::wrong(
             "never answers at n1",
-            few,
-            answering(NodeKind::Gossip, |(), cx, reply| {
+            too_few_served,
+            map_replies(NodeKind::Gossip, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         )
-        .with(every),
+        .with(require_availability),
         Case::wrong(
             "answers nothing in the first four seconds",
-            few,
-            answering(NodeKind::Gossip, |(), cx, reply| {
+            too_few_served,
+            map_replies(NodeKind::Gossip, |(), cx, reply| {
                 (cx.now() >= Time::from_millis(4000)).then_some(reply)
             }),
         )
@@ -154,8 +154,8 @@ fn unavailable() -> Vec<Case> {
         }),
         Case::wrong(
             "swaps one sum in a store that some nodes cannot reach",
-            few,
-            over(Service::LinKv, NodeKind::Cas),
+            too_few_served,
+            with_service(Service::LinKv, NodeKind::Cas),
         )
         .with(|options| {
             options.node_availability = Some(0.95);
@@ -164,8 +164,8 @@ fn unavailable() -> Vec<Case> {
         }),
         Case::wrong(
             "waits for a distant store",
-            few,
-            over(Service::LinKv, NodeKind::Cas),
+            too_few_served,
+            with_service(Service::LinKv, NodeKind::Cas),
         )
         .with(|options| {
             options.node_availability = Some(0.95);
@@ -174,7 +174,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "keeps the sum in a store that nobody reaches",
             "never succeeded",
-            over(Service::LinKv, NodeKind::Cas),
+            with_service(Service::LinKv, NodeKind::Cas),
         )
         .with(|options| options.nemesis = vec![NemesisKind::NoStore]),
         Case::right("needs no store", node(highest_of_each)).with(|options| {
@@ -190,7 +190,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes five adds and refuses the others",
             "refuses nearly all requests",
-            asked(NodeKind::Gossip, |count: &mut u64, _, request| {
+            map_requests(NodeKind::Gossip, |count: &mut u64, _, request| {
                 let is_add = matches!(request, Request::Add(_));
                 *count += u64::from(is_add);
                 if *count > 5 && is_add {
@@ -203,14 +203,14 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "never answers at n1",
             "a final read is missing",
-            answering(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(NodeKind::Gossip, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         ),
         Case::wrong_if_strict(
             "refuses every fiftieth add and counts it",
             "a refused change",
-            answering(NodeKind::Gossip, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let refused = reply == Reply::AddOk && count.is_multiple_of(50);
                 Some(if refused {
@@ -223,7 +223,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "shows nothing at all until the load is over",
             "its own node's acknowledged writes",
-            answering(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(NodeKind::Gossip, |(), cx, reply| {
                 let early = cx.now() < Time::from_millis(11_000);
                 Some(with_value(reply, |value| if early { 0 } else { value }))
             }),
@@ -231,7 +231,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "shows more than there is until the load is over",
             "something that was never added",
-            answering(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(NodeKind::Gossip, |(), cx, reply| {
                 let early = cx.now() < Time::from_millis(11_000);
                 Some(with_value(
                     reply,
@@ -310,7 +310,7 @@ fn highest_of_each(totals: &mut Totals, cx: &mut Cx<'_>, event: Event) {
     }
 }
 
-fn wrong_with_signs() -> Vec<Case> {
+fn wrong_with_decrements() -> Vec<Case> {
     vec![
         Case::wrong(
             "keeps a total for each node, and takes the higher of two",
@@ -319,8 +319,8 @@ fn wrong_with_signs() -> Vec<Case> {
         ),
         Case::wrong(
             "subtracts once what two clients subtract within 20 ms",
-            EITHER,
-            asked(NodeKind::Gossip, |last: &mut (Time, i64), cx, request| {
+            LOST_OR_REPEATED,
+            map_requests(NodeKind::Gossip, |last: &mut (Time, i64), cx, request| {
                 let before = *last;
                 with_delta(request, |delta| {
                     *last = (cx.now(), delta);
@@ -333,38 +333,38 @@ fn wrong_with_signs() -> Vec<Case> {
         ),
         Case::wrong(
             "keeps its adds to itself",
-            EITHER,
+            LOST_OR_REPEATED,
             node(|log, cx, event| replicate(log, cx, event, nobody, sum)),
         ),
         Case::wrong(
             "sends to the last node only",
-            EITHER,
+            LOST_OR_REPEATED,
             node(|log, cx, event| replicate(log, cx, event, last_peer, sum)),
         ),
         Case::wrong(
             "loses every subtraction of 5",
-            EITHER,
-            asked(NodeKind::Gossip, |(), _, request| {
+            LOST_OR_REPEATED,
+            map_requests(NodeKind::Gossip, |(), _, request| {
                 with_delta(request, |delta| delta % 5)
             }),
         ),
         Case::wrong(
             "never shows less than nothing",
-            EITHER,
-            answering(NodeKind::Gossip, |(), _, reply| {
+            LOST_OR_REPEATED,
+            map_replies(NodeKind::Gossip, |(), _, reply| {
                 Some(with_value(reply, |value| value.max(0)))
             }),
         ),
         Case::wrong(
             "adds what it is to subtract",
             "neither lost nor repeated",
-            asked(NodeKind::Gossip, |(), _, request| {
+            map_requests(NodeKind::Gossip, |(), _, request| {
                 with_delta(request, i64::abs)
             }),
         ),
         Case::wrong(
             "forgets its adds when it is killed, and does not receive them again",
-            EITHER,
+            LOST_OR_REPEATED,
             node(|log, cx, event| replicate(log, cx, event, every_peer, sum)),
         )
         .with(|options| {
@@ -379,7 +379,7 @@ fn unknown() -> Vec<Case> {
         Case::unknown(
             "does not know what became of every other add",
             "inconclusive",
-            answering(NodeKind::Gossip, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let lost = reply == Reply::AddOk && count.is_multiple_of(2);
                 Some(if lost {
@@ -392,7 +392,7 @@ fn unknown() -> Vec<Case> {
         Case::unknown(
             "answers nothing once the load is over",
             "no final read was answered",
-            answering(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(NodeKind::Gossip, |(), cx, reply| {
                 (cx.now() < Time::from_millis(11_000)).then_some(reply)
             }),
         ),
@@ -400,7 +400,7 @@ fn unknown() -> Vec<Case> {
 }
 
 /// Cases that are correct only because nobody subtracts: the counter with a total per node.
-fn right_without_signs() -> Vec<Case> {
+fn right_without_decrements() -> Vec<Case> {
     vec![Case::right(
         "keeps a total for each node, and takes the higher of two",
         node(highest_of_each),
@@ -411,7 +411,7 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "refuses every other request to add",
-            asked(NodeKind::Gossip, |count: &mut u64, _, request| {
+            map_requests(NodeKind::Gossip, |count: &mut u64, _, request| {
                 *count += 1;
                 // Counters do not serve this request, and refuse it.
                 let refused = matches!(request, Request::Add(_)) && count.is_multiple_of(2);
@@ -420,7 +420,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "gives no answer to one add in fifty, but counts it",
-            answering(NodeKind::Gossip, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 (reply != Reply::AddOk || !count.is_multiple_of(50)).then_some(reply)
             }),
@@ -428,11 +428,11 @@ fn right() -> Vec<Case> {
         Case::right("takes a second for everything", node(slowly)),
         Case::right(
             "swaps one sum in a linearizable store",
-            over(Service::LinKv, NodeKind::Cas),
+            with_service(Service::LinKv, NodeKind::Cas),
         ),
         Case::right(
             "adds up the keys of a linearizable store",
-            over(Service::LinKv, NodeKind::Keys),
+            with_service(Service::LinKv, NodeKind::Keys),
         ),
     ]
 }

@@ -7,7 +7,7 @@ use quipu_node::nodes::NodeKind;
 use quipu_node::{Cx, Event, Reply, ReplyTo, Request, Timer, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
-use crate::verdicts::node::{answering, node};
+use crate::verdicts::node::{map_replies, node};
 
 const WRONG: &str = "wrong echo";
 
@@ -15,7 +15,7 @@ const WRONG: &str = "wrong echo";
 fn nodes_get_their_verdicts() {
     assert_verdicts(
         Workload::Echo,
-        &[wrong(), wrong_if_strict(), right()]
+        &[wrong(), wrong_with_strict_texts(), right()]
             .into_iter()
             .flatten()
             .collect::<Vec<_>>(),
@@ -25,7 +25,7 @@ fn nodes_get_their_verdicts() {
 /// The reply with another text.
 #[expect(
     clippy::unnecessary_wraps,
-    reason = "`answering` takes functions that may give no reply"
+    reason = "`map_replies` takes functions that may give no reply"
 )]
 fn with_text(reply: &Reply, text: impl FnOnce(&str) -> String) -> Option<Reply> {
     let Reply::Echo(echo) = reply else {
@@ -85,35 +85,35 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "cuts texts after 14 characters",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| {
+            map_replies(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.chars().take(14).collect())
             }),
         ),
         Case::wrong(
             "answers in capitals",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| {
+            map_replies(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, str::to_uppercase)
             }),
         ),
         Case::wrong(
             "adds a line's end",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| {
+            map_replies(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, |text| format!("{text}\n"))
             }),
         ),
         Case::wrong(
             "sends back what it was sent before",
             WRONG,
-            answering(NodeKind::Echo, |before: &mut Option<Reply>, _, reply| {
+            map_replies(NodeKind::Echo, |before: &mut Option<Reply>, _, reply| {
                 Some(before.replace(reply.clone()).unwrap_or(reply))
             }),
         ),
         Case::wrong(
             "gives no answer to one request in fifty",
             WRONG,
-            answering(NodeKind::Echo, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::Echo, |count: &mut u64, _, reply| {
                 *count += 1;
                 (!count.is_multiple_of(50)).then_some(reply)
             }),
@@ -121,7 +121,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "passes over a request whose text it has just sent back",
             WRONG,
-            answering(NodeKind::Echo, |seen: &mut Vec<Reply>, _, reply| {
+            map_replies(NodeKind::Echo, |seen: &mut Vec<Reply>, _, reply| {
                 let is_new = !seen.iter().rev().take(20).any(|earlier| *earlier == reply);
                 seen.push(reply.clone());
                 is_new.then_some(reply)
@@ -132,19 +132,19 @@ fn wrong() -> Vec<Case> {
 }
 
 /// Nodes that fail only with the texts that `--strict` sends.
-fn wrong_if_strict() -> Vec<Case> {
+fn wrong_with_strict_texts() -> Vec<Case> {
     let cases = [
         Case::wrong(
             "loses all characters beyond ASCII",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| {
+            map_replies(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.chars().filter(char::is_ascii).collect())
             }),
         ),
         Case::wrong(
             "ends a text at its first quotation mark",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| {
+            map_replies(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, |text| {
                     text.split('"').next().unwrap_or_default().into()
                 })
@@ -153,7 +153,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong(
             "cuts white space off the end",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| {
+            map_replies(NodeKind::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.trim_end().into())
             }),
         ),

@@ -9,10 +9,10 @@ use quipu_node::{Cx, ErrorKind, Event, PeerMessage, Reply, ReplyTo, Request, Tim
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::log::{every_peer, last_peer, list, nobody, replicate, up_to_the_highest};
-use crate::verdicts::node::{answering, asked, node};
+use crate::verdicts::node::{map_replies, map_requests, node};
 
 const LOST: &str = "elements lost";
-const STRANGE: &str = "a read shows an element that was never added";
+const NEVER_ADDED: &str = "a read shows an element that was never added";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -106,7 +106,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps the last two digits of an element",
             LOST,
-            asked(NodeKind::GSet, |(), _, request| match request {
+            map_requests(NodeKind::GSet, |(), _, request| match request {
                 Request::AddElement(element) => {
                     Request::AddElement(Value::from(element.as_int().unwrap_or_default() % 100))
                 }
@@ -129,7 +129,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "shows nothing at n2",
             LOST,
-            answering(NodeKind::GSet, |(), cx, reply| {
+            map_replies(NodeKind::GSet, |(), cx, reply| {
                 let empty = cx.me().as_str() == "n2" && matches!(reply, Reply::Elements(_));
                 Some(if empty {
                     Reply::Elements([].into())
@@ -140,13 +140,13 @@ fn wrong() -> Vec<Case> {
         ),
         Case::wrong(
             "keeps the highest element only, and shows all up to it",
-            STRANGE,
+            NEVER_ADDED,
             node(|log, cx, event| replicate(log, cx, event, every_peer, up_to_the_highest)),
         ),
         Case::wrong(
             "keeps one bit for each ten elements",
-            STRANGE,
-            answering(NodeKind::GSet, |(), _, reply| {
+            NEVER_ADDED,
+            map_replies(NodeKind::GSet, |(), _, reply| {
                 let Reply::Elements(elements) = &reply else {
                     return Some(reply);
                 };
@@ -176,7 +176,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes five elements and refuses the others",
             "refuses nearly all requests",
-            asked(NodeKind::GSet, |count: &mut u64, _, request| {
+            map_requests(NodeKind::GSet, |count: &mut u64, _, request| {
                 let is_add = matches!(request, Request::AddElement(_));
                 *count += u64::from(is_add);
                 if *count > 5 && is_add {
@@ -189,7 +189,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "refuses elements and keeps them",
             "a refused change",
-            answering(NodeKind::GSet, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::GSet, |count: &mut u64, _, reply| {
                 *count += 1;
                 let refused = reply == Reply::AddOk && count.is_multiple_of(10);
                 Some(if refused {
@@ -202,7 +202,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "shows an old state every tenth time",
             "an older state",
-            answering(
+            map_replies(
                 NodeKind::GSet,
                 |old: &mut Vec<Reply>, _, reply| match reply {
                     Reply::Elements(_) => {
@@ -225,14 +225,14 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "gives no answer to one add in twenty, but keeps the element",
-            answering(NodeKind::GSet, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::GSet, |count: &mut u64, _, reply| {
                 *count += 1;
                 (reply != Reply::AddOk || !count.is_multiple_of(20)).then_some(reply)
             }),
         ),
         Case::right(
             "refuses every third element",
-            asked(NodeKind::GSet, |count: &mut u64, _, request| {
+            map_requests(NodeKind::GSet, |count: &mut u64, _, request| {
                 *count += 1;
                 // Sets do not serve this request, and refuse it.
                 let refused = matches!(request, Request::AddElement(_)) && count.is_multiple_of(3);

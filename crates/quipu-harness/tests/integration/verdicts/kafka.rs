@@ -9,7 +9,7 @@ use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
 use quipu_node::{Cx, ErrorKind, Event, LogOffsets, LogReply, LogRequest, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
-use crate::verdicts::node::{altered, answering, asked, node};
+use crate::verdicts::node::{map_replies, map_requests, map_requests_and_replies, node};
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -33,7 +33,7 @@ fn nodes_get_their_verdicts() {
 struct Logs(BTreeMap<Arc<str>, Vec<Value>>, LogOffsets);
 
 /// Keeps logs in the node's own memory.
-fn by_itself(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
+fn serve_locally(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
     let Event::Request {
         from,
         request: Request::Log(request),
@@ -85,7 +85,7 @@ fn repeating(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
             .push(message.clone());
     }
 
-    by_itself(logs, cx, event);
+    serve_locally(logs, cx, event);
 }
 
 /// Gives every other message a negative offset. Clients read logs from offset 0, so these messages are never polled.
@@ -105,12 +105,12 @@ fn below_zero(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
                 },
             );
         }
-        _ => by_itself(logs, cx, event),
+        _ => serve_locally(logs, cx, event),
     }
 }
 
 /// Changes the committed offsets in a reply.
-fn committed(reply: Reply, change: fn(&mut u64)) -> Reply {
+fn map_committed(reply: Reply, change: fn(&mut u64)) -> Reply {
     let Reply::Log(LogReply::CommittedOffsets(mut offsets)) = reply else {
         return reply;
     };
@@ -119,7 +119,7 @@ fn committed(reply: Reply, change: fn(&mut u64)) -> Reply {
 }
 
 /// Changes the messages of each log in a poll.
-fn polled(reply: Reply, change: fn(&mut Vec<(u64, Value)>)) -> Reply {
+fn map_polled(reply: Reply, change: fn(&mut Vec<(u64, Value)>)) -> Reply {
     let Reply::Log(LogReply::Polled(mut logs)) = reply else {
         return reply;
     };
@@ -127,8 +127,8 @@ fn polled(reply: Reply, change: fn(&mut Vec<(u64, Value)>)) -> Reply {
     Reply::Log(LogReply::Polled(logs))
 }
 
-/// Changes the offsets in a request.
-fn from(request: Request, change: fn(&mut u64)) -> Request {
+/// Changes the offsets at which a poll starts.
+fn map_poll_offsets(request: Request, change: fn(&mut u64)) -> Request {
     let Request::Log(LogRequest::Poll(mut offsets)) = request else {
         return request;
     };
@@ -136,7 +136,7 @@ fn from(request: Request, change: fn(&mut u64)) -> Request {
     Request::Log(LogRequest::Poll(offsets))
 }
 
-fn alone(options: &mut Options) {
+fn single_node(options: &mut Options) {
     options.node_count = 1;
     options.concurrency = 4;
 }
@@ -146,7 +146,7 @@ fn thorough(options: &mut Options) {
 }
 
 /// Partitions, kills and lost messages.
-fn hard(options: &mut Options) {
+fn with_faults(options: &mut Options) {
     options.nemesis = vec![NemesisKind::Partition, NemesisKind::Kill];
     options.nemesis_interval = 1.0;
     options.loss = 0.02;
@@ -157,18 +157,18 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps its logs to itself",
             "the same offset",
-            node(by_itself),
+            node(serve_locally),
         )
         .because("had kept its data to itself"),
         Case::wrong(
             "overwrites the logs of others",
             "the same offset",
-            answering(NodeKind::LossyKafka, |(), _, reply| Some(reply)),
+            map_replies(NodeKind::LossyKafka, |(), _, reply| Some(reply)),
         ),
         Case::wrong(
             "forgets its logs when it is killed",
             "the same offset",
-            node(by_itself),
+            node(serve_locally),
         )
         .with(|options| {
             options.node_count = 1;
@@ -177,17 +177,17 @@ fn wrong() -> Vec<Case> {
             options.time_limit = 30;
         })
         .because(" was killed "),
-        Case::wrong("stores some messages twice", "two offsets", node(repeating)).with(alone),
+        Case::wrong("stores some messages twice", "two offsets", node(repeating)).with(single_node),
         Case::wrong(
             "begins its logs below 0, where no client looks",
             "lost",
             node(below_zero),
         )
-        .with(alone),
+        .with(single_node),
         Case::wrong(
             "puts every tenth message into another log",
             "nobody sent",
-            asked(
+            map_requests(
                 NodeKind::Kafka,
                 |count: &mut u32, _, request| match request {
                     Request::Log(LogRequest::Send { key, message }) => {
@@ -211,8 +211,8 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "never shows the third message of a log",
             "lost",
-            answering(NodeKind::Kafka, |(), _, reply| {
-                Some(polled(reply, |messages| {
+            map_replies(NodeKind::Kafka, |(), _, reply| {
+                Some(map_polled(reply, |messages| {
                     messages.retain(|(offset, _)| *offset != 2);
                 }))
             }),
@@ -220,8 +220,8 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "never shows the tenth message of a log and those after it",
             "lost",
-            answering(NodeKind::Kafka, |(), _, reply| {
-                Some(polled(reply, |messages| {
+            map_replies(NodeKind::Kafka, |(), _, reply| {
+                Some(map_polled(reply, |messages| {
                     messages.retain(|(offset, _)| *offset < 9);
                 }))
             }),
@@ -229,28 +229,28 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "polls the newest messages first",
             "out of order",
-            answering(NodeKind::Kafka, |(), _, reply| {
-                Some(polled(reply, |messages| messages.reverse()))
+            map_replies(NodeKind::Kafka, |(), _, reply| {
+                Some(map_polled(reply, |messages| messages.reverse()))
             }),
         ),
         Case::wrong(
             "begins each poll one message too early",
             "out of order",
-            asked(NodeKind::Kafka, |(), _, request| {
-                from(request, |offset| *offset = offset.saturating_sub(1))
+            map_requests(NodeKind::Kafka, |(), _, request| {
+                map_poll_offsets(request, |offset| *offset = offset.saturating_sub(1))
             }),
         ),
         Case::wrong(
             "skips a message in every other poll",
             "skip",
-            asked(NodeKind::Kafka, |(), _, request| {
-                from(request, |offset| *offset += *offset % 2)
+            map_requests(NodeKind::Kafka, |(), _, request| {
+                map_poll_offsets(request, |offset| *offset += *offset % 2)
             }),
         ),
         Case::wrong(
             "reports every fifth send as failed",
             "send had failed",
-            answering(NodeKind::Kafka, |count: &mut u32, _, reply| {
+            map_replies(NodeKind::Kafka, |count: &mut u32, _, reply| {
                 let is_sent = matches!(reply, Reply::Log(LogReply::Sent(_)));
                 *count += u32::from(is_sent);
                 let is_denied = is_sent && count.is_multiple_of(5);
@@ -264,8 +264,8 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong_if_strict(
             "invents committed offsets",
             "never committed",
-            answering(NodeKind::Kafka, |(), _, reply| {
-                Some(committed(reply, |offset| *offset += 3))
+            map_replies(NodeKind::Kafka, |(), _, reply| {
+                Some(map_committed(reply, |offset| *offset += 3))
             }),
         ),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
@@ -274,10 +274,14 @@ fn wrong_polls() -> Vec<Case> {
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("keeps its logs to itself, but is alone", node(by_itself)).with(alone),
+        Case::right(
+            "keeps its logs to itself, but is alone",
+            node(serve_locally),
+        )
+        .with(single_node),
         Case::right(
             "uses every third offset only",
-            altered(
+            map_requests_and_replies(
                 NodeKind::Kafka,
                 |(), _, request| match request {
                     Request::Log(LogRequest::CommitOffsets(mut offsets)) => {
@@ -286,14 +290,14 @@ fn right() -> Vec<Case> {
                         }
                         Request::Log(LogRequest::CommitOffsets(offsets))
                     }
-                    other => from(other, |offset| *offset = offset.div_ceil(3)),
+                    other => map_poll_offsets(other, |offset| *offset = offset.div_ceil(3)),
                 },
                 |(), _, reply| match reply {
                     Reply::Log(LogReply::Sent(offset)) => {
                         Some(Reply::Log(LogReply::Sent(3 * offset)))
                     }
-                    other => Some(polled(
-                        committed(other, |offset| *offset *= 3),
+                    other => Some(map_polled(
+                        map_committed(other, |offset| *offset *= 3),
                         |messages| {
                             for (offset, _) in messages {
                                 *offset *= 3;
@@ -305,20 +309,20 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "returns one message at a time",
-            answering(NodeKind::Kafka, |(), _, reply| {
-                Some(polled(reply, |messages| messages.truncate(1)))
+            map_replies(NodeKind::Kafka, |(), _, reply| {
+                Some(map_polled(reply, |messages| messages.truncate(1)))
             }),
         ),
         Case::right(
             "swaps logs in a store",
-            answering(NodeKind::Kafka, |(), _, reply| Some(reply)),
+            map_replies(NodeKind::Kafka, |(), _, reply| Some(reply)),
         )
-        .with(hard),
+        .with(with_faults),
         Case::right(
             "owns some of the logs",
-            answering(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
+            map_replies(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
         )
-        .with(hard),
+        .with(with_faults),
     ]
 }
 
@@ -327,7 +331,7 @@ fn wrong_commits() -> Vec<Case> {
         Case::wrong_if_strict(
             "forgets committed offsets",
             "forgets committed offsets",
-            answering(NodeKind::Kafka, |(), _, reply| match reply {
+            map_replies(NodeKind::Kafka, |(), _, reply| match reply {
                 Reply::Log(LogReply::CommittedOffsets(_)) => {
                     Some(Reply::Log(LogReply::CommittedOffsets(LogOffsets::new())))
                 }
@@ -339,18 +343,18 @@ fn wrong_commits() -> Vec<Case> {
             "forgets committed offsets",
             node(|logs: &mut Logs, cx, event| {
                 let before = logs.1.clone();
-                by_itself(logs, cx, event);
+                serve_locally(logs, cx, event);
                 logs.1.extend(before);
             }),
         )
         .with(|options| {
-            alone(options);
+            single_node(options);
             thorough(options);
         }),
         Case::wrong_if_strict(
             "keeps committed offsets to itself",
             "do not reach the other nodes",
-            answering(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
+            map_replies(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
         )
         .with(thorough),
     ]
@@ -365,21 +369,21 @@ fn right_commits() -> Vec<Case> {
     vec![
         Case::right(
             "commits the next offset instead of the last one",
-            answering(NodeKind::Kafka, |(), _, reply| {
-                Some(committed(reply, |offset| *offset += 1))
+            map_replies(NodeKind::Kafka, |(), _, reply| {
+                Some(map_committed(reply, |offset| *offset += 1))
             }),
         ),
         Case::right(
             "keeps the latest commit instead of the highest",
-            node(by_itself),
+            node(serve_locally),
         )
         .with(|options| {
-            alone(options);
+            single_node(options);
             thorough(options);
         }),
         Case::right(
             "leaves out committed offsets of 0",
-            answering(NodeKind::Kafka, |(), _, mut reply| {
+            map_replies(NodeKind::Kafka, |(), _, mut reply| {
                 if let Reply::Log(LogReply::CommittedOffsets(offsets)) = &mut reply {
                     offsets.retain(|_, offset| *offset > 0);
                 }
@@ -388,12 +392,12 @@ fn right_commits() -> Vec<Case> {
         )
         .with(thorough),
         Case::right("gossips committed offsets", gossiping_commits()).with(|options| {
-            hard(options);
+            with_faults(options);
             thorough(options);
         }),
         Case::right(
             "does not always know whether it has committed offsets",
-            answering(NodeKind::Kafka, |count: &mut u32, _, reply| {
+            map_replies(NodeKind::Kafka, |count: &mut u32, _, reply| {
                 *count += u32::from(reply == Reply::Log(LogReply::OffsetsCommitted));
                 let is_indeterminate =
                     reply == Reply::Log(LogReply::OffsetsCommitted) && count.is_multiple_of(3);

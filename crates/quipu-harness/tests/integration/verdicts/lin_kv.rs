@@ -7,7 +7,7 @@ use quipu_node::nodes::NodeKind;
 use quipu_node::{Answer, Cx, ErrorKind, Event, KvRequest, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
-use crate::verdicts::node::{answering, asked, node};
+use crate::verdicts::node::{map_replies, map_requests, node};
 
 const WRONG: &str = "not linearizable";
 
@@ -22,7 +22,7 @@ fn nodes_get_their_verdicts() {
 type Registers = BTreeMap<Value, Value>;
 
 /// Keeps registers in the node's own memory.
-fn by_itself(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
+fn serve_locally(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
     let Event::Request {
         from,
         request: Request::Kv(request),
@@ -74,7 +74,7 @@ fn refusing(
         }
     }
 
-    by_itself(registers, cx, event);
+    serve_locally(registers, cx, event);
 }
 
 /// Changes a request to a register.
@@ -91,17 +91,17 @@ fn is_error(reply: &Reply, wanted: ErrorKind) -> bool {
 
 fn wrong() -> Vec<Case> {
     vec![
-        Case::wrong("keeps its registers to itself", WRONG, node(by_itself))
+        Case::wrong("keeps its registers to itself", WRONG, node(serve_locally))
             .because("had kept its data to itself"),
         Case::wrong(
             "reads old states of a store",
             WRONG,
-            answering(NodeKind::StaleKv, |(), _, reply| Some(reply)),
+            map_replies(NodeKind::StaleKv, |(), _, reply| Some(reply)),
         ),
         Case::wrong(
             "forgets its registers when it is killed",
             WRONG,
-            node(by_itself),
+            node(serve_locally),
         )
         .with(|options| {
             options.node_count = 1;
@@ -112,7 +112,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "swaps whatever is there",
             WRONG,
-            asked(NodeKind::LinKv, |(), _, request| {
+            map_requests(NodeKind::LinKv, |(), _, request| {
                 kv(request, |request| match request {
                     KvRequest::CompareAndSwap { key, to, .. } => {
                         KvRequest::Write { key, value: to }
@@ -124,7 +124,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "acknowledges swaps that failed",
             WRONG,
-            answering(NodeKind::LinKv, |(), _, reply| {
+            map_replies(NodeKind::LinKv, |(), _, reply| {
                 let failed = is_error(&reply, ErrorKind::PreconditionFailed);
                 Some(if failed {
                     Reply::Kv(Answer::Swapped)
@@ -136,7 +136,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "reports every third swap as failed",
             WRONG,
-            answering(NodeKind::LinKv, |count: &mut u32, _, reply| {
+            map_replies(NodeKind::LinKv, |count: &mut u32, _, reply| {
                 *count += u32::from(reply == Reply::Kv(Answer::Swapped));
                 let is_denied = reply == Reply::Kv(Answer::Swapped) && count.is_multiple_of(3);
                 let denial = || Reply::error(ErrorKind::PreconditionFailed, "another value");
@@ -146,7 +146,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "repeats the value that it read before",
             WRONG,
-            answering(
+            map_replies(
                 NodeKind::LinKv,
                 |last: &mut Option<Reply>, _, reply| match &reply {
                     Reply::Kv(Answer::Value(_)) => last.replace(reply.clone()).or(Some(reply)),
@@ -157,7 +157,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "takes 0 for an absent value",
             WRONG,
-            answering(NodeKind::LinKv, |(), _, reply| {
+            map_replies(NodeKind::LinKv, |(), _, reply| {
                 let is_zero = reply == Reply::Kv(Answer::Value(0_i64.into()));
                 Some(if is_zero {
                     Reply::error(ErrorKind::KeyDoesNotExist, "absent")
@@ -180,7 +180,7 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "keeps its registers to itself, but is alone",
-            node(by_itself),
+            node(serve_locally),
         )
         .with(|options| options.node_count = 1),
         Case::right(
@@ -190,7 +190,7 @@ fn right() -> Vec<Case> {
         .with(|options| options.node_count = 1),
         Case::right(
             "serves many clients that compete",
-            answering(NodeKind::LinKv, |(), _, reply| Some(reply)),
+            map_replies(NodeKind::LinKv, |(), _, reply| Some(reply)),
         )
         .with(|options| {
             options.concurrency = 12;
@@ -200,7 +200,7 @@ fn right() -> Vec<Case> {
         }),
         Case::right(
             "stores its registers under other names",
-            asked(NodeKind::LinKv, |(), _, request| {
+            map_requests(NodeKind::LinKv, |(), _, request| {
                 kv(request, |request| match request {
                     KvRequest::Read { key } => KvRequest::Read {
                         key: Value::text(key.to_string()),

@@ -1,4 +1,4 @@
-//! `lock`: servers whose lock has two holders, ends too early or too late, or has wrong numbers.
+//! `lock`: servers whose lock has two holders, expires too early or too late, or has wrong fencing tokens.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ fn servers_get_their_verdicts() {
 
 #[derive(Default)]
 struct Lock {
-    /// The token of the holder, and the time at which the lock expires.
+    /// The holder's own token, and the time at which the lock expires.
     holder: Option<(Value, Time)>,
     /// The time at which the last holder's lock expires.
     expires: Time,
-    /// The number of the last holder.
+    /// The fencing token of the last holder.
     number: u64,
     /// The number of requests.
     count: u64,
@@ -63,7 +63,7 @@ impl Lock {
     }
 }
 
-/// A server that `change` may alter before each request, and `answer` after it.
+/// A lock server. `change` may alter the lock before each request, and `answer` the lock and the result after it.
 fn server(change: fn(&mut Lock), answer: fn(&mut Lock, Value) -> Value) -> MakeNode {
     struct Server(Lock, fn(&mut Lock), fn(&mut Lock, Value) -> Value);
 

@@ -8,11 +8,12 @@ use quipu_node::{ChangeKind, Reply, Request, Value};
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::central::central;
 use crate::verdicts::store::{
-    Store, changed, far_apart, killed, lazy, served, silent, under_faults,
+    Store, change_reply, high_latency, replicated, replicated_lazily, under_faults, unreplicated,
+    with_kills,
 };
 
 const LOST: &str = "an acknowledged write is lost";
-const LEFT: &str = "a removal or replacement was incomplete";
+const INCOMPLETE: &str = "a removal or replacement was incomplete";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -29,14 +30,14 @@ fn nodes_get_their_verdicts() {
 fn register(store: &mut Store, request: &Request) -> Reply {
     match request {
         Request::Write { value, context } => {
-            let mut replaced = store.named(|_| true);
+            let mut replaced = store.names_where(|_| true);
             if let Some(context) = context {
                 let read = names(context);
                 replaced.retain(|name| read.contains(name));
             }
 
-            store.take(&replaced);
-            changed(ChangeKind::Write, &[store.make(value.clone())], &replaced)
+            store.remove_names(&replaced);
+            change_reply(ChangeKind::Write, &[store.create(value.clone())], &replaced)
         }
         Request::Read => {
             let context = store
@@ -82,8 +83,8 @@ fn wrong_replacements() -> Vec<Case> {
     vec![
         Case::wrong(
             "replaces nothing if there is no context",
-            LEFT,
-            served(|store, request| match request {
+            INCOMPLETE,
+            replicated(|store, request| match request {
                 Request::Write { context: None, .. } => {
                     write_over(store, request, Some(Value::Null))
                 }
@@ -93,9 +94,9 @@ fn wrong_replacements() -> Vec<Case> {
         Case::wrong(
             "claims to replace what nobody has written yet",
             "cannot have been present",
-            served(|store, request| match (request, register(store, request)) {
+            replicated(|store, request| match (request, register(store, request)) {
                 (Request::Write { context: None, .. }, Reply::Changed(mut change)) => {
-                    let next = store.name();
+                    let next = store.new_name();
                     change.removed = change.removed.iter().cloned().chain([next]).collect();
                     Reply::Changed(change)
                 }
@@ -105,12 +106,12 @@ fn wrong_replacements() -> Vec<Case> {
         Case::wrong(
             "replaces what the client has not read",
             LOST,
-            served(|store, request| write_over(store, request, None)),
+            replicated(|store, request| write_over(store, request, None)),
         ),
         Case::wrong(
             "keeps what the client has read",
-            LEFT,
-            served(|store, request| match request {
+            INCOMPLETE,
+            replicated(|store, request| match request {
                 Request::Write {
                     context: Some(_), ..
                 } => write_over(store, request, Some(Value::Null)),
@@ -120,7 +121,7 @@ fn wrong_replacements() -> Vec<Case> {
         Case::wrong(
             "shows one of several values",
             LOST,
-            served(|store, request| match register(store, request) {
+            replicated(|store, request| match register(store, request) {
                 Reply::Siblings { values, context } => Reply::Siblings {
                     values: values.iter().max().cloned().into_iter().collect(),
                     context,
@@ -136,25 +137,25 @@ fn wrong_values() -> Vec<Case> {
         Case::wrong(
             "stores nothing",
             "does not name the new change",
-            served(|store, request| match request {
-                Request::Write { .. } => changed(ChangeKind::Write, &[], &[]),
+            replicated(|store, request| match request {
+                Request::Write { .. } => change_reply(ChangeKind::Write, &[], &[]),
                 _ => register(store, request),
             }),
         ),
         Case::wrong(
             "numbers the writes of a node, so that each replaces those before it at the same node",
             LOST,
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Write {
                     value,
                     context: Some(context),
                 } => {
                     let read = names(context);
                     let own = format!("{}.", store.me);
-                    let mut replaced = store.named(|_| true);
+                    let mut replaced = store.names_where(|_| true);
                     replaced.retain(|name| read.contains(name) || name.starts_with(&own));
-                    store.take(&replaced);
-                    changed(ChangeKind::Write, &[store.make(value.clone())], &replaced)
+                    store.remove_names(&replaced);
+                    change_reply(ChangeKind::Write, &[store.create(value.clone())], &replaced)
                 }
                 _ => register(store, request),
             }),
@@ -162,19 +163,19 @@ fn wrong_values() -> Vec<Case> {
         Case::wrong(
             "keeps two values side by side, not more",
             LOST,
-            served(|store, request| {
+            replicated(|store, request| {
                 let reply = register(store, request);
                 let surplus = store.live.len().saturating_sub(2);
                 let oldest: Vec<_> = store.live.keys().take(surplus).cloned().collect();
-                store.take(&oldest);
+                store.remove_names(&oldest);
                 reply
             }),
         )
-        .with(far_apart),
+        .with(high_latency),
         Case::wrong(
             "gives an empty context with several values",
-            LEFT,
-            served(|store, request| match register(store, request) {
+            INCOMPLETE,
+            replicated(|store, request| match register(store, request) {
                 Reply::Siblings { values, .. } if values.len() > 1 => Reply::Siblings {
                     values,
                     context: Value::List([].into()),
@@ -182,24 +183,24 @@ fn wrong_values() -> Vec<Case> {
                 reply => reply,
             }),
         )
-        .with(far_apart),
+        .with(high_latency),
         Case::wrong(
             "keeps everything to itself",
             "final reads differ",
-            silent(register),
+            unreplicated(register),
         ),
         Case::wrong(
             "forgets what it has acknowledged when it is killed",
             LOST,
-            lazy(register),
+            replicated_lazily(register),
         )
-        .with(killed),
+        .with(with_kills),
     ]
 }
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("has a list as its context", served(register)),
+        Case::right("has a list as its context", replicated(register)),
         Case::right("lets the first node do all the work", central(register)).with(under_faults),
     ]
 }

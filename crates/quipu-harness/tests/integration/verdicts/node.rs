@@ -27,24 +27,25 @@ impl<S: Send> Node for Function<S> {
     }
 }
 
-/// A built-in node whose incoming requests are altered.
-pub(crate) fn asked<S: Default + Send + 'static>(
+/// A built-in node whose incoming requests pass through `request` first. To make the node refuse a request, the cases
+/// replace it by one of another workload, such as `Request::Checkout`.
+pub(crate) fn map_requests<S: Default + Send + 'static>(
     kind: NodeKind,
     request: fn(&mut S, &Cx<'_>, Request) -> Request,
 ) -> MakeNode {
-    altered(kind, request, |_, _, reply| Some(reply))
+    map_requests_and_replies(kind, request, |_, _, reply| Some(reply))
 }
 
-/// A built-in node whose answers are altered or suppressed.
-pub(crate) fn answering<S: Default + Send + 'static>(
+/// A built-in node whose replies pass through `reply`, which returns `None` to drop one.
+pub(crate) fn map_replies<S: Default + Send + 'static>(
     kind: NodeKind,
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
 ) -> MakeNode {
-    altered(kind, |_, _, request| request, reply)
+    map_requests_and_replies(kind, |_, _, request| request, reply)
 }
 
 /// A built-in node with altered requests and answers. Both functions share a state.
-pub(crate) fn altered<S: Default + Send + 'static>(
+pub(crate) fn map_requests_and_replies<S: Default + Send + 'static>(
     kind: NodeKind,
     request: fn(&mut S, &Cx<'_>, Request) -> Request,
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
@@ -61,8 +62,8 @@ pub(crate) fn altered<S: Default + Send + 'static>(
     })
 }
 
-/// A built-in node that asks this service instead of its own.
-pub(crate) fn over(service: Service, kind: NodeKind) -> MakeNode {
+/// A built-in node that sends its RPCs to this service instead of its usual one.
+pub(crate) fn with_service(service: Service, kind: NodeKind) -> MakeNode {
     Arc::new(move || {
         Box::new(Altered {
             kind,

@@ -8,14 +8,15 @@ use quipu_node::{ChangeKind, Cx, ErrorKind, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::central::central;
-use crate::verdicts::node::altered;
+use crate::verdicts::node::map_requests_and_replies;
 use crate::verdicts::store::{
-    Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults,
+    Store, change_reply, high_latency, replicated, replicated_lazily, single_node, under_faults,
+    unreplicated, with_kills,
 };
 
 const UNNAMED: &str = "does not name the new change";
 const LOST: &str = "an acknowledged add is lost";
-const LEFT: &str = "a removal or replacement was incomplete";
+const INCOMPLETE: &str = "a removal or replacement was incomplete";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -37,9 +38,9 @@ fn set(store: &mut Store, request: &Request) -> Reply {
     match request {
         Request::AddElement(element) => {
             let replaced = store.remove(|entry| entry == element);
-            changed(ChangeKind::Add, &[store.make(element.clone())], &replaced)
+            change_reply(ChangeKind::Add, &[store.create(element.clone())], &replaced)
         }
-        Request::RemoveElement(element) => changed(
+        Request::RemoveElement(element) => change_reply(
             ChangeKind::Remove,
             &[],
             &store.remove(|entry| entry == element),
@@ -65,9 +66,9 @@ fn wrong_adds() -> Vec<Case> {
         Case::wrong(
             "makes nothing new for an element that is there",
             UNNAMED,
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::AddElement(element) if has(store, element) => {
-                    changed(ChangeKind::Add, &[], &[])
+                    change_reply(ChangeKind::Add, &[], &[])
                 }
                 _ => set(store, request),
             }),
@@ -75,10 +76,10 @@ fn wrong_adds() -> Vec<Case> {
         Case::wrong(
             "names an old add instead of a new one",
             "two changes have the same name",
-            served(|store, request| match request {
-                Request::AddElement(element) if has(store, element) => changed(
+            replicated(|store, request| match request {
+                Request::AddElement(element) if has(store, element) => change_reply(
                     ChangeKind::Add,
-                    &store.named(|entry| entry == element)[..1],
+                    &store.names_where(|entry| entry == element)[..1],
                     &[],
                 ),
                 _ => set(store, request),
@@ -86,10 +87,10 @@ fn wrong_adds() -> Vec<Case> {
         ),
         Case::wrong(
             "makes up a name for an add that it does not keep",
-            LEFT,
-            served(|store, request| match request {
+            INCOMPLETE,
+            replicated(|store, request| match request {
                 Request::AddElement(element) if has(store, element) => {
-                    changed(ChangeKind::Add, &[store.name()], &[])
+                    change_reply(ChangeKind::Add, &[store.new_name()], &[])
                 }
                 _ => set(store, request),
             }),
@@ -97,8 +98,8 @@ fn wrong_adds() -> Vec<Case> {
         Case::wrong(
             "stores nothing",
             UNNAMED,
-            served(|store, request| match request {
-                Request::AddElement(_) => changed(ChangeKind::Add, &[], &[]),
+            replicated(|store, request| match request {
+                Request::AddElement(_) => change_reply(ChangeKind::Add, &[], &[]),
                 _ => set(store, request),
             }),
         ),
@@ -109,20 +110,20 @@ fn wrong_removes() -> Vec<Case> {
     vec![
         Case::wrong(
             "removes nothing, and says so",
-            LEFT,
-            served(|store, request| match request {
-                Request::RemoveElement(_) => changed(ChangeKind::Remove, &[], &[]),
+            INCOMPLETE,
+            replicated(|store, request| match request {
+                Request::RemoveElement(_) => change_reply(ChangeKind::Remove, &[], &[]),
                 _ => set(store, request),
             }),
         ),
         Case::wrong(
             "removes nothing, and says otherwise",
             "a removed element came back",
-            served(|store, request| match request {
-                Request::RemoveElement(element) => changed(
+            replicated(|store, request| match request {
+                Request::RemoveElement(element) => change_reply(
                     ChangeKind::Remove,
                     &[],
-                    &store.named(|entry| entry == element),
+                    &store.names_where(|entry| entry == element),
                 ),
                 _ => set(store, request),
             }),
@@ -130,7 +131,7 @@ fn wrong_removes() -> Vec<Case> {
         Case::wrong(
             "removes what it refuses to remove",
             LOST,
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::RemoveElement(element) => {
                     store.remove(|entry| entry == element);
                     Reply::error(ErrorKind::Abort, "not now")
@@ -141,13 +142,14 @@ fn wrong_removes() -> Vec<Case> {
         Case::wrong(
             "never takes a removed element back",
             LOST,
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::RemoveElement(element) => {
-                    store.gone.insert(never(element).into());
+                    store.tombstones.insert(removal_mark(element).into());
                     set(store, request)
                 }
                 Request::Read => {
-                    let stays = |element: &Value| !store.gone.contains(&*never(element));
+                    let stays =
+                        |element: &Value| !store.tombstones.contains(&*removal_mark(element));
                     Reply::Elements(elements(store).into_iter().filter(stays).collect())
                 }
                 _ => set(store, request),
@@ -157,31 +159,31 @@ fn wrong_removes() -> Vec<Case> {
 }
 
 /// The mark of a removed element, stored among the removed names.
-fn never(element: &Value) -> String {
+fn removal_mark(element: &Value) -> String {
     format!("never {element}")
 }
 
 /// A set in which the last change of an element wins, according to a clock that counts changes.
 fn last_change_wins(store: &mut Store, request: &Request) -> Reply {
-    let now = Value::from((store.live.len() + store.gone.len()) as u64);
+    let now = Value::from((store.live.len() + store.tombstones.len()) as u64);
     let is_of = |entry: &Value, element: &Value| entry.get("element") == Some(element);
 
     match request {
         Request::AddElement(element) => {
             let replaced = store.remove(|entry| is_of(entry, element));
-            let added = store.make(Value::map([("element", element.clone()), ("at", now)]));
-            changed(ChangeKind::Add, &[added], &replaced)
+            let added = store.create(Value::map([("element", element.clone()), ("at", now)]));
+            change_reply(ChangeKind::Add, &[added], &replaced)
         }
         Request::RemoveElement(element) => {
-            store.gone.insert(format!("{element} {now}").into());
-            changed(
+            store.tombstones.insert(format!("{element} {now}").into());
+            change_reply(
                 ChangeKind::Remove,
                 &[],
                 &store.remove(|entry| is_of(entry, element)),
             )
         }
         Request::Read => {
-            let removals = store.gone.iter().filter_map(|mark| {
+            let removals = store.tombstones.iter().filter_map(|mark| {
                 let (element, at) = mark.split_once(' ')?;
                 Some((element.to_owned(), at.parse::<i128>().ok()?))
             });
@@ -217,19 +219,19 @@ fn wrong_merges() -> Vec<Case> {
         Case::wrong(
             "lets the last change of an element win",
             LOST,
-            served(last_change_wins),
+            replicated(last_change_wins),
         )
-        .with(far_apart),
+        .with(high_latency),
         Case::wrong(
             "removes an element at its own node only",
             "a removed element came back",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::RemoveElement(element) => {
-                    let removed = store.named(|entry| entry == element);
+                    let removed = store.names_where(|entry| entry == element);
                     for name in &removed {
                         store.live.remove(name);
                     }
-                    changed(ChangeKind::Remove, &[], &removed)
+                    change_reply(ChangeKind::Remove, &[], &removed)
                 }
                 _ => set(store, request),
             }),
@@ -237,9 +239,9 @@ fn wrong_merges() -> Vec<Case> {
         Case::unknown(
             "leaves a remove of each element without an answer, and never shows the element again",
             "inconclusive",
-            altered(NodeKind::OrSet, record_removed, hide_removed),
+            map_requests_and_replies(NodeKind::OrSet, record_removed, hide_removed),
         )
-        .with(alone),
+        .with(single_node),
     ]
 }
 
@@ -277,21 +279,21 @@ fn wrong_reads() -> Vec<Case> {
         Case::wrong(
             "keeps everything to itself",
             "final reads differ",
-            silent(set),
+            unreplicated(set),
         ),
         Case::wrong(
             "forgets what it has acknowledged when it is killed",
             "a read does not match its own node's acknowledged changes",
-            lazy(set),
+            replicated_lazily(set),
         )
         .with(|options| {
-            killed(options);
+            with_kills(options);
             options.strict = true;
         }),
         Case::wrong(
             "shows every element twice",
             "an element is shown twice, or was never added",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Read => {
                     Reply::Elements([elements(store), elements(store)].concat().into())
                 }
@@ -303,13 +305,13 @@ fn wrong_reads() -> Vec<Case> {
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("keeps what was removed by name", served(set)),
+        Case::right("keeps what was removed by name", replicated(set)),
         Case::right("lets the first node do all the work", central(set)).with(under_faults),
         Case::right(
             "keeps the adds of an element side by side, and refuses to remove what is not there",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::AddElement(element) => {
-                    changed(ChangeKind::Add, &[store.make(element.clone())], &[])
+                    change_reply(ChangeKind::Add, &[store.create(element.clone())], &[])
                 }
                 Request::RemoveElement(element) if !has(store, element) => {
                     Reply::error(ErrorKind::PreconditionFailed, "there is no such element")

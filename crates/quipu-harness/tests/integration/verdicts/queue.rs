@@ -11,7 +11,7 @@ use crate::verdicts::node::node;
 
 const TWICE: &str = "a job is done twice";
 const LOST: &str = "an acknowledged job is lost";
-const NOWHERE: &str = "a job is done that was never accepted";
+const NEVER_ACCEPTED: &str = "a job is done that was never accepted";
 
 #[test]
 fn servers_get_their_verdicts() {
@@ -26,7 +26,7 @@ fn servers_get_their_verdicts() {
 #[derive(Clone, Default)]
 struct Queue {
     jobs: VecDeque<Value>,
-    /// The list of each worker.
+    /// The jobs that each worker has reserved and not yet acknowledged.
     own: BTreeMap<Value, Vec<Value>>,
     /// The number of requests.
     count: u64,
@@ -59,7 +59,7 @@ impl Queue {
     }
 }
 
-/// A server whose answers `answer` may change. It gets the correct one.
+/// A queue server whose replies pass through `answer`, which gets the correct reply and may also change the queue.
 fn server(answer: fn(&mut Queue, &Request, Reply) -> Reply) -> MakeNode {
     struct Answers(Queue, fn(&mut Queue, &Request, Reply) -> Reply);
 
@@ -145,7 +145,7 @@ fn wrong() -> Vec<Case> {
         ),
         Case::wrong(
             "invents a job",
-            NOWHERE,
+            NEVER_ACCEPTED,
             server(|queue, _, reply| {
                 if queue.count == 100 {
                     queue.jobs.push_back(1_000_000_u64.into());
@@ -155,7 +155,7 @@ fn wrong() -> Vec<Case> {
         ),
         Case::wrong(
             "keeps a job that it refuses",
-            NOWHERE,
+            NEVER_ACCEPTED,
             server(|queue, request, reply| {
                 let refuses = request.kind() == "enqueue" && queue.count.is_multiple_of(10);
                 if refuses {

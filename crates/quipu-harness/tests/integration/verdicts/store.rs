@@ -1,8 +1,8 @@
 //! A small replicated store, used by all test nodes that serve sets, registers, carts and texts.
 //!
-//! It keeps named entries. Removed entries stay removed. Changes are sent at once, and whole states periodically. Each
-//! node consists of this store and a function that serves requests. A wrong node differs from the correct function in
-//! one kind of request.
+//! It keeps uniquely named entries, and a tombstone for each removed one. Changes are sent at once, and whole states
+//! periodically. Each node consists of this store and a function that serves requests. A wrong node differs from the
+//! correct function in one kind of request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,32 +21,32 @@ pub(crate) struct Store {
     /// The current entries by name.
     pub(crate) live: BTreeMap<Arc<str>, Value>,
     /// The names of removed entries.
-    pub(crate) gone: BTreeSet<Arc<str>>,
+    pub(crate) tombstones: BTreeSet<Arc<str>>,
     /// The prefix of all names that this incarnation of the node creates.
     pub(crate) me: String,
     /// A random number for this incarnation of the node, and the number of names created so far.
     boot: u64,
-    made: u64,
+    created: u64,
     /// The names of entries created or removed here and not sent yet.
     unsent: BTreeSet<Arc<str>>,
 }
 
 impl Store {
     /// Creates a unique name.
-    pub(crate) fn name(&mut self) -> Arc<str> {
-        self.made += 1;
-        format!("{}.{}", self.me, self.made).into()
+    pub(crate) fn new_name(&mut self) -> Arc<str> {
+        self.created += 1;
+        format!("{}.{}", self.me, self.created).into()
     }
 
     /// Creates a unique number above 0.
-    pub(crate) fn number(&mut self) -> u64 {
-        self.made += 1;
-        self.boot / 4 + self.made
+    pub(crate) fn new_number(&mut self) -> u64 {
+        self.created += 1;
+        self.boot / 4 + self.created
     }
 
     /// Creates an entry and returns its name.
-    pub(crate) fn make(&mut self, entry: Value) -> Arc<str> {
-        let name = self.name();
+    pub(crate) fn create(&mut self, entry: Value) -> Arc<str> {
+        let name = self.new_name();
         self.put(Arc::clone(&name), entry);
         name
     }
@@ -59,22 +59,22 @@ impl Store {
 
     /// Removes the entries that `which` selects, and returns their names.
     pub(crate) fn remove(&mut self, which: impl Fn(&Value) -> bool) -> Vec<Arc<str>> {
-        let names = self.named(which);
-        self.take(&names);
+        let names = self.names_where(which);
+        self.remove_names(&names);
         names
     }
 
     /// Removes the entries with these names.
-    pub(crate) fn take(&mut self, names: &[Arc<str>]) {
+    pub(crate) fn remove_names(&mut self, names: &[Arc<str>]) {
         for name in names {
             self.live.remove(name);
-            self.gone.insert(Arc::clone(name));
+            self.tombstones.insert(Arc::clone(name));
             self.unsent.insert(Arc::clone(name));
         }
     }
 
     /// The names of the entries that `which` selects.
-    pub(crate) fn named(&self, which: impl Fn(&Value) -> bool) -> Vec<Arc<str>> {
+    pub(crate) fn names_where(&self, which: impl Fn(&Value) -> bool) -> Vec<Arc<str>> {
         self.live
             .iter()
             .filter(|(_, entry)| which(entry))
@@ -84,16 +84,18 @@ impl Store {
 
     fn join(&mut self, state: &Value) {
         let Value::List(parts) = state else { return };
-        let [Value::Map(live), Value::List(gone)] = &**parts else {
+        let [Value::Map(live), Value::List(tombstones)] = &**parts else {
             return;
         };
 
-        for name in gone.iter().filter_map(Value::as_text) {
+        for name in tombstones.iter().filter_map(Value::as_text) {
             self.live.remove(name);
-            self.gone.insert(name.into());
+            self.tombstones.insert(name.into());
         }
 
-        let added = live.iter().filter(|(name, _)| !self.gone.contains(*name));
+        let added = live
+            .iter()
+            .filter(|(name, _)| !self.tombstones.contains(*name));
         self.live
             .extend(added.map(|(name, entry)| (Arc::clone(name), entry.clone())));
     }
@@ -101,18 +103,18 @@ impl Store {
     /// The part of the state whose names `which` selects.
     fn state(&self, which: impl Fn(&Arc<str>) -> bool) -> Value {
         let live = self.live.iter().filter(|(name, _)| which(name));
-        let gone = self
-            .gone
+        let tombstones = self
+            .tombstones
             .iter()
             .filter(|name| which(name))
             .map(|name| Value::Text(Arc::clone(name)));
         let live = Value::map(live.map(|(name, entry)| (Arc::clone(name), entry.clone())));
-        Value::List([live, Value::List(gone.collect())].into())
+        Value::List([live, Value::List(tombstones.collect())].into())
     }
 }
 
 /// The reply to a change.
-pub(crate) fn changed(kind: ChangeKind, added: &[Arc<str>], removed: &[Arc<str>]) -> Reply {
+pub(crate) fn change_reply(kind: ChangeKind, added: &[Arc<str>], removed: &[Arc<str>]) -> Reply {
     Reply::Changed(Change {
         kind,
         added: added.into(),
@@ -132,30 +134,30 @@ enum SendPolicy {
 }
 
 /// A store whose requests are served by a function.
-struct Served {
+struct StoreNode {
     store: Store,
     serve: Serve,
     policy: SendPolicy,
 }
 
-/// A node that serves requests with `serve`.
-pub(crate) fn served(serve: Serve) -> MakeNode {
-    made(serve, SendPolicy::AfterEachChange)
+/// A node that serves requests with `serve`, and sends each change to its peers at once.
+pub(crate) fn replicated(serve: Serve) -> MakeNode {
+    make_node(serve, SendPolicy::AfterEachChange)
 }
 
-/// Like [`served`], but changes are sent only periodically, long after they were acknowledged.
-pub(crate) fn lazy(serve: Serve) -> MakeNode {
-    made(serve, SendPolicy::InRounds)
+/// Like [`replicated`], but changes are sent only periodically, long after they were acknowledged.
+pub(crate) fn replicated_lazily(serve: Serve) -> MakeNode {
+    make_node(serve, SendPolicy::InRounds)
 }
 
-/// Like [`served`], but nothing is sent to other nodes.
-pub(crate) fn silent(serve: Serve) -> MakeNode {
-    made(serve, SendPolicy::Never)
+/// Like [`replicated`], but nothing is sent to other nodes.
+pub(crate) fn unreplicated(serve: Serve) -> MakeNode {
+    make_node(serve, SendPolicy::Never)
 }
 
-fn made(serve: Serve, policy: SendPolicy) -> MakeNode {
+fn make_node(serve: Serve, policy: SendPolicy) -> MakeNode {
     Arc::new(move || {
-        Box::new(Served {
+        Box::new(StoreNode {
             store: Store::default(),
             serve,
             policy,
@@ -163,7 +165,7 @@ fn made(serve: Serve, policy: SendPolicy) -> MakeNode {
     })
 }
 
-impl Served {
+impl StoreNode {
     fn broadcast(&self, cx: &mut Cx<'_>, content: &Value) {
         if self.policy == SendPolicy::Never {
             return;
@@ -181,7 +183,7 @@ impl Served {
     }
 }
 
-impl Node for Served {
+impl Node for StoreNode {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { .. } => {
@@ -210,7 +212,7 @@ impl Node for Served {
 }
 
 /// Many nodes with high latency, so that most changes are concurrent.
-pub(crate) const fn far_apart(options: &mut Options) {
+pub(crate) const fn high_latency(options: &mut Options) {
     options.latency = 1000;
     options.node_count = 7;
     options.concurrency = 14;
@@ -219,14 +221,14 @@ pub(crate) const fn far_apart(options: &mut Options) {
 }
 
 /// One node with many clients, so that some continue while others wait in vain.
-pub(crate) const fn alone(options: &mut Options) {
+pub(crate) const fn single_node(options: &mut Options) {
     options.node_count = 1;
     options.concurrency = 20;
     options.time_limit = 30;
 }
 
 /// Options under which nodes are killed.
-pub(crate) fn killed(options: &mut Options) {
+pub(crate) fn with_kills(options: &mut Options) {
     options.nemesis = vec![NemesisKind::Kill];
     options.nemesis_interval = 1.0;
     options.time_limit = 20;
@@ -234,7 +236,7 @@ pub(crate) fn killed(options: &mut Options) {
 
 /// Options with all faults except message loss.
 pub(crate) fn under_faults(options: &mut Options) {
-    killed(options);
+    with_kills(options);
     options.nemesis = vec![
         NemesisKind::Kill,
         NemesisKind::Partition,

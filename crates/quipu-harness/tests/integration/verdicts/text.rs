@@ -7,10 +7,12 @@ use quipu_node::{ErrorKind, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::central::central;
-use crate::verdicts::store::{Store, killed, lazy, served, silent, under_faults};
+use crate::verdicts::store::{
+    Store, replicated, replicated_lazily, under_faults, unreplicated, with_kills,
+};
 
 const WRONG_POSITION: &str = "an edit was applied at the wrong position";
-const AMOUNT: &str = "a deletion removed the wrong characters";
+const WRONG_DELETION: &str = "a deletion removed the wrong characters";
 
 #[test]
 fn nodes_get_their_verdicts() {
@@ -55,7 +57,7 @@ fn text(store: &mut Store, request: &Request) -> Reply {
                 return beyond_the_end();
             };
             let text: String = deleted.iter().filter_map(char).collect();
-            store.take(deleted);
+            store.remove_names(deleted);
             Reply::Deleted(text.into())
         }
         Request::Read => Reply::Text(shown(store).into()),
@@ -79,6 +81,7 @@ fn beyond_the_end() -> Reply {
     )
 }
 
+/// Inserts each character of `text` between two names. A name is a position: a list of numbers of 16 hex digits each.
 fn insert(store: &mut Store, before: Option<&Arc<str>>, text: &str, after: Option<&Arc<str>>) {
     let numbers = |name: &Arc<str>| -> Vec<u64> {
         let digits = name
@@ -93,7 +96,7 @@ fn insert(store: &mut Store, before: Option<&Arc<str>>, text: &str, after: Optio
     let mut before = before.map(numbers).unwrap_or_default();
     let after = after.map(numbers);
     for char in text.chars() {
-        before = between(&before, after.as_deref(), store.number());
+        before = between(&before, after.as_deref(), store.new_number());
         let digits: Vec<String> = before
             .iter()
             .map(|number| format!("{number:016x}"))
@@ -122,7 +125,7 @@ fn between(before: &[u64], mut after: Option<&[u64]>, own: u64) -> Vec<u64> {
 }
 
 /// The request with another position.
-fn moved(request: &Request, to: impl Fn(u64) -> u64) -> Request {
+fn with_position(request: &Request, to: impl Fn(u64) -> u64) -> Request {
     match request {
         Request::Insert { position, text } => Request::Insert {
             position: to(*position),
@@ -141,10 +144,10 @@ fn wrong_positions() -> Vec<Case> {
         Case::wrong(
             "always appends",
             WRONG_POSITION,
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Insert { .. } => {
                     let end = store.live.len() as u64;
-                    text(store, &moved(request, |_| end))
+                    text(store, &with_position(request, |_| end))
                 }
                 _ => text(store, request),
             }),
@@ -152,10 +155,10 @@ fn wrong_positions() -> Vec<Case> {
         Case::wrong(
             "counts positions from 1",
             WRONG_POSITION,
-            served(|store, request| {
+            replicated(|store, request| {
                 text(
                     store,
-                    &moved(request, |position| position.saturating_sub(1)),
+                    &with_position(request, |position| position.saturating_sub(1)),
                 )
             }),
         ),
@@ -163,12 +166,14 @@ fn wrong_positions() -> Vec<Case> {
         Case::wrong(
             "counts positions in bytes",
             WRONG_POSITION,
-            served(|store, request| text(store, &moved(request, |position| position / 3))),
+            replicated(|store, request| {
+                text(store, &with_position(request, |position| position / 3))
+            }),
         ),
         Case::wrong(
             "counts positions in units of UTF-16",
             WRONG_POSITION,
-            served(|store, request| {
+            replicated(|store, request| {
                 let shown = shown(store);
                 let units = |position: u64| {
                     let ends = shown.chars().scan(0, |end, char| {
@@ -177,7 +182,7 @@ fn wrong_positions() -> Vec<Case> {
                     });
                     ends.take_while(|end| *end <= position).count() as u64
                 };
-                text(store, &moved(request, units))
+                text(store, &with_position(request, units))
             }),
         ),
     ]
@@ -188,7 +193,7 @@ fn rejections() -> Vec<Case> {
         Case::wrong(
             "refuses some insertions as beyond the end",
             "serves too few requests",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Insert { text, .. }
                     if text.chars().all(|char| (char as u32).is_multiple_of(4)) =>
                 {
@@ -206,7 +211,7 @@ fn wrong_insertions() -> Vec<Case> {
         Case::wrong(
             "keeps the first character of an insertion",
             "an acknowledged character is lost",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Insert {
                     position,
                     text: inserted,
@@ -226,7 +231,7 @@ fn wrong_insertions() -> Vec<Case> {
         Case::wrong(
             "says that everything stands at the end",
             "names the wrong neighbours",
-            served(|store, request| match text(store, request) {
+            replicated(|store, request| match text(store, request) {
                 Reply::Inserted { after, .. } => Reply::Inserted {
                     after,
                     before: None,
@@ -237,7 +242,7 @@ fn wrong_insertions() -> Vec<Case> {
         Case::wrong(
             "inserts backwards",
             "two characters appear in different orders",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Insert {
                     position,
                     text: inserted,
@@ -257,14 +262,14 @@ fn wrong_insertions() -> Vec<Case> {
         Case::wrong(
             "keeps everything to itself",
             "final reads differ",
-            silent(text),
+            unreplicated(text),
         ),
         Case::wrong(
             "forgets what it has acknowledged when it is killed",
             "an acknowledged character is lost",
-            lazy(text),
+            replicated_lazily(text),
         )
-        .with(killed),
+        .with(with_kills),
     ]
 }
 
@@ -272,8 +277,8 @@ fn wrong_deletions() -> Vec<Case> {
     vec![
         Case::wrong(
             "deletes nothing",
-            AMOUNT,
-            served(|store, request| match request {
+            WRONG_DELETION,
+            replicated(|store, request| match request {
                 Request::Delete { .. } => Reply::Deleted("".into()),
                 _ => text(store, request),
             }),
@@ -281,15 +286,15 @@ fn wrong_deletions() -> Vec<Case> {
         Case::wrong(
             "deletes from the beginning",
             WRONG_POSITION,
-            served(|store, request| match request {
-                Request::Delete { .. } => text(store, &moved(request, |_| 0)),
+            replicated(|store, request| match request {
+                Request::Delete { .. } => text(store, &with_position(request, |_| 0)),
                 _ => text(store, request),
             }),
         ),
         Case::wrong(
             "deletes one character at a time",
-            AMOUNT,
-            served(|store, request| match request {
+            WRONG_DELETION,
+            replicated(|store, request| match request {
                 Request::Delete { position, length } => text(
                     store,
                     &Request::Delete {
@@ -303,7 +308,7 @@ fn wrong_deletions() -> Vec<Case> {
         Case::wrong(
             "deletes a range, with all that others insert into it at the same time",
             "an acknowledged character is lost",
-            served(|store, request| {
+            replicated(|store, request| {
                 if let Request::Delete { position, length } = request
                     && *length > 1
                 {
@@ -315,13 +320,16 @@ fn wrong_deletions() -> Vec<Case> {
                         .collect();
                     if let [first, .., last] = &range[..] {
                         let mark = format!("{first} {last}");
-                        store.gone.insert(mark.into());
+                        store.tombstones.insert(mark.into());
                     }
                 }
 
                 let reply = text(store, request);
 
-                let ranges = store.gone.iter().filter_map(|mark| mark.split_once(' '));
+                let ranges = store
+                    .tombstones
+                    .iter()
+                    .filter_map(|mark| mark.split_once(' '));
                 let ranges: Vec<(String, String)> = ranges
                     .map(|(first, last)| (first.into(), last.into()))
                     .collect();
@@ -336,14 +344,14 @@ fn wrong_deletions() -> Vec<Case> {
         Case::wrong(
             "deletes other characters than it says",
             "a deleted character came back",
-            served(|store, request| match request {
+            replicated(|store, request| match request {
                 Request::Delete { position, length } if position >= length => {
                     let asked: String = shown(store)
                         .chars()
                         .skip(index(*position))
                         .take(index(*length))
                         .collect();
-                    match text(store, &moved(request, |position| position - length)) {
+                    match text(store, &with_position(request, |position| position - length)) {
                         Reply::Deleted(_) => Reply::Deleted(asked.into()),
                         reply => reply,
                     }
@@ -354,7 +362,7 @@ fn wrong_deletions() -> Vec<Case> {
     ]
 }
 
-/// Requires that each node serves nearly all edits, but those beyond the end of its text.
+/// Requires that each node serves nearly all edits, except those beyond the end of its text.
 fn available(options: &mut Options) {
     options.node_availability = Some(0.95);
 }
@@ -363,7 +371,7 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "gives each character a position between two others",
-            served(text),
+            replicated(text),
         )
         .with(available),
         Case::right("lets the first node do all the work", central(text)).with(under_faults),

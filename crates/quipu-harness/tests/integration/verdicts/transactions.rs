@@ -13,7 +13,7 @@ use quipu_node::{
 
 use crate::verdicts::case::{Case, assert_verdicts};
 use crate::verdicts::log::every_peer;
-use crate::verdicts::node::{answering, asked, node};
+use crate::verdicts::node::{map_replies, map_requests, node};
 
 const ABORTED: &str = "(G1a)";
 const UNREPLICATED: &str = "do not reach the other nodes";
@@ -87,7 +87,7 @@ fn a_write_that_is_not_replicated_is_followed_to_its_message() {
         "{lost}"
     );
 
-    let silent = cause(node(by_itself));
+    let silent = cause(node(serve_locally));
     assert!(silent.ends_with("no message afterwards"), "{silent}");
 }
 
@@ -150,7 +150,7 @@ fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: us
         _ => {}
     }
 
-    by_itself(database, cx, event);
+    serve_locally(database, cx, event);
 }
 
 /// Executes one operation on the node's own data.
@@ -190,7 +190,7 @@ fn answer(
     cx.reply(from, Reply::Transacted(execute_all(&operations).into()));
 }
 
-fn by_itself(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
+fn serve_locally(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
     answer(cx, event, |operations| {
         operations
             .iter()
@@ -228,11 +228,11 @@ fn sending_once(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
         }
         _ => {}
     }
-    by_itself(database, cx, event);
+    serve_locally(database, cx, event);
 }
 
 /// Acknowledges transactions without executing them.
-fn blind((): &mut (), cx: &mut Cx<'_>, event: Event) {
+fn acknowledge_only((): &mut (), cx: &mut Cx<'_>, event: Event) {
     answer(cx, event, <[MicroOperation]>::to_vec);
 }
 
@@ -270,8 +270,8 @@ fn first_write(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
 }
 
 /// Reports every third success as a conflict.
-#[expect(clippy::unnecessary_wraps, reason = "the type `answering` takes")]
-fn denied(count: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
+#[expect(clippy::unnecessary_wraps, reason = "the type `map_replies` takes")]
+fn report_every_third_as_conflict(count: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
     *count += 1;
     let conflict = || {
         Reply::error(
@@ -287,7 +287,7 @@ fn denied(count: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
 }
 
 /// Changes the elements of all lists that are read.
-#[expect(clippy::unnecessary_wraps, reason = "the type `answering` takes")]
+#[expect(clippy::unnecessary_wraps, reason = "the type `map_replies` takes")]
 fn with_lists(reply: Reply, change: fn(&mut Vec<Value>)) -> Option<Reply> {
     let Reply::Transacted(results) = reply else {
         return Some(reply);
@@ -305,7 +305,7 @@ fn with_lists(reply: Reply, change: fn(&mut Vec<Value>)) -> Option<Reply> {
     Some(Reply::Transacted(results.iter().map(changed).collect()))
 }
 
-fn alone(options: &mut Options) {
+fn single_node(options: &mut Options) {
     options.node_count = 1;
 }
 
@@ -324,15 +324,15 @@ fn read_committed(options: &mut Options) {
 }
 
 /// The weakest model, and final reads that examine replication.
-fn probed(options: &mut Options) {
+fn with_replication_checks(options: &mut Options) {
     options.consistency_models = "read-uncommitted".parse().expect("a known model");
     options.thorough = true;
     options.rate = 200.0;
     options.time_limit = 3;
 }
 
-fn probed_with_partitions(options: &mut Options) {
-    probed(options);
+fn with_replication_checks_and_partitions(options: &mut Options) {
+    with_replication_checks(options);
     options.nemesis = vec![NemesisKind::Partition];
 }
 
@@ -342,7 +342,7 @@ fn without_lost_updates(options: &mut Options) {
 }
 
 fn built_in(kind: NodeKind) -> MakeNode {
-    answering(kind, |(), _, reply| Some(reply))
+    map_replies(kind, |(), _, reply| Some(reply))
 }
 
 fn lists() -> Vec<Case> {
@@ -350,7 +350,7 @@ fn lists() -> Vec<Case> {
         Case::wrong(
             "keeps its lists to itself",
             "in different orders",
-            node(by_itself),
+            node(serve_locally),
         )
         .because("had kept its data to itself"),
         Case::wrong(
@@ -365,39 +365,39 @@ fn lists() -> Vec<Case> {
         Case::wrong(
             "appends the elements of refused transactions",
             ABORTED,
-            answering(NodeKind::LinTxn, denied),
+            map_replies(NodeKind::LinTxn, report_every_third_as_conflict),
         ),
         Case::wrong(
             "does not show a transaction its own appends",
             "its own operations",
             node(reads_first),
         )
-        .with(alone),
+        .with(single_node),
         Case::wrong(
             "shows lists backwards",
             "in different orders",
-            answering(NodeKind::LinTxn, |(), _, reply| {
+            map_replies(NodeKind::LinTxn, |(), _, reply| {
                 with_lists(reply, |elements| elements.reverse())
             }),
         ),
         Case::wrong(
             "repeats the last element of a list",
             "an element twice",
-            answering(NodeKind::LinTxn, |(), _, reply| {
+            map_replies(NodeKind::LinTxn, |(), _, reply| {
                 with_lists(reply, |elements| elements.extend(elements.last().cloned()))
             }),
         ),
         Case::wrong(
             "invents an element",
             "never written",
-            answering(NodeKind::LinTxn, |(), _, reply| {
+            map_replies(NodeKind::LinTxn, |(), _, reply| {
                 with_lists(reply, |elements| elements.push((-7_i64).into()))
             }),
         ),
         Case::wrong(
             "executes only the first operation",
             "does not repeat the operations",
-            asked(NodeKind::LinTxn, |(), _, request| match request {
+            map_requests(NodeKind::LinTxn, |(), _, request| match request {
                 Request::Transact(operations) => Request::Transact(operations[..1].into()),
                 other => other,
             }),
@@ -409,7 +409,7 @@ fn lists() -> Vec<Case> {
             node(sending_once),
         )
         .with(|options| {
-            probed_with_partitions(options);
+            with_replication_checks_and_partitions(options);
             options.consistency_models = "linearizable"
                 .parse()
                 .expect("a model that forbids no anomaly");
@@ -417,10 +417,14 @@ fn lists() -> Vec<Case> {
         Case::unknown(
             "ignores all appends",
             "no read returned anything",
-            node(blind),
+            node(acknowledge_only),
         )
         .with(read_committed),
-        Case::right("keeps its lists to itself, but is alone", node(by_itself)).with(alone),
+        Case::right(
+            "keeps its lists to itself, but is alone",
+            node(serve_locally),
+        )
+        .with(single_node),
         Case::right(
             "keeps all lists in one value of a linearizable store",
             built_in(NodeKind::LinTxn),
@@ -442,7 +446,7 @@ fn registers() -> Vec<Case> {
         Case::wrong(
             "keeps its registers to itself",
             "contradict the order of",
-            node(by_itself),
+            node(serve_locally),
         )
         .with(|options| options.max_txn_length = 1),
         Case::wrong(
@@ -468,7 +472,7 @@ fn registers() -> Vec<Case> {
             node(first_write),
         )
         .with(|options| {
-            alone(options);
+            single_node(options);
             read_committed(options);
         }),
         Case::wrong(
@@ -476,16 +480,16 @@ fn registers() -> Vec<Case> {
             "its own operations",
             node(reads_first),
         )
-        .with(alone),
+        .with(single_node),
         Case::wrong(
             "writes the registers of refused transactions",
             ABORTED,
-            answering(NodeKind::LinTxn, denied),
+            map_replies(NodeKind::LinTxn, report_every_third_as_conflict),
         ),
         Case::unknown(
             "ignores all writes",
             "no read returned anything",
-            node(blind),
+            node(acknowledge_only),
         )
         .with(read_committed),
         Case::right("gossips its registers", gossiped()).with(|options| {
@@ -509,11 +513,12 @@ fn registers() -> Vec<Case> {
 /// Nodes with registers that satisfy a weak model, and replicate or do not.
 fn replication() -> Vec<Case> {
     vec![
-        Case::wrong_if_strict("never replicates", UNREPLICATED, node(by_itself)).with(probed),
+        Case::wrong_if_strict("never replicates", UNREPLICATED, node(serve_locally))
+            .with(with_replication_checks),
         Case::wrong_if_strict(
             "never replicates, without final reads",
             UNREPLICATED,
-            node(by_itself),
+            node(serve_locally),
         )
         .with(read_committed),
         Case::wrong_if_strict(
@@ -521,9 +526,9 @@ fn replication() -> Vec<Case> {
             UNREPLICATED,
             node(sending_once),
         )
-        .with(probed_with_partitions),
+        .with(with_replication_checks_and_partitions),
         Case::right("applies writes in order of arrival", node(sending_once)).with(|options| {
-            probed(options);
+            with_replication_checks(options);
             options.latency = 100;
         }),
         Case::right(
@@ -531,7 +536,7 @@ fn replication() -> Vec<Case> {
             built_in(NodeKind::Txn),
         )
         .with(|options| {
-            probed_with_partitions(options);
+            with_replication_checks_and_partitions(options);
             options.node_count = 2;
             options.nemesis_interval = 1000.0;
         }),
@@ -539,6 +544,6 @@ fn replication() -> Vec<Case> {
             "reads old states of a store until it writes",
             built_in(NodeKind::StaleTxn),
         )
-        .with(probed),
+        .with(with_replication_checks),
     ]
 }

@@ -8,7 +8,7 @@ use quipu_node::nodes::NodeKind;
 use quipu_node::{Cx, ErrorKind, Event, Reply, ReplyTo, Timer, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
-use crate::verdicts::node::{answering, node};
+use crate::verdicts::node::{map_replies, node};
 
 const TWICE: &str = "duplicate id";
 
@@ -147,14 +147,14 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "never answers at n1",
             "a node never answers",
-            answering(NodeKind::UniqueIds, |(), cx, reply| {
+            map_replies(NodeKind::UniqueIds, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         ),
         Case::wrong_if_strict(
             "never answers at n1, where others are killed",
             "a node never answers",
-            answering(NodeKind::UniqueIds, |(), cx, reply| {
+            map_replies(NodeKind::UniqueIds, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         )
@@ -165,7 +165,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "makes ten ids and then no more",
             "refuses nearly all requests",
-            answering(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
                 *count += 1;
                 Some(if *count > 10 {
                     Reply::error(ErrorKind::Abort, "no more")
@@ -197,7 +197,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "gives no answer to one request in twenty",
-            answering(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
+            map_replies(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
                 *count += 1;
                 (!count.is_multiple_of(20)).then_some(reply)
             }),
