@@ -382,13 +382,13 @@ fn contributions_by_key<K: Ord + Clone>(
             Removes::Under(key) => Some(key),
             Removes::Everything | Removes::These(_) => None,
         };
-        let removed = &removals[index];
+        let removal = &removals[index];
         if op.is_ok() {
-            removed
+            removal
                 .ops
                 .iter()
                 .for_each(|part| removed_by.entry(*part).or_default().push(*index));
-            if removed.unknown {
+            if removal.unknown {
                 effects
                     .entry(key)
                     .or_default()
@@ -399,7 +399,7 @@ fn contributions_by_key<K: Ord + Clone>(
                     .push((op.invoked, op.completed));
             }
         } else if let Removes::These(_) = removes {
-            for part in &removed.ops {
+            for part in &removal.ops {
                 maybe_removed_by_name.entry(*part).or_insert(op.invoked);
             }
         } else if let Some(last) = incarnations.last_effect(op) {
