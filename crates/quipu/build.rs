@@ -9,21 +9,21 @@ const DIGITS: usize = 7;
 
 fn main() {
     // Without any such line, Cargo runs this script after every change in the package.
-    watch(Path::new("build.rs"));
-    if let Some(commit) = packaged().or_else(checked_out) {
+    rerun_if_changed(Path::new("build.rs"));
+    if let Some(commit) = commit_from_package().or_else(commit_from_git) {
         println!("cargo::rustc-env=QUIPU_BUILD_COMMIT={commit}");
     }
 }
 
 /// Returns the commit that `cargo package` recorded. A package has no date.
-fn packaged() -> Option<String> {
+fn commit_from_package() -> Option<String> {
     let info = fs::read_to_string(".cargo_vcs_info.json").ok()?;
     let hash = info.split_once("\"sha1\"")?.1.split('"').nth(1)?;
     hash.get(..DIGITS).map(str::to_owned)
 }
 
-/// Returns the commit and date of `HEAD`.
-fn checked_out() -> Option<String> {
+/// Returns the commit and date of `HEAD`, and tells Cargo to run this script again when `HEAD` moves.
+fn commit_from_git() -> Option<String> {
     // With another prefix, the sources were copied into some other project's repository.
     if git(&["rev-parse", "--show-prefix"])? != "crates/quipu/" {
         return None;
@@ -49,12 +49,12 @@ fn watch_head() {
             .take(candidates)
             .find(|path| path.exists())
         {
-            watch(path);
+            rerun_if_changed(path);
         }
     }
 }
 
-fn watch(path: &Path) {
+fn rerun_if_changed(path: &Path) {
     println!("cargo::rerun-if-changed={}", path.display());
 }
 

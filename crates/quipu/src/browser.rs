@@ -29,7 +29,7 @@ pub(crate) enum OpenError {
     },
 }
 
-/// Opens a file or a URL. Does not wait until the browser is closed.
+/// Opens a file or a URL. Waits at most [`LAUNCH_TIMEOUT`] for the launcher, and then assumes success.
 pub(crate) fn open(page: impl AsRef<OsStr>) -> Result<(), OpenError> {
     let page = PathBuf::from(page.as_ref());
     let (launcher, args): (_, &[&str]) = match std::env::consts::OS {
@@ -40,7 +40,7 @@ pub(crate) fn open(page: impl AsRef<OsStr>) -> Result<(), OpenError> {
     };
 
     let spawned = Command::new(launcher).args(args).arg(&page).spawn();
-    match spawned.map(early_failure) {
+    match spawned.map(wait_for_failure) {
         Ok(None) => Ok(()),
         Ok(Some(status)) => Err(OpenError::Failed {
             launcher,
@@ -56,15 +56,15 @@ pub(crate) fn open(page: impl AsRef<OsStr>) -> Result<(), OpenError> {
 }
 
 /// Returns the exit status if the launcher fails within [`LAUNCH_TIMEOUT`].
-fn early_failure(mut launcher: Child) -> Option<ExitStatus> {
-    let (ended, end) = mpsc::channel();
+fn wait_for_failure(mut launcher: Child) -> Option<ExitStatus> {
+    let (exit_sender, exit_receiver) = mpsc::channel();
     let waiter = thread::spawn(move || {
         let status = launcher.wait();
-        let _ = ended.send(());
+        let _ = exit_sender.send(());
         status
     });
 
-    end.recv_timeout(LAUNCH_TIMEOUT).ok()?;
+    exit_receiver.recv_timeout(LAUNCH_TIMEOUT).ok()?;
     let status = waiter.join().ok()?.ok()?;
     (!status.success()).then_some(status)
 }

@@ -15,7 +15,7 @@ use crate::terminal::eprint_line;
 /// The reason why a command ends without a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// The command line is invalid: exit code 254, with a message of one line.
+    /// The user can fix the cause, such as an invalid flag or a missing file: exit code 254, with a message.
     Usage(String),
     /// The command failed: exit code 255, with a message.
     Crash(String),
@@ -34,14 +34,15 @@ impl Exit {
         Self::Crash(message.to_string())
     }
 
-    /// The exit of a command whose output cannot be written.
-    pub(crate) fn unwritable(error: &io::Error) -> Self {
+    /// Converts an error of a write to stdout.
+    pub(crate) fn from_stdout_error(error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::BrokenPipe => Self::BrokenPipe,
             _ => Self::Crash(format!("cannot write to stdout: {error}")),
         }
     }
 
+    /// Prints the message to stderr, and returns the exit code.
     fn report(self) -> ExitCode {
         match self {
             Self::Usage(message) => {
@@ -69,7 +70,7 @@ pub fn main_from<P: Parser>(
 ) -> ExitCode {
     let parsed = match P::try_parse_from(arguments) {
         Ok(parsed) => parsed,
-        Err(error) => return parse_failure(error),
+        Err(error) => return report_parse_error(error),
     };
 
     match catch_unwind(AssertUnwindSafe(|| run(parsed))) {
@@ -89,8 +90,8 @@ pub(crate) fn clap_message(error: &clap::Error) -> String {
     line.trim_start_matches("error: ").to_owned()
 }
 
-/// `--help` and `--version` succeed. Every other parse failure is a usage error.
-fn parse_failure(mut error: clap::Error) -> ExitCode {
+/// Prints clap's output, and returns the exit code: 0 for `--help` and `--version`, otherwise that of a usage error.
+fn report_parse_error(mut error: clap::Error) -> ExitCode {
     // A misplaced URL can contain a password.
     if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && let Some((scheme, _)) = argument.split_once("://")
@@ -103,7 +104,7 @@ fn parse_failure(mut error: clap::Error) -> ExitCode {
     }
 
     match (error.print(), error.kind()) {
-        (Err(unwritable), _) => Exit::unwritable(&unwritable).report(),
+        (Err(write_error), _) => Exit::from_stdout_error(&write_error).report(),
         (Ok(()), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => ExitCode::SUCCESS,
         (Ok(()), _) => ExitCode::from(254),
     }

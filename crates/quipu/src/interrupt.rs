@@ -1,4 +1,6 @@
-//! Ctrl-C: the first one asks the command to stop and print its results so far, the second one ends the program.
+//! Ctrl-C and SIGTERM. The first Ctrl-C asks the command to stop and print its results so far. The second one exits.
+//!
+//! Stopping is cooperative: a command calls [`listen`], and then polls [`is_requested`] or [`break_if_requested`].
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -15,21 +17,21 @@ pub(crate) const INTERRUPTED: u8 = 130;
 /// The exit code after SIGTERM.
 const TERMINATED: u8 = 143;
 
-/// The exit code for the first signal, or 0.
+/// The exit code for the signal that was received, or 0 before any signal.
 static SIGNAL_EXIT_CODE: AtomicU8 = AtomicU8::new(0);
 
 /// Time after which SIGTERM ends a command that has not stopped.
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// Signals closer together count as one: `timeout -s INT` signals its command, and then the command's whole process group.
+/// Signals within this time count as one, because `timeout -s INT` signals its command and then its process group.
 const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Installs the handler. Use it only in commands that check [`flow`] regularly.
+/// Installs the handler for Ctrl-C. Use it only in commands that poll for an interrupt regularly.
 pub(crate) fn listen() {
     listen_to(&[SIGINT]);
 }
 
-/// Like [`listen`], but also stops the command after SIGTERM.
+/// Like [`listen`], but SIGTERM also asks the command to stop. The process exits after [`GRACE_PERIOD`] at the latest.
 pub(crate) fn listen_with_sigterm() {
     listen_to(&[SIGINT, SIGTERM]);
 }
@@ -41,9 +43,9 @@ fn listen_to(signals: &[i32]) {
     };
 
     std::thread::spawn(move || {
-        let mut first: Option<Instant> = None;
+        let mut first_interrupt: Option<Instant> = None;
         for signal in signals.forever() {
-            match first {
+            match first_interrupt {
                 _ if signal == SIGTERM => {
                     SIGNAL_EXIT_CODE.store(TERMINATED, Ordering::Relaxed);
                     eprint_line("terminated: stopping with the results so far");
@@ -54,7 +56,7 @@ fn listen_to(signals: &[i32]) {
                     std::process::exit(TERMINATED.into());
                 }
                 None => {
-                    first = Some(now());
+                    first_interrupt = Some(now());
                     SIGNAL_EXIT_CODE.store(INTERRUPTED, Ordering::Relaxed);
                     eprint_line(
                         "\ninterrupted: stopping with the results so far; press Ctrl-C again to quit \
@@ -70,13 +72,13 @@ fn listen_to(signals: &[i32]) {
     });
 }
 
-/// True once Ctrl-C was pressed.
+/// Returns true once Ctrl-C or SIGTERM has asked the command to stop.
 pub(crate) fn is_requested() -> bool {
     SIGNAL_EXIT_CODE.load(Ordering::Relaxed) != 0
 }
 
 /// Returns `Break` after an interrupt. A long computation then stops with its results so far.
-pub(crate) fn flow() -> ControlFlow<()> {
+pub(crate) fn break_if_requested() -> ControlFlow<()> {
     if is_requested() {
         ControlFlow::Break(())
     } else {
@@ -84,8 +86,8 @@ pub(crate) fn flow() -> ControlFlow<()> {
     }
 }
 
-/// The exit code of a command that may have been interrupted.
-pub(crate) fn code(otherwise: u8) -> u8 {
+/// Returns the exit code of the signal if the command was interrupted, and `otherwise` if not.
+pub(crate) fn exit_code_or(otherwise: u8) -> u8 {
     if is_requested() {
         SIGNAL_EXIT_CODE.load(Ordering::Relaxed)
     } else {

@@ -91,7 +91,7 @@ pub(crate) struct SettingFlags {
 }
 
 impl SettingFlags {
-    /// Returns the settings.
+    /// Returns the default settings, overridden by the given flags.
     pub(crate) fn settings(&self) -> Settings {
         let mut settings = Settings::default();
         settings.fence = self.fence.unwrap_or(settings.fence);
@@ -119,7 +119,7 @@ impl SettingFlags {
         settings
     }
 
-    /// Checks that the node is in this build, and has the part that `--without` names.
+    /// Checks that the node is in this build, and has the safeguard that `--without` names.
     pub(crate) fn check(&self, kind: BuiltIn) -> Result<(), Exit> {
         if [NodeKind::Store, NodeKind::StoreSet]
             .map(BuiltIn::from)
@@ -128,12 +128,12 @@ impl SettingFlags {
             server::require(&format!("--node {kind}"))?;
         }
 
-        let Some(part) = self
-            .without
-            .filter(|part| !kind.safeguards().contains(part))
-        else {
+        let Some(part) = self.without else {
             return Ok(());
         };
+        if kind.safeguards().contains(&part) {
+            return Ok(());
+        }
 
         let parts: Vec<_> = kind.safeguards().iter().map(|part| part.name()).collect();
         let parts = if parts.is_empty() {
@@ -203,7 +203,7 @@ pub(crate) struct InvalidNode {
 }
 
 impl NodeFlags {
-    /// Parses the flags.
+    /// Parses command-line arguments such as `--node cas --fence fresh`, without a program name.
     pub(crate) fn from_args(args: &[String]) -> Result<Self, InvalidNode> {
         match SavedNodeArgs::try_parse_from(args) {
             Ok(parsed) => Ok(parsed.flags),
@@ -226,21 +226,21 @@ impl NodeFlags {
         self.to_args(workload)[1..].join(" ")
     }
 
-    /// The selected node and its settings. None if no node is selected.
+    /// Returns the node of `--node` and its settings, or `None` without that flag.
     pub(crate) fn kind_and_settings(&self) -> Option<(BuiltIn, Settings)> {
         Some((self.node?, self.settings.settings()))
     }
 
     /// Returns a constructor for the node.
-    pub(crate) fn make(&self, workload: Workload) -> MakeNode {
+    pub(crate) fn constructor(&self, workload: Workload) -> MakeNode {
         let kind = self.kind(workload);
         let settings = self.settings.settings();
         Arc::new(move || kind.build(&settings))
     }
 
-    /// Checks that the node serves the workload and has the part that `--without` names.
+    /// Checks that the node serves the workload and has the safeguard that `--without` names.
     pub(crate) fn check(&self, workload: Workload) -> Result<(), Exit> {
-        check_serving(workload)?;
+        check_node_workload(workload)?;
 
         let kind = self.kind(workload);
         let suitable: Vec<_> = BuiltIn::serving(&workload.to_string()).collect();
@@ -255,8 +255,8 @@ impl NodeFlags {
         )))
     }
 
-    /// Refuses flags of built-in nodes beside `flag`.
-    pub(crate) fn reject_with(&self, flag: &str) -> Result<(), Exit> {
+    /// Fails if any flag of built-in nodes is set. `flag` is the conflicting flag, for the message.
+    pub(crate) fn ensure_unset(&self, flag: &str) -> Result<(), Exit> {
         if self.node.is_some() || self.settings != SettingFlags::default() {
             return Err(Exit::usage(format!(
                 "{flag} cannot be used with flags of built-in nodes"
@@ -265,6 +265,7 @@ impl NodeFlags {
         Ok(())
     }
 
+    /// Returns the node of `--node`, or else the workload's default node.
     fn kind(&self, workload: Workload) -> BuiltIn {
         let by_default = || BuiltIn::by_default(&workload.to_string());
         self.node
@@ -273,8 +274,8 @@ impl NodeFlags {
     }
 }
 
-/// Refuses a workload that nodes cannot serve.
-pub(crate) fn check_serving(workload: Workload) -> Result<(), Exit> {
+/// Fails for a workload that only Redis-compatible servers can run.
+pub(crate) fn check_node_workload(workload: Workload) -> Result<(), Exit> {
     if workload.needs_servers() {
         return Err(Exit::usage(format!(
             "--workload: {workload} tests Redis-compatible servers: give `quipu test` --redis or --start"
@@ -292,7 +293,7 @@ pub(crate) struct ServeFlags {
 }
 
 impl ServeFlags {
-    /// Serves on stdin and stdout until stdin ends.
+    /// Serves on stdin and stdout until stdin ends. A durable node keeps its records in the current directory.
     pub(crate) fn run(&self, kind: BuiltIn, settings: &Settings) -> ExitCode {
         let records_in = settings.durable.then(|| ".".into());
         serve_with(

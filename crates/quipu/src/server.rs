@@ -33,7 +33,7 @@ pub(crate) fn version() -> String {
     format!("storage format {}", quipu_server::FORMAT)
 }
 
-/// Checks that this build has the server, which `_usage` needs.
+/// Succeeds, because this build has the server. The stand-in fails, and names `_usage` in its message.
 #[expect(clippy::unnecessary_wraps, reason = "the stand-in fails")]
 pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
     Ok(())

@@ -1,4 +1,4 @@
-//! Flags for tests of Redis-compatible servers, running ones or new ones.
+//! The flags of `quipu test` for Redis-compatible servers, which already run (`--redis`) or are started (`--start`).
 
 use clap::Args;
 use quipu_harness::cause::check_run;
@@ -45,8 +45,8 @@ pub(crate) struct ServerFlags {
 }
 
 impl ServerFlags {
-    /// The flag that selects servers, if one was given.
-    pub(crate) fn given(&self) -> Option<&'static str> {
+    /// Returns `--start` or `--redis`, or `None` if the test does not use servers.
+    pub(crate) fn selecting_flag(&self) -> Option<&'static str> {
         if self.start.is_some() {
             Some("--start")
         } else if self.redis.is_empty() {
@@ -117,7 +117,7 @@ impl ServerFlags {
         Ok(())
     }
 
-    /// Adds the scripted faults to the options.
+    /// Sets `options.faults` to the faults of `--faults`. Fails if they cannot be injected.
     pub(crate) fn schedule_faults(&self, options: &mut Options) -> Result<(), Exit> {
         if self.start.is_none() && !self.faults.is_empty() {
             return Err(Exit::usage(
@@ -128,7 +128,7 @@ impl ServerFlags {
         Ok(())
     }
 
-    /// A short name for the servers.
+    /// Returns the command of `--start` or the addresses of `--redis`, or `None` without either.
     pub(crate) fn label(&self) -> Option<String> {
         if self.start.is_some() || self.redis.is_empty() {
             return self.start.clone();
@@ -140,7 +140,7 @@ impl ServerFlags {
 
     /// The command-line arguments that select the same servers and faults, without passwords.
     pub(crate) fn to_args(&self) -> Option<Vec<String>> {
-        let mut args = vec![self.given()?.to_owned(), self.label()?];
+        let mut args = vec![self.selecting_flag()?.to_owned(), self.label()?];
         if !self.faults.is_empty() {
             let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
             args.extend(["--faults".to_owned(), faults.join(",")]);
@@ -148,7 +148,7 @@ impl ServerFlags {
         Some(args)
     }
 
-    /// Runs a test of servers.
+    /// Runs a test of servers, and checks its history.
     pub(crate) fn run(
         &self,
         options: &Options,

@@ -1,4 +1,4 @@
-//! Colour and progress, on a terminal only.
+//! Output to stdout and stderr: lines, colour, and progress indicators.
 
 use std::io::{IsTerminal, Write, stderr, stdout};
 use std::sync::{Mutex, PoisonError};
@@ -12,13 +12,13 @@ use crate::exit::Exit;
 /// Colours the text on stdout, if stdout is a terminal and `NO_COLOR` is not set.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Paint {
-    on: bool,
+    is_enabled: bool,
 }
 
 impl Paint {
     pub(crate) fn of_stdout() -> Self {
         Self {
-            on: stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
+            is_enabled: stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
         }
     }
 
@@ -26,11 +26,12 @@ impl Paint {
         self.wrap("1", text)
     }
 
+    /// Returns the verdict's sentence in its colour.
     pub(crate) fn verdict(self, validity: Validity) -> String {
         self.coloured(validity, validity.sentence())
     }
 
-    /// A text in the colour of a verdict.
+    /// Returns a text in the colour of a verdict: green, red, or yellow for unknown.
     pub(crate) fn coloured(self, validity: Validity, text: &str) -> String {
         let code = match validity {
             Validity::Valid => "1;32",
@@ -40,8 +41,9 @@ impl Paint {
         self.wrap(code, text)
     }
 
+    /// Surrounds a text with the ANSI style `code` and a reset, if colour is enabled.
     fn wrap(self, code: &str, text: &str) -> String {
-        if self.on {
+        if self.is_enabled {
             format!("\u{1b}[{code}m{text}\u{1b}[0m")
         } else {
             text.into()
@@ -90,15 +92,15 @@ impl StepProgress {
 
 /// Prints a line to stdout.
 ///
-/// If that fails, the command ends: the stack is unwound with an [`Exit`] as the payload, which stops everything that runs,
+/// On failure, the command ends: the stack is unwound with an [`Exit`] as the payload, which drops everything on it,
 /// and [`crate::main_with`] reports the error.
 pub(crate) fn print_line(line: impl AsRef<str>) {
     if let Err(error) = writeln!(stdout().lock(), "{}", line.as_ref()) {
-        std::panic::resume_unwind(Box::new(Exit::unwritable(&error)));
+        std::panic::resume_unwind(Box::new(Exit::from_stdout_error(&error)));
     }
 }
 
-/// The width for text, in columns: the width of the terminal, but at most 80. Without a terminal, 80.
+/// Returns the width for text, in columns: that of the terminal, clamped to 40..=80. Without a terminal, 80.
 pub(crate) fn text_width() -> usize {
     let columns = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
     columns.map_or(MAX_TEXT_WIDTH, |columns| columns.clamp(40, MAX_TEXT_WIDTH))
@@ -106,7 +108,7 @@ pub(crate) fn text_width() -> usize {
 
 const MAX_TEXT_WIDTH: usize = 80;
 
-/// Prints a line to stderr.
+/// Prints a line to stderr. Ignores write errors.
 pub(crate) fn eprint_line(line: impl AsRef<str>) {
     let _ = writeln!(stderr().lock(), "{}", line.as_ref());
 }
@@ -158,7 +160,7 @@ impl ProgressLine {
     }
 }
 
-/// The wall clock. Only printed times depend on it, never a run.
+/// Reads the monotonic clock, for progress and timeouts. No simulated run depends on it.
 #[expect(clippy::disallowed_methods, reason = "progress is shown in real time")]
 pub(crate) fn now() -> Instant {
     Instant::now()

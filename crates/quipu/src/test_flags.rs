@@ -1,4 +1,6 @@
 //! The flags of a test, with Maelstrom's names and defaults, and their conversion to [`Options`].
+//!
+//! [`option_args`] converts the other way, and [`shell_command`] formats the commands that reports suggest.
 
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
@@ -13,7 +15,7 @@ use quipu_harness::history::{
 use crate::exit::Exit;
 
 /// A parser for a fixed set of names, which are listed in the help and in errors.
-pub(crate) fn named<T: Named + Send + Sync>() -> impl TypedValueParser<Value = T> {
+pub(crate) fn name_parser<T: Named + Send + Sync>() -> impl TypedValueParser<Value = T> {
     PossibleValuesParser::new(T::NAMES.iter().map(|(name, _)| *name))
         .map(|name| T::from_name(&name).expect("clap has checked the name against the same list"))
 }
@@ -23,7 +25,7 @@ pub(crate) fn named<T: Named + Send + Sync>() -> impl TypedValueParser<Value = T
 #[command(next_help_heading = "Test")]
 pub(crate) struct TestFlags {
     /// Workload: the requests that clients send, and the checks on the replies
-    #[arg(short, long, default_value = "g-counter", value_parser = named::<Workload>())]
+    #[arg(short, long, default_value = "g-counter", value_parser = name_parser::<Workload>())]
     pub workload: Workload,
     /// Number of nodes, named n0, n1, ... [default: 5; explore: 3]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
@@ -57,10 +59,10 @@ pub(crate) struct TestFlags {
     )]
     pub latency: u64,
     /// Distribution of the latency
-    #[arg(long, default_value = "constant", value_parser = named::<LatencyDistribution>())]
+    #[arg(long, default_value = "constant", value_parser = name_parser::<LatencyDistribution>())]
     pub latency_dist: LatencyDistribution,
     /// Faults to inject, separated by commas
-    #[arg(long, value_delimiter = ',', value_parser = named::<NemesisKind>())]
+    #[arg(long, value_delimiter = ',', value_parser = name_parser::<NemesisKind>())]
     pub nemesis: Vec<NemesisKind>,
     /// Mean time between two fault events, in seconds
     #[arg(
@@ -71,13 +73,13 @@ pub(crate) struct TestFlags {
     )]
     pub nemesis_interval: f64,
     /// Topology that broadcast nodes receive
-    #[arg(long, default_value = "grid", value_parser = named::<Topology>())]
+    #[arg(long, default_value = "grid", value_parser = name_parser::<Topology>())]
     pub topology: Topology,
     /// Minimum fraction of operations that must succeed: `total`, or a number from 0 to 1
-    #[arg(long, value_parser = availability, value_name = "SHARE", allow_negative_numbers = true)]
+    #[arg(long, value_parser = parse_availability, value_name = "SHARE", allow_negative_numbers = true)]
     pub availability: Option<f64>,
     /// Minimum fraction of each kind of operation that every running node must serve within a second
-    #[arg(long, value_parser = availability, value_name = "SHARE", allow_negative_numbers = true)]
+    #[arg(long, value_parser = parse_availability, value_name = "SHARE", allow_negative_numbers = true)]
     pub node_availability: Option<f64>,
     /// Consistency models that transactions must satisfy, separated by commas
     ///
@@ -148,7 +150,7 @@ pub(crate) struct TestFlags {
     ///
     /// `maelstrom` behaves like Maelstrom's store. `strict` returns old values at random, as far as sequential consistency
     /// allows. `adversary` always returns the worst value that sequential consistency allows.
-    #[arg(long, default_value = "maelstrom", value_parser = named::<SeqKv>())]
+    #[arg(long, default_value = "maelstrom", value_parser = name_parser::<SeqKv>())]
     pub seq_kv: SeqKv,
     /// Also fail on a wrong read during the load, or a missing final read; uses two clients per node
     #[arg(long)]
@@ -178,7 +180,7 @@ pub(crate) struct TestFlags {
     )]
     pub read_share: f64,
     /// queue: delivery guarantee; determines how clients take jobs, and which anomalies are errors
-    #[arg(long, default_value = "exactly-once", value_parser = named::<Delivery>())]
+    #[arg(long, default_value = "exactly-once", value_parser = name_parser::<Delivery>())]
     pub delivery: Delivery,
     /// Number of nodes without clients, starting at n0
     #[arg(
@@ -208,7 +210,7 @@ impl TestDefaults {
         rate: 5.0,
         time_limit: 60,
     };
-    /// The defaults of the official test of the challenge.
+    /// The settings of the official test of challenge 4. `quipu explore` uses them as its defaults.
     pub(crate) const CHALLENGE: Self = Self {
         node_count: 3,
         rate: 100.0,
@@ -217,7 +219,7 @@ impl TestDefaults {
 }
 
 impl TestFlags {
-    /// Returns the options, or an error if a value is invalid.
+    /// Returns the options, or an error if a value is invalid. Without `--seed`, each call draws a new random seed.
     pub(crate) fn options(&self, defaults: TestDefaults) -> Result<Options, Exit> {
         let node_count = self.node_count.unwrap_or(defaults.node_count);
         let options = Options {
@@ -276,7 +278,7 @@ pub(crate) struct InvalidAvailability {
 }
 
 /// Parses a fraction, or `total` for 1.
-pub(crate) fn availability(text: &str) -> Result<f64, InvalidAvailability> {
+pub(crate) fn parse_availability(text: &str) -> Result<f64, InvalidAvailability> {
     if text == "total" {
         return Ok(1.0);
     }
@@ -298,11 +300,11 @@ pub(crate) fn program_name() -> String {
     std::env::var("QUIPU_COMMAND").unwrap_or_else(|_| "quipu".to_owned())
 }
 
-/// The arguments as a shell command, quoted where necessary.
+/// Formats arguments as a shell command, quoted where necessary. A leading `quipu` becomes [`program_name`].
 pub(crate) fn shell_command(args: &[String]) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "-_./,:=+@%".contains(c);
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./,:=+@%".contains(c);
     let quoted = args.iter().map(|arg| {
-        if !arg.is_empty() && arg.chars().all(plain) {
+        if !arg.is_empty() && arg.chars().all(is_plain) {
             arg.clone()
         } else {
             format!("'{}'", arg.replace('\'', r"'\''"))
@@ -316,7 +318,7 @@ pub(crate) fn shell_command(args: &[String]) -> String {
     }
 }
 
-/// The command-line arguments for these options, without those that equal the defaults of `defaults`.
+/// Returns the command-line arguments for these options. Omits default values, except for the workload and the seed.
 pub(crate) fn option_args(options: &Options, defaults: TestDefaults) -> Vec<String> {
     let default = Options::default();
     let mut args = vec!["-w".into(), options.workload.to_string()];

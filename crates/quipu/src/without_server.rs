@@ -16,7 +16,7 @@ const INSTALL: &str = "cargo install --locked --path crates/quipu";
 macro_rules! stand_ins {
     ($($command:ident: $name:literal, $summary:literal;)*) => {$(
         #[derive(Args, Debug)]
-        #[command(about = concat!($summary, " (not in this build)"), after_help = explanation(concat!("quipu ", $name)))]
+        #[command(about = concat!($summary, " (not in this build)"), after_help = install_hint(concat!("quipu ", $name)))]
         #[command(disable_help_flag = true)]
         pub struct $command {
             #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
@@ -25,7 +25,7 @@ macro_rules! stand_ins {
 
         impl $command {
             pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-                Err(missing(concat!("quipu ", $name)))
+                Err(missing_server_error(concat!("quipu ", $name)))
             }
         }
     )*};
@@ -52,19 +52,19 @@ pub(crate) fn version() -> String {
 }
 
 pub(crate) fn require(usage: &str) -> Result<(), Exit> {
-    Err(missing(usage))
+    Err(missing_server_error(usage))
 }
 
 pub(crate) const fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-pub(crate) fn show_dashboard(_port: Option<u16>, _opens: bool) -> Result<u8, Exit> {
-    Err(missing("quipu demo --sites"))
+pub(crate) fn show_dashboard(_port: Option<u16>, _open_browser: bool) -> Result<u8, Exit> {
+    Err(missing_server_error("quipu demo --sites"))
 }
 
 pub(crate) fn check_workload(_workload: Workload) -> Result<(), Exit> {
-    Err(missing("quipu test --redis/--start"))
+    Err(missing_server_error("quipu test --redis/--start"))
 }
 
 pub(crate) fn run_test(
@@ -73,13 +73,14 @@ pub(crate) fn run_test(
     _: &Options,
     _: &RunDirectory,
 ) -> Result<Run, Exit> {
-    Err(missing("quipu test --redis/--start"))
+    Err(missing_server_error("quipu test --redis/--start"))
 }
 
-fn missing(usage: &str) -> Exit {
-    Exit::usage(explanation(usage))
+/// Returns the error for `usage`, a command or flag that needs the server.
+fn missing_server_error(usage: &str) -> Exit {
+    Exit::usage(install_hint(usage))
 }
 
-fn explanation(usage: &str) -> String {
+fn install_hint(usage: &str) -> String {
     format!("`{usage}` needs the server, which is not in this build; install it with: {INSTALL}")
 }

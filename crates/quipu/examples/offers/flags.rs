@@ -1,4 +1,4 @@
-//! The commands and flags of a program, read from its definition for clap.
+//! Lists the commands and flags of a program, from its clap definition.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use clap::{Arg, ArgAction, Command};
 
 use crate::Lines;
 
-/// Values that are tried on each flag without a list of accepted ones, beside the words of its help.
+/// Values to try on each flag that does not list its possible values. The words of its help text are tried too.
 const PROBES: [&str; 7] = [
     "0",
     "1",
@@ -18,11 +18,11 @@ const PROBES: [&str; 7] = [
     "127.0.0.1:6379",
 ];
 
-/// A value that only a flag for any text accepts.
+/// A value that only a flag with free-form text accepts.
 const ANY: &str = "any/text, really";
 
 /// Formats a requirement on callers. A later release may remove some of its `words`, but may add none.
-fn demand(what: &str, words: &[&str]) -> String {
+fn requirement(what: &str, words: &[&str]) -> String {
     format!(
         "must {what}: {}",
         if words.is_empty() {
@@ -34,29 +34,32 @@ fn demand(what: &str, words: &[&str]) -> String {
 }
 
 /// Lists the commands and flags of a program. Values that were accepted in `released` are tried again.
-pub(crate) fn offers(mut program: Command, released: &Lines) -> Lines {
+pub(crate) fn describe(mut program: Command, released: &Lines) -> Lines {
     program.build();
     let mut lines = Vec::new();
-    of_command(program.get_name(), &program, released, &mut lines);
+    describe_command(program.get_name(), &program, released, &mut lines);
     lines.into_iter().collect()
 }
 
-fn of_command(path: &str, command: &Command, released: &Lines, lines: &mut Vec<String>) {
+/// Appends the lines of a command, its arguments and its subcommands. `path` is the command as typed: `quipu serve`.
+fn describe_command(path: &str, command: &Command, released: &Lines, lines: &mut Vec<String>) {
     lines.push(path.to_owned());
     for argument in command.get_arguments() {
-        of_argument(path, command, argument, released, lines);
+        describe_argument(path, command, argument, released, lines);
     }
-    let is_needed = |argument: &&Arg| argument.is_required_set();
-    let needed: Vec<_> = command
+
+    let is_required = |argument: &&Arg| argument.is_required_set();
+    let required: Vec<_> = command
         .get_arguments()
-        .filter(is_needed)
-        .map(spelled)
+        .filter(is_required)
+        .map(typed_name)
         .collect();
-    lines.push(demand(
+    lines.push(requirement(
         &format!("give {path}"),
-        &needed.iter().map(String::as_str).collect::<Vec<_>>(),
+        &required.iter().map(String::as_str).collect::<Vec<_>>(),
     ));
-    // Clap adds `help` to each command that has others.
+
+    // Clap adds the subcommand `help` to each command that has subcommands.
     for inner in command
         .get_subcommands()
         .filter(|inner| inner.get_name() != "help")
@@ -65,19 +68,20 @@ fn of_command(path: &str, command: &Command, released: &Lines, lines: &mut Vec<S
             .into_iter()
             .chain(inner.get_all_aliases())
         {
-            of_command(&format!("{path} {name}"), inner, released, lines);
+            describe_command(&format!("{path} {name}"), inner, released, lines);
         }
     }
 }
 
-fn of_argument(
+/// Appends the lines of one argument: its aliases, conflicts, default and accepted values.
+fn describe_argument(
     path: &str,
     command: &Command,
     argument: &Arg,
     released: &Lines,
     lines: &mut Vec<String>,
 ) {
-    let name = format!("{path} {}", spelled(argument));
+    let name = format!("{path} {}", typed_name(argument));
     lines.push(name.clone());
     for other in argument.get_all_aliases().unwrap_or_default() {
         lines.push(format!("{name}, also --{other}"));
@@ -94,24 +98,27 @@ fn of_argument(
             .get_env()
             .map(|variable| format!("{name}, also ${}", variable.display())),
     );
+
     if matches!(argument.get_action(), ArgAction::Append | ArgAction::Count) {
         lines.push(format!("{name}, several times"));
     }
     lines.extend(
         argument
             .get_value_delimiter()
-            .map(|mark| format!("{name}, several values separated by {mark}")),
+            .map(|delimiter| format!("{name}, several values separated by {delimiter}")),
     );
+
     let others: Vec<_> = command
         .get_arg_conflicts_with(argument)
         .into_iter()
-        .map(spelled)
+        .map(typed_name)
         .collect();
     let others: BTreeSet<_> = others.iter().map(String::as_str).collect();
-    lines.push(demand(
+    lines.push(requirement(
         &format!("not combine {name}"),
         &others.into_iter().collect::<Vec<_>>(),
     ));
+
     let takes_values = argument.get_action().takes_values();
     if !takes_values
         || argument
@@ -126,8 +133,8 @@ fn of_argument(
             .map(|number| number.to_string())
             .unwrap_or_default();
         lines.push(format!("number of values of {name}: {values}"));
-        lines.push(format!("default of {name}: {}", default(argument)));
-        let accepted = accepted(argument, &format!("{name} accepts "), released);
+        lines.push(format!("default of {name}: {}", default_value(argument)));
+        let accepted = accepted_values(argument, &format!("{name} accepts "), released);
         lines.extend(
             accepted
                 .into_iter()
@@ -136,8 +143,8 @@ fn of_argument(
     }
 }
 
-/// The argument as it is typed: its long form, its short form, or its position.
-fn spelled(argument: &Arg) -> String {
+/// Returns the argument's long flag, else its short flag, else its position: `--rate`, `-r`, `<1>`.
+fn typed_name(argument: &Arg) -> String {
     match (
         argument.get_long(),
         argument.get_short(),
@@ -149,9 +156,9 @@ fn spelled(argument: &Arg) -> String {
     }
 }
 
-/// The default value. If it depends on other flags, clap does not know it, and the help says it in brackets.
-fn default(argument: &Arg) -> String {
-    let known: Vec<_> = argument
+/// Returns the default value, or `none`. A default that clap does not know is read from `[default: ...]` in the help.
+fn default_value(argument: &Arg) -> String {
+    let defaults: Vec<_> = argument
         .get_default_values()
         .iter()
         .map(|value| value.to_string_lossy())
@@ -163,15 +170,18 @@ fn default(argument: &Arg) -> String {
     let documented = help
         .split_once("[default: ")
         .and_then(|(_, rest)| rest.split(']').next());
-    if known.is_empty() {
+    if defaults.is_empty() {
         documented.unwrap_or("none").to_owned()
     } else {
-        known.join(",")
+        defaults.join(",")
     }
 }
 
-/// The accepted values among those that are listed or, for want of a list, among likely ones.
-fn accepted(argument: &Arg, prefix: &str, released: &Lines) -> BTreeSet<String> {
+/// Returns the candidate values that the argument's parser accepts, or only `any text` for free-form text.
+///
+/// The candidates are the listed possible values, or without a list [`PROBES`] and the words of the help. The values
+/// that follow `prefix` in the lines of `released` are candidates too.
+fn accepted_values(argument: &Arg, prefix: &str, released: &Lines) -> BTreeSet<String> {
     let listed = argument.get_possible_values();
     let listed = listed
         .iter()
@@ -186,7 +196,7 @@ fn accepted(argument: &Arg, prefix: &str, released: &Lines) -> BTreeSet<String> 
             .or(argument.get_help())
             .map(ToString::to_string)
             .unwrap_or_default();
-        let words = help.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
+        let words = help.split(|c: char| !c.is_alphanumeric() && c != '-');
         values.extend(words.chain(PROBES).map(str::to_owned));
     }
     values.extend(
@@ -213,7 +223,7 @@ mod tests {
 
     use super::*;
 
-    /// A program with one command, whose flags are these.
+    /// A program with one subcommand, which has these flags.
     fn program(flags: impl IntoIterator<Item = Arg>) -> Command {
         Command::new("shop").subcommand(Command::new("sell").alias("vend").args(flags))
     }
@@ -228,17 +238,17 @@ mod tests {
         ]
     }
 
-    /// The lines that are gone (-) and new (+) if the program has these flags instead.
+    /// Returns the lines that are removed (-) and added (+) if these flags replace the released ones.
     fn changed(flags: [Arg; 3]) -> String {
-        let old = offers(program(released()), &Lines::new());
-        let new = offers(program(flags), &old);
+        let old = describe(program(released()), &Lines::new());
+        let new = describe(program(flags), &old);
         let gone = old.difference(&new).map(|line| format!("-{line}\n"));
         gone.chain(new.difference(&old).map(|line| format!("+{line}\n")))
             .collect()
     }
 
     #[test]
-    fn each_change_of_a_flag_shows() {
+    fn each_change_of_a_flag_changes_a_line() {
         let [rate, how, file] = released();
         assert_eq!(changed(released()), "");
         let (rate, how, file) = (|| rate.clone(), || how.clone(), || file.clone());

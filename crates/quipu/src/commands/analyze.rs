@@ -6,10 +6,10 @@ use clap::Args;
 use quipu_harness::history::{ConsistencyModels, Workload};
 use quipu_harness::recorded::{OptionOverrides, Recorded};
 
-use super::report::{Finished, Labels, Style, create_run_dir};
+use super::report::{Labels, RunReport, Style, create_run_dir};
 use crate::exit::Exit;
 use crate::terminal::eprint_line;
-use crate::test_flags::{availability, named, push_option, shell_command};
+use crate::test_flags::{name_parser, parse_availability, push_option, shell_command};
 
 /// Check a saved history from Quipu, Maelstrom or Jepsen.
 ///
@@ -25,7 +25,7 @@ pub struct AnalyzeCommand {
     /// file in an archive.
     run: PathBuf,
     /// Workload of the run [default: as stored, or guessed]
-    #[arg(short, long, value_parser = named::<Workload>())]
+    #[arg(short, long, value_parser = name_parser::<Workload>())]
     workload: Option<Workload>,
     /// Consistency models that transactions must satisfy, separated by commas [default: as stored]
     #[arg(long, value_name = "MODELS")]
@@ -34,7 +34,7 @@ pub struct AnalyzeCommand {
     #[arg(long, value_name = "N")]
     node_count: Option<u16>,
     /// Minimum fraction of operations that must succeed: `total`, or a number from 0 to 1 [default: as stored]
-    #[arg(long, value_parser = availability, value_name = "SHARE")]
+    #[arg(long, value_parser = parse_availability, value_name = "SHARE")]
     availability: Option<f64>,
     /// Also fail on a wrong read during the load, or a missing final read
     #[arg(long)]
@@ -106,7 +106,7 @@ impl AnalyzeCommand {
         } else {
             Style::Summary
         };
-        Finished {
+        RunReport {
             options,
             labels: &labels,
             run,
@@ -114,7 +114,7 @@ impl AnalyzeCommand {
             saved: None,
             dir: &dir,
         }
-        .report(style)
+        .write_and_print(style)
     }
 
     /// The command line that checks the history again.

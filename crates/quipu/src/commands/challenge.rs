@@ -18,7 +18,7 @@ use crate::exit::Exit;
 use crate::interrupt::{self, INTERRUPTED};
 use crate::node_flags::NodeFlags;
 use crate::terminal::print_line;
-use crate::test_flags::{named, program_name, push_option, random_seed, shell_command};
+use crate::test_flags::{name_parser, program_name, push_option, random_seed, shell_command};
 use attempt::{Attempt, Outcome, Output};
 use seeds::Tally;
 
@@ -53,13 +53,13 @@ pub struct ChallengeCommand {
     #[arg(long, requires = "challenge")]
     strict: bool,
     /// More faults for the last official run, separated by commas
-    #[arg(long, value_delimiter = ',', requires = "challenge", value_parser = named::<NemesisKind>())]
+    #[arg(long, value_delimiter = ',', requires = "challenge", value_parser = name_parser::<NemesisKind>())]
     nemesis: Vec<NemesisKind>,
     /// Behaviour of seq-kv in the official runs [default: maelstrom]
-    #[arg(long, requires = "challenge", value_parser = named::<SeqKv>())]
+    #[arg(long, requires = "challenge", value_parser = name_parser::<SeqKv>())]
     seq_kv: Option<SeqKv>,
     /// Topology that broadcast nodes receive [default: grid]
-    #[arg(long, requires = "challenge", value_parser = named::<Topology>())]
+    #[arg(long, requires = "challenge", value_parser = name_parser::<Topology>())]
     topology: Option<Topology>,
     /// Directory for the results; further runs use subdirectories
     /// [default: store/WORKLOAD/challenge-NUMBER-NODE-SEED]
@@ -108,7 +108,7 @@ impl ChallengeCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         self.check_stray_args()?;
         let Some(challenge) = self.challenge else {
-            return self.list();
+            return self.list_challenges();
         };
 
         let seed = self.seed.unwrap_or_else(random_seed);
@@ -141,7 +141,7 @@ impl ChallengeCommand {
         }
 
         print_line("");
-        if self.is_solution() {
+        if self.uses_built_in_solution() {
             print_line(format!(
                 "This was Quipu's own solution, `{}`. Start yours with `{} new {challenge} --lang go|rust|python|js`.\n",
                 attempt.label(),
@@ -186,29 +186,30 @@ impl ChallengeCommand {
         Err(Exit::usage(format!("unexpected argument `{arg}`; {hint}")))
     }
 
-    fn list(&self) -> Result<u8, Exit> {
-        if !self.is_solution() {
+    /// Prints all challenges with their last results. Fails if `--node` or `--bin` is given without a challenge.
+    fn list_challenges(&self) -> Result<u8, Exit> {
+        if !self.uses_built_in_solution() {
             return Err(Exit::usage(format!(
                 "the number of the challenge is missing; choose one of {}",
-                numbers("")
+                numbers_with_prefix("")
             )));
         }
-        progress::list(self.json);
+        progress::print_list(self.json);
         Ok(0)
     }
 
-    /// True if neither a node nor a program is given.
-    fn is_solution(&self) -> bool {
+    /// Returns true if neither `--node` nor `--bin` is given, so that Quipu's own solution runs.
+    fn uses_built_in_solution(&self) -> bool {
         self.program.bin.is_none() && self.node.kind_and_settings().is_none()
     }
 
-    /// The flags of the built-in node, or those of Quipu's solution.
+    /// Returns the node flags as given. Without `--node` and `--bin`, it adds the node that solves the challenge.
     fn node_or_solution(
         &self,
         challenge: Challenge,
         workload: Workload,
     ) -> Result<NodeFlags, Exit> {
-        if !self.is_solution() {
+        if !self.uses_built_in_solution() {
             return Ok(self.node.clone());
         }
 
@@ -218,7 +219,9 @@ impl ChallengeCommand {
         NodeFlags::from_args(&args).map_err(Exit::crash)
     }
 
-    /// Attempts the challenge with each seed. Returns the attempt that decides the result, and with `--seeds` the counts.
+    /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there.
+    ///
+    /// Returns the attempt that decides the result, its outcome, and with `--seeds` the counts over all seeds.
     fn attempt_seeds<'a>(
         &self,
         challenge: Challenge,
@@ -232,13 +235,13 @@ impl ChallengeCommand {
             Output::Summary
         };
         let Some(count) = self.seeds else {
-            let attempt = self.attempt(challenge, first, subject);
+            let attempt = self.new_attempt(challenge, first, subject);
             let outcome = attempt.run(out, output, Repeat::Twice);
             return Ok((attempt, outcome, None));
         };
 
         let attempts =
-            (0..count).map(|index| self.attempt(challenge, first.wrapping_add(index), subject));
+            (0..count).map(|index| self.new_attempt(challenge, first.wrapping_add(index), subject));
         let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
         if !subject.is_real_time() && outcome.code != INTERRUPTED {
             // Run the seed again to write its files. If the program passes this time, the first failure still counts.
@@ -250,7 +253,8 @@ impl ChallengeCommand {
         Ok((attempt, outcome, Some(tally)))
     }
 
-    fn attempt<'a>(
+    /// Prepares the attempt with one seed, without running it.
+    fn new_attempt<'a>(
         &self,
         challenge: Challenge,
         seed: u64,
@@ -300,7 +304,7 @@ impl ChallengeCommand {
             }
         }
 
-        // The limits of 3d and 3e apply to their first run, which has no faults.
+        // Only the last official run gets more faults, because the limits of 3d and 3e apply to their first run.
         if let Some(last) = runs.iter_mut().rfind(|run| run.extra_run.is_none()) {
             for kind in &self.nemesis {
                 if !last.nemesis.contains(kind) {
@@ -315,13 +319,19 @@ impl ChallengeCommand {
 /// An argument that does not name exactly one challenge.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum ChallengeNumberError {
-    #[error("challenge {number} has the parts {}; choose one", numbers(number))]
+    #[error(
+        "challenge {number} has the parts {}; choose one",
+        numbers_with_prefix(number)
+    )]
     Ambiguous { number: String },
-    #[error("there is no such challenge; choose one of {}", numbers(""))]
+    #[error(
+        "there is no such challenge; choose one of {}",
+        numbers_with_prefix("")
+    )]
     Unknown,
 }
 
-/// Parses the number of a challenge as people write it: `3d`, `3D`, `#3d`, `3-d`, `challenge-3d`, `03d`.
+/// Parses the number of a challenge in its common spellings: `3d`, `3D`, `#3d`, `3-d`, `challenge-3d`, `03d`.
 fn parse_number(text: &str) -> Result<Challenge, ChallengeNumberError> {
     let plain: String = text
         .to_lowercase()
@@ -333,7 +343,7 @@ fn parse_number(text: &str) -> Result<Challenge, ChallengeNumberError> {
         .trim_start_matches('0');
 
     number.parse().map_err(|_| {
-        if number.is_empty() || numbers(number).is_empty() {
+        if number.is_empty() || numbers_with_prefix(number).is_empty() {
             ChallengeNumberError::Unknown
         } else {
             ChallengeNumberError::Ambiguous {
@@ -344,7 +354,7 @@ fn parse_number(text: &str) -> Result<Challenge, ChallengeNumberError> {
 }
 
 /// The numbers that begin with `prefix`, separated by commas.
-fn numbers(prefix: &str) -> String {
+fn numbers_with_prefix(prefix: &str) -> String {
     let numbers = Challenge::all().map(|challenge| challenge.to_string());
     numbers
         .filter(|number| number.starts_with(prefix))
@@ -357,7 +367,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_read_as_people_write_them() {
+    fn common_spellings_of_a_number_are_accepted() {
         for text in [
             "3d",
             "3D",

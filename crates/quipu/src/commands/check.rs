@@ -82,7 +82,7 @@ impl CheckCommand {
             interrupt::listen_with_sigterm();
             let settings = Settings {
                 seeds: self.seeds,
-                shrinks: !self.no_shrink,
+                should_shrink: !self.no_shrink,
                 as_json: self.json,
             };
             let code = if self.watch {
@@ -90,21 +90,22 @@ impl CheckCommand {
             } else {
                 check_once(&project, settings)?
             };
-            return Ok(interrupt::code(code));
+            return Ok(interrupt::exit_code_or(code));
         }
         Ok(0)
     }
 }
 
+/// Checks the project, prints the result, and returns the exit code.
 fn check_once(project: &Project, settings: Settings) -> Result<u8, Exit> {
     let outcome = checker::check(project, settings, &|| false)?;
     if settings.as_json {
         print_line(format!("{:#}", outcome.to_json(project)));
     } else {
         outcome.print(project);
-        if let Some((name, flag)) = outcome.next_step() {
-            print_line(format!("{name}: {}", project.check_command(&[flag])));
+        if let Some((label, flag)) = outcome.next_step() {
+            print_line(format!("{label}: {}", project.check_command(&[flag])));
         }
     }
-    Ok(outcome.code())
+    Ok(outcome.exit_code())
 }

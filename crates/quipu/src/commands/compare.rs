@@ -63,12 +63,12 @@ impl CompareCommand {
             return Ok(0);
         }
 
-        let is_new = self
+        let is_out_empty = self
             .out
             .as_deref()
             .map(|dir| check_directory(dir, MARKER_DIR))
             .transpose();
-        let is_new = is_new.map_err(|error| Exit::usage(format!("--out: {error}")))?;
+        let is_out_empty = is_out_empty.map_err(|error| Exit::usage(format!("--out: {error}")))?;
         #[cfg(feature = "engines")]
         if self.engines.are_given() {
             return self
@@ -89,7 +89,7 @@ impl CompareCommand {
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let study = run_all(self.quick, jobs, &mut |run, what| {
             line.update(|| format!("run {run}, {what}"));
-            interrupt::flow()
+            interrupt::break_if_requested()
         });
         line.finish();
 
@@ -97,7 +97,8 @@ impl CompareCommand {
             _ if study.sections.is_empty() => {
                 eprint_line("interrupted before the first section was complete");
             }
-            Some(dir) if study.interrupted && is_new == Some(false) => {
+            // A partial report must not replace an earlier one.
+            Some(dir) if study.interrupted && is_out_empty == Some(false) => {
                 print_line(format!(
                     "interrupted after {} runs; {} is unchanged",
                     study.runs,
@@ -108,7 +109,7 @@ impl CompareCommand {
             Some(dir) => {
                 let files = report::files(&study, self.quick);
                 for (path, content) in &files {
-                    write(&dir.join(path), content)?;
+                    write_file(&dir.join(path), content)?;
                 }
                 let page = dir.join("index.html");
                 print_line(format!(
@@ -119,14 +120,15 @@ impl CompareCommand {
                 ));
             }
         }
-        Ok(interrupt::code(0))
+        Ok(interrupt::exit_code_or(0))
     }
 }
 
 /// A subdirectory by which an output directory of this command is recognized.
 const MARKER_DIR: &str = "csv";
 
-fn write(path: &Path, content: &str) -> Result<(), Exit> {
+/// Writes a file of the report, and creates its directory if necessary.
+fn write_file(path: &Path, content: &str) -> Result<(), Exit> {
     let failed = |error: std::io::Error| Exit::usage(format!("--out: {}: {error}", path.display()));
     if let Some(dir) = path.parent() {
         fs::create_dir_all(dir).map_err(failed)?;

@@ -54,23 +54,23 @@ impl DemoCommand {
         if self.sites {
             show_dashboard(self.port, !self.no_open)
         } else {
-            self.test()
+            self.test_all_workloads()
         }
     }
 
-    fn test(self) -> Result<u8, Exit> {
+    fn test_all_workloads(self) -> Result<u8, Exit> {
         interrupt::listen();
         let started = now();
         let paint = Paint::of_stdout();
         let mut verdicts = Vec::new();
         let mut operations = 0;
-        let tested = || {
+        let workloads = || {
             Workload::NAMES
                 .iter()
                 .filter(|(_, workload)| !workload.needs_servers())
         };
 
-        for (name, workload) in tested() {
+        for (name, workload) in workloads() {
             let options = Options {
                 workload: *workload,
                 node_count: 3,
@@ -112,9 +112,9 @@ impl DemoCommand {
         let seconds = started.elapsed().as_secs_f64();
         print_line(format!(
             "\n{valid} of {} workloads are valid: {operations} operations, tested in {seconds:.1} s",
-            tested().count()
+            workloads().count()
         ));
-        Ok(interrupt::code(
+        Ok(interrupt::exit_code_or(
             verdicts.iter().max().map_or(0, |worst| worst.exit_code()),
         ))
     }

@@ -17,7 +17,7 @@ use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
 use super::report::{CRASH, Style, create_run_dir, run_dir_path};
-use super::test::{NodeUnderTest, ProgramFlags, Repeat, with_command};
+use super::test::{NodeUnderTest, ProgramFlags, Repeat, add_rerun_command};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
@@ -88,8 +88,8 @@ impl ExploreCommand {
         } else if self.program.bin.is_some() {
             self.explore_program(&options, first, self.seeds.unwrap_or(100))?
         } else {
-            let make = self.node.make(options.workload);
-            explore_virtual(
+            let make = self.node.constructor(options.workload);
+            explore_built_in(
                 &options,
                 first,
                 self.seeds.unwrap_or(1000),
@@ -97,9 +97,9 @@ impl ExploreCommand {
                 &make,
             )?
         };
-        let wall = started.elapsed().as_secs_f64();
+        let wall_seconds = started.elapsed().as_secs_f64();
         if !self.json {
-            self.print(&options, &exploration, wall);
+            self.print_summary(&options, &exploration, wall_seconds);
         }
 
         let may_shrink = !is_real_time && self.shrink_runs() > 0 && !interrupt::is_requested();
@@ -113,14 +113,16 @@ impl ExploreCommand {
             print_line(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
         }
 
-        Ok(interrupt::code(
+        let code = if exploration.mistakes.contains_key(&MistakeKind::Exited) {
+            CRASH
+        } else {
             match (exploration.failures, exploration.unknown) {
-                _ if exploration.mistakes.contains_key(&MistakeKind::Exited) => CRASH,
                 (0, 0) => 0,
                 (0, _) => 2,
                 _ => 1,
-            },
-        ))
+            }
+        };
+        Ok(interrupt::exit_code_or(code))
     }
 
     fn label(&self, options: &Options) -> String {
@@ -134,6 +136,7 @@ impl ExploreCommand {
         }
     }
 
+    /// Returns the maximum number of runs for shrinking. 0 disables it.
     fn shrink_runs(&self) -> u64 {
         self.shrink_runs.unwrap_or(if self.program.bin.is_some() {
             300
@@ -142,7 +145,7 @@ impl ExploreCommand {
         })
     }
 
-    fn print(&self, options: &Options, exploration: &Exploration, wall: f64) {
+    fn print_summary(&self, options: &Options, exploration: &Exploration, wall_seconds: f64) {
         let label = self.label(options);
         let (low, high) = wilson_interval(exploration.failures, exploration.seeds);
         print_line(Paint::of_stdout().bold(&format!(
@@ -186,7 +189,10 @@ impl ExploreCommand {
                 kind.description()
             ));
         }
-        print_line(format!("faults       {}", faults(options, exploration)));
+        print_line(format!(
+            "faults       {}",
+            describe_faults(options, exploration)
+        ));
         let counts = if options.strict {
             "counted above"
         } else {
@@ -205,8 +211,8 @@ impl ExploreCommand {
             100.0 * exploration.availability()
         ));
         print_line(format!(
-            "wall         {wall:.1} s, {:.1} ms per seed",
-            1000.0 * wall / seeds
+            "wall         {wall_seconds:.1} s, {:.1} ms per seed",
+            1000.0 * wall_seconds / seeds
         ));
 
         if let Some(seed) = exploration.first_failure {
@@ -276,7 +282,7 @@ impl ExploreCommand {
             .unwrap_or(default)
     }
 
-    /// Runs a program many times in real time.
+    /// Runs a program with each seed in real time, and writes the files of every run.
     fn explore_real_time(
         &self,
         options: &Options,
@@ -291,13 +297,13 @@ impl ExploreCommand {
             let tested =
                 self.subject()
                     .run(&options, Some(&self.run_dir(&options)), Repeat::Once)?;
-            tested.finished(&options).write()?;
+            tested.report(&options).write()?;
             Ok(SeedResult::of(&tested.run, tested.checked))
         };
         explore_with_progress(first, seeds, self.jobs(1), &run_one)
     }
 
-    /// Runs a program many times in virtual time.
+    /// Runs a program with each seed in virtual time. The first seed runs twice, to check determinism.
     fn explore_program(
         &self,
         options: &Options,
@@ -328,17 +334,17 @@ impl ExploreCommand {
     fn run_seed(&self, options: &Options, repeat: Repeat) -> Result<(Run, Checked), Exit> {
         let seed = world_seed(options.seed);
         if self.program.bin.is_none() {
-            let make = self.node.make(options.workload);
+            let make = self.node.constructor(options.workload);
             return simulate(options, &Plan::Random, seed, &make, false).map_err(Exit::crash);
         }
 
         let result = self
             .program
             .run_unsaved(options, &Plan::Random, seed, repeat);
-        result.map_err(|exit| with_command(exit, &self.command(options)))
+        result.map_err(|exit| add_rerun_command(exit, &self.command(options)))
     }
 
-    /// Shrinks the failing run of a seed. Prints the result, or returns it for the JSON output.
+    /// Shrinks the failing run of a seed, and calls [`Self::report_shortest`]. Returns `Null` if the seed passes.
     fn shrink_first(&self, options: &Options, seed: u64) -> Result<Json, Exit> {
         let options = Options {
             seed,
@@ -364,7 +370,7 @@ impl ExploreCommand {
             progress.update(effort.runs, || {
                 format!("shrunk to {}", counted(operations, "operation"))
             });
-            interrupt::flow()
+            interrupt::break_if_requested()
         };
 
         let (shortest, effort) = if self.program.bin.is_some() {
@@ -376,14 +382,21 @@ impl ExploreCommand {
             };
             shrink_program(failing, &attempt, budget, &mut watch)
         } else {
-            shrink(failing, &self.node.make(workload), budget, &mut watch)
+            shrink(
+                failing,
+                &self.node.constructor(workload),
+                budget,
+                &mut watch,
+            )
         };
         progress.finish();
 
-        self.show_shortest(shortest, effort)
+        self.report_shortest(shortest, effort)
     }
 
-    fn show_shortest(&self, shortest: ScriptedRun, effort: Effort) -> Result<Json, Exit> {
+    /// Runs the shrunk run again and writes its files. With `--json`, returns its results. Otherwise prints them, and
+    /// returns `Null`.
+    fn report_shortest(&self, shortest: ScriptedRun, effort: Effort) -> Result<Json, Exit> {
         let ScriptedRun {
             options,
             script,
@@ -394,7 +407,7 @@ impl ExploreCommand {
         let faults = script.faults.len();
         let saved = self
             .subject()
-            .saved(options.clone(), world_seed, Some(script))?;
+            .to_saved_run(options.clone(), world_seed, Some(script))?;
         let dir = create_run_dir(
             self.out.as_deref(),
             &options,
@@ -409,12 +422,12 @@ impl ExploreCommand {
             .run_saved(saved, command, dir, Repeat::Twice, || {
                 ControlFlow::Continue(())
             })?;
-        let finished = tested.finished(&options);
+        let report = tested.report(&options);
         let operations = tested.run.history.len();
 
         if self.json {
             let results: Json =
-                serde_json::from_str(&finished.write()?.results).map_err(Exit::crash)?;
+                serde_json::from_str(&report.write()?.results).map_err(Exit::crash)?;
             return Ok(json!({
                 "kind": kind,
                 "seed": options.seed,
@@ -443,13 +456,13 @@ impl ExploreCommand {
             counted(effort.runs, "run"),
         ));
         print_line("");
-        finished.report(Style::Story)?;
+        report.write_and_print(Style::Story)?;
         Ok(Json::Null)
     }
 }
 
-/// Runs the seeds of a built-in node on all cores.
-pub(crate) fn explore_virtual(
+/// Runs a built-in node with `seeds` seeds from `first` on, in virtual time on `jobs` threads.
+pub(crate) fn explore_built_in(
     options: &Options,
     first: u64,
     seeds: u64,
@@ -477,14 +490,14 @@ fn explore_with_progress(
     let progress = StepProgress::new(seeds);
     let result = explore(first, seeds, jobs, run_one, &|so_far| {
         progress.update(so_far.seeds, || format!("{} failed", so_far.failures));
-        interrupt::flow()
+        interrupt::break_if_requested()
     });
     progress.finish();
     result
 }
 
 /// Describes the faults that occurred: `partition in 76 of 100 runs`.
-fn faults(options: &Options, exploration: &Exploration) -> String {
+fn describe_faults(options: &Options, exploration: &Exploration) -> String {
     let mut counts = exploration.faults.clone();
     let lacks_partitions = options.nemesis.contains(&NemesisKind::Partition)
         && *counts.entry("partition").or_default() < exploration.seeds;

@@ -84,7 +84,7 @@ Exit codes: 0 all claims confirmed, 1 at least one not, 130 interrupted, 254 usa
 impl LearnCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         if self.open.is_some() || self.html.is_some() {
-            return self.course();
+            return self.write_course();
         }
         if self.offline_python {
             Pyodide::set_up()?;
@@ -95,13 +95,13 @@ impl LearnCommand {
             return Ok(0);
         }
         if let Some(dir) = &self.exercise {
-            return exercises(&self.lessons, dir);
+            return write_exercises(&self.lessons, dir);
         }
 
         let mut chosen = self
             .lessons
             .iter()
-            .map(|name| lesson(name))
+            .map(|name| find_lesson(name))
             .collect::<Result<Vec<_>, _>>()?;
         let progress = if self.no_progress {
             Progress::disabled()
@@ -109,28 +109,29 @@ impl LearnCommand {
             Progress::of_user()
         };
         if chosen.is_empty() && !self.all && self.pages.is_none() {
-            list(&progress);
+            print_list(&progress);
             return Ok(0);
         }
         if chosen.is_empty() {
             chosen = LESSONS.iter().collect();
         }
 
-        let site_is_new = self
+        let is_pages_dir_empty = self
             .pages
             .as_deref()
             .map(|dir| check_directory(dir, MARKER_DIR))
             .transpose();
-        let site_is_new = site_is_new.map_err(|error| Exit::usage(format!("--pages: {error}")))?;
+        let is_pages_dir_empty =
+            is_pages_dir_empty.map_err(|error| Exit::usage(format!("--pages: {error}")))?;
 
         interrupt::listen();
         let line = std::sync::Mutex::new(ProgressLine::new());
-        let watch = |what: &str, done: u64, of: u64| {
+        let watch = |what: &str, done: u64, total: u64| {
             let mut line = line
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
-            line.update(|| format!("{what}: {done} of {of}"));
-            interrupt::flow()
+            line.update(|| format!("{what}: {done} of {total}"));
+            interrupt::break_if_requested()
         };
         let lab = Lab::new(self.seeds, self.jobs(), &watch);
 
@@ -160,9 +161,10 @@ impl LearnCommand {
         }
 
         match &self.pages {
+            // Partial results must not replace earlier pages.
             Some(dir)
                 if interrupt::is_requested()
-                    && (reports.is_empty() || site_is_new == Some(false)) =>
+                    && (reports.is_empty() || is_pages_dir_empty == Some(false)) =>
             {
                 print_line(format!(
                     "interrupted after {} lessons; {} is unchanged",
@@ -173,11 +175,11 @@ impl LearnCommand {
             Some(dir) => write_site(&reports, dir)?,
             None => {}
         }
-        Ok(interrupt::code(u8::from(!all_confirmed(&reports))))
+        Ok(interrupt::exit_code_or(u8::from(!all_confirmed(&reports))))
     }
 
     /// Writes the browser course, and opens it with `--open`.
-    fn course(&self) -> Result<u8, Exit> {
+    fn write_course(&self) -> Result<u8, Exit> {
         let dir = self
             .html
             .as_deref()
@@ -216,7 +218,7 @@ impl LearnCommand {
 /// A subdirectory by which an output directory of `--pages` is recognized.
 const MARKER_DIR: &str = "skeletons";
 
-fn lesson(name: &str) -> Result<&'static Lesson, Exit> {
+fn find_lesson(name: &str) -> Result<&'static Lesson, Exit> {
     find(name).ok_or_else(|| {
         Exit::usage(format!(
             "there is no lesson `{name}`; `{} learn` lists them",
@@ -225,8 +227,8 @@ fn lesson(name: &str) -> Result<&'static Lesson, Exit> {
     })
 }
 
-fn list(progress: &Progress) {
-    let mut done = progress.done();
+fn print_list(progress: &Progress) {
+    let mut done = progress.lines();
     done.extend(progress.solved());
     plain::index(text_width(), &|name| done.contains(name))
         .iter()
@@ -242,7 +244,7 @@ fn list(progress: &Progress) {
     ));
 }
 
-/// Writes the site. Prints the claims that were not confirmed, and the path of the index.
+/// Writes the lessons as HTML pages. Prints the claims that were not confirmed, and the path of the index.
 fn write_site(reports: &[(&Lesson, Report)], dir: &Path) -> Result<(), Exit> {
     let site = Site::new(reports);
     for (path, text) in site.files() {
@@ -268,8 +270,10 @@ fn all_confirmed(reports: &[(&Lesson, Report)]) -> bool {
         .all(|(_, report)| report.claims.iter().all(|claim| claim.holds))
 }
 
-/// Writes a project in Rust and one in Python for each lesson or task. The learner's files are in `dir` itself.
-fn exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
+/// Writes a project in Rust and one in Python for each lesson or task, and prints the exercise.
+///
+/// The files to edit are directly in `dir`. Each project has a symlink to its file.
+fn write_exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
     if names.is_empty() {
         return Err(Exit::usage("--exercise needs the name of a lesson"));
     }
@@ -277,7 +281,7 @@ fn exercises(names: &[String], dir: &Path) -> Result<u8, Exit> {
     for name in names {
         let (id, stem) = match quipu_lessons::task::find(name) {
             Some(task) if find(name).is_none() => (task.id, task.id),
-            _ => lesson(name).map(|lesson| (lesson.exercise(), lesson.file_stem))?,
+            _ => find_lesson(name).map(|lesson| (lesson.exercise(), lesson.file_stem))?,
         };
         let exercise =
             Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;

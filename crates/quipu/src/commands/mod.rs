@@ -74,7 +74,7 @@ pub enum Command {
 }
 
 impl Cli {
-    /// Returns the arguments of this process. Flags that are spelled as for `redis-server` are respelled.
+    /// Returns the arguments of this process, with `redis-server`'s flag syntax converted for `quipu serve`.
     pub fn arguments() -> Vec<OsString> {
         server::respell(std::env::args_os().collect())
     }

@@ -29,7 +29,7 @@ pub struct NewCommand {
     #[arg(value_name = "DIR")]
     directory: Option<PathBuf>,
     /// Language of the project
-    #[arg(long, short, alias = "language", value_name = "LANGUAGE", ignore_case = true, value_parser = languages())]
+    #[arg(long, short, alias = "language", value_name = "LANGUAGE", ignore_case = true, value_parser = language_parser())]
     lang: Option<Language>,
     /// Print the list as JSON
     #[arg(long, conflicts_with = "exercise")]
@@ -49,7 +49,7 @@ Examples:
 impl NewCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         let Some(name) = &self.exercise else {
-            self.list();
+            self.print_list();
             return Ok(0);
         };
 
@@ -63,13 +63,13 @@ impl NewCommand {
 
         page::print_exercise(&project)?;
         page::print_first_steps(&project);
-        if let Err(error) = toolchain::find(language) {
+        if let Err(error) = toolchain::check_installed(language) {
             eprint_line(format!("\nwarning: {error}"));
         }
         Ok(0)
     }
 
-    fn list(&self) {
+    fn print_list(&self) {
         let progress = Progress::of_user();
         if self.json {
             let solved = progress.solved();
@@ -84,7 +84,7 @@ impl NewCommand {
         }
 
         page::print_list(&progress);
-        if let Some(next) = progress.next(None) {
+        if let Some(next) = progress.next_unsolved(None) {
             let language = self.lang.map_or("go|rust|python|js", Language::name);
             print_line(format!(
                 "Next: {} new {} --lang {language}",
@@ -95,7 +95,8 @@ impl NewCommand {
     }
 }
 
-fn languages() -> impl TypedValueParser<Value = Language> {
+/// A parser for the names of languages and their aliases, such as `py`.
+fn language_parser() -> impl TypedValueParser<Value = Language> {
     let value = |language: Language| {
         let aliases: &[&str] = match language {
             Language::Go => &["golang"],

@@ -49,13 +49,16 @@ Run `quipu help COMMAND` for the options of a command.";
 pub(super) fn template() -> String {
     let style = *Styles::default().get_header();
     let heading = |text: &str| format!("\n\n{style}{text}:{style:#}");
-    // One item per command: the heading of its group if it is the first there.
+    // One item per command: `Some(heading)` for the first command of a group, and `None` for the others.
     let mut headings = GROUPS
         .iter()
         .flat_map(|(text, names)| (0..names.len()).map(|index| (index == 0).then_some(*text)));
 
     let mut page = String::from("{about}\n\n{usage-heading} {usage}");
-    for line in list().lines().filter(|line| !line.trim().is_empty()) {
+    for line in command_list()
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+    {
         // Wrapped summaries continue with a deeper indent.
         let is_command = !line.starts_with("   ");
         if is_command && let Some(text) = headings.next().flatten() {
@@ -67,7 +70,7 @@ pub(super) fn template() -> String {
 }
 
 /// Returns the commands and their summaries in the order of the groups, styled and wrapped by clap.
-fn list() -> String {
+fn command_list() -> String {
     let all = Command::augment_subcommands(clap::Command::new("quipu"));
     let names = GROUPS.iter().flat_map(|(_, names)| *names);
     let commands = names.enumerate().map(|(index, name)| {

@@ -5,7 +5,7 @@ use quipu_harness::history::Options;
 use quipu_harness::statistics::wilson_interval;
 use serde_json::json;
 
-use super::explore::explore_virtual;
+use super::explore::explore_built_in;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
@@ -46,6 +46,7 @@ Exit codes: 0 all rows agree, 1 at least one does not, 130 interrupted, 254 usag
 /// A row of the table: a node with its settings, the share of lost messages, and the reference.
 struct Row {
     name: &'static str,
+    /// The command-line arguments that select the node.
     node: &'static [&'static str],
     loss: f64,
     /// The reference: failed tests, and all tests.
@@ -169,12 +170,14 @@ const ROWS: &[Row] = &[
 ];
 
 /// The result of a row.
-struct Measured {
+struct RowResult {
     name: &'static str,
     failures: u64,
     seeds: u64,
+    /// The fraction of the final reads that were wrong.
     wrong_reads: f64,
-    messages: f64,
+    messages_per_operation: f64,
+    /// The failed tests and all tests of the reference.
     reference: (u64, u64),
 }
 
@@ -221,15 +224,15 @@ impl RatesCommand {
         line.finish();
 
         if self.json {
-            let rows: Vec<_> = measured.iter().map(Measured::to_json).collect();
+            let rows: Vec<_> = measured.iter().map(RowResult::to_json).collect();
             print_line(json!(rows).to_string());
         }
-        Ok(interrupt::code(u8::from(
-            !measured.iter().all(Measured::agrees),
+        Ok(interrupt::exit_code_or(u8::from(
+            !measured.iter().all(RowResult::agrees),
         )))
     }
 
-    fn measure(&self, row: &Row) -> Result<Measured, Exit> {
+    fn measure(&self, row: &Row) -> Result<RowResult, Exit> {
         let args: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
         let node = NodeFlags::from_args(&args).map_err(Exit::crash)?;
         let options = Options {
@@ -242,25 +245,26 @@ impl RatesCommand {
         };
 
         let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let result = explore_virtual(
+        let result = explore_built_in(
             &options,
             self.seed,
             self.seeds,
             jobs,
-            &node.make(options.workload),
+            &node.constructor(options.workload),
         )?;
-        Ok(Measured {
+        Ok(RowResult {
             name: row.name,
             failures: result.failures,
             seeds: result.seeds,
             wrong_reads: result.final_reads.1 as f64 / result.final_reads.0.max(1) as f64,
-            messages: result.messages_per_operation(),
+            messages_per_operation: result.messages_per_operation(),
             reference: row.reference,
         })
     }
 }
 
-impl Measured {
+impl RowResult {
+    /// Returns the 95 % confidence intervals of the failure rate: the measured one, and that of the reference.
     fn intervals(&self) -> [(f64, f64); 2] {
         [
             wilson_interval(self.failures, self.seeds),
@@ -268,13 +272,14 @@ impl Measured {
         ]
     }
 
+    /// Returns true if the two intervals overlap.
     fn agrees(&self) -> bool {
-        let [ours, theirs] = self.intervals();
-        ours.0 <= theirs.1 && theirs.0 <= ours.1
+        let [measured, reference] = self.intervals();
+        measured.0 <= reference.1 && reference.0 <= measured.1
     }
 
     fn to_markdown(&self) -> String {
-        let [ours, theirs] = self.intervals();
+        let [measured, reference] = self.intervals();
         let percent = |part: u64, whole: u64, (low, high): (f64, f64)| {
             format!(
                 "{:.2} [{:.2}, {:.2}]",
@@ -287,27 +292,27 @@ impl Measured {
         format!(
             "| {} | {} | {} | {} | {:.1} | {:.1} |",
             self.name,
-            percent(self.failures, self.seeds, ours),
-            percent(self.reference.0, self.reference.1, theirs),
+            percent(self.failures, self.seeds, measured),
+            percent(self.reference.0, self.reference.1, reference),
             if self.agrees() { "yes" } else { "NO" },
             100.0 * self.wrong_reads,
-            self.messages,
+            self.messages_per_operation,
         )
     }
 
     fn to_json(&self) -> serde_json::Value {
-        let [ours, theirs] = self.intervals();
+        let [measured, reference] = self.intervals();
         json!({
             "counter": self.name,
             "failures": self.failures,
             "seeds": self.seeds,
-            "interval-95": [ours.0, ours.1],
+            "interval-95": [measured.0, measured.1],
             "reference-failures": self.reference.0,
             "reference-tests": self.reference.1,
-            "reference-interval-95": [theirs.0, theirs.1],
+            "reference-interval-95": [reference.0, reference.1],
             "agrees": self.agrees(),
             "wrong-final-reads": self.wrong_reads,
-            "messages-per-op": self.messages,
+            "messages-per-op": self.messages_per_operation,
         })
     }
 }

@@ -130,19 +130,23 @@ impl ReplayCommand {
         let dir = create_run_dir(self.out.as_deref(), &options, &format!("{label}-replay"))?;
 
         interrupt::listen();
-        let outcome =
-            self.subject()
-                .run_saved(saved, command, dir, Repeat::Twice, interrupt::flow)?;
-        outcome
-            .finished(&options)
-            .report(match (self.story, self.json) {
-                (true, _) => Style::Story,
-                (_, true) => Style::Json,
-                _ => Style::Summary,
-            })
+        let tested = self.subject().run_saved(
+            saved,
+            command,
+            dir,
+            Repeat::Twice,
+            interrupt::break_if_requested,
+        )?;
+        let style = match (self.story, self.json) {
+            (true, _) => Style::Story,
+            (_, true) => Style::Json,
+            _ => Style::Summary,
+        };
+        tested.report(&options).write_and_print(style)
     }
 
-    /// Loads a saved run and selects its node or program, unless `--bin` replaces it.
+    /// Loads a saved run, and sets `self.node` or `self.program` to its node, unless `--bin` replaces it. Warns if the
+    /// program has changed since.
     fn load(&mut self, path: &Path) -> Result<Replay, Exit> {
         let SavedRun {
             node_arguments,
@@ -176,7 +180,7 @@ impl ReplayCommand {
         }
 
         self.subject().check(options.workload)?;
-        let saved = self.subject().saved(options, world_seed, script)?;
+        let saved = self.subject().to_saved_run(options, world_seed, script)?;
         if let Some(original_hash) = original_hash
             && let Some(current) = &saved.program
             && current.hash != original_hash
@@ -205,7 +209,7 @@ impl ReplayCommand {
         self.subject().check(options.workload)?;
         let command = self.subject().command("replay", &options);
         let world_seed = world_seed(options.seed);
-        let saved = self.subject().saved(options, world_seed, None)?;
+        let saved = self.subject().to_saved_run(options, world_seed, None)?;
         Ok(Replay { saved, command })
     }
 

@@ -28,7 +28,7 @@ pub(crate) struct Labels {
     pub seed: Option<u64>,
     /// True if the run was in virtual time. The command then repeats it exactly.
     pub is_virtual: bool,
-    /// True if the nodes have written their own logs. Otherwise a run in virtual time logs their messages.
+    /// True if the nodes have written their own logs. Otherwise the report writes logs from the trace.
     pub has_logs: bool,
 }
 
@@ -49,7 +49,7 @@ impl Labels {
         }
     }
 
-    /// The names of the nodes: `n0 is alpha, n1 is beta`.
+    /// Returns the names of the nodes as `n0 is alpha, n1 is beta`, or `None` if they have the default names.
     fn legend(&self) -> Option<String> {
         if self.names.is_empty() {
             return None;
@@ -76,7 +76,7 @@ pub(crate) enum Style {
     Json,
 }
 
-/// Creates the directory of a run: `out`, or a directory named after the node and the seed.
+/// Creates the directory that [`run_dir_path`] returns. Inside `store/`, it also points the link `current` to it.
 pub(crate) fn create_run_dir(
     out: Option<&Path>,
     options: &Options,
@@ -111,7 +111,7 @@ pub(crate) fn run_dir_path(out: Option<&Path>, options: &Options, node: &str) ->
 
 /// A finished run, with everything that its report needs.
 #[derive(Clone, Copy)]
-pub(crate) struct Finished<'a> {
+pub(crate) struct RunReport<'a> {
     pub options: &'a Options,
     pub labels: &'a Labels,
     pub run: &'a Run,
@@ -121,10 +121,10 @@ pub(crate) struct Finished<'a> {
     pub dir: &'a RunDirectory,
 }
 
-impl Finished<'_> {
+impl RunReport<'_> {
     /// Writes the run's files, prints the report in the given style, and returns the exit code.
-    pub(crate) fn report(&self, style: Style) -> Result<u8, Exit> {
-        let Written { results, sentences } = self.write()?;
+    pub(crate) fn write_and_print(&self, style: Style) -> Result<u8, Exit> {
+        let WrittenReport { results, sentences } = self.write()?;
         match style {
             Style::Json => print_line(results.trim_end()),
             Style::Story => {
@@ -139,7 +139,7 @@ impl Finished<'_> {
             }
             Style::Goals => {
                 self.print_summary();
-                // A challenge's conclusion explains a failure only by its goals.
+                // The conclusion of a challenge lists only unmet goals, so any other failure needs the verdict here.
                 let has_unmet_goal = self
                     .checked
                     .goals
@@ -157,7 +157,7 @@ impl Finished<'_> {
 
     /// The exit code of the verdict, of a crash, or of an interruption.
     pub(crate) fn exit_code(&self) -> u8 {
-        let code = if self.exited().is_empty() {
+        let code = if self.exited_nodes().is_empty() {
             self.checked.verdict.exit_code()
         } else {
             CRASH
@@ -169,8 +169,8 @@ impl Finished<'_> {
         }
     }
 
-    /// Writes the run's files.
-    pub(crate) fn write(&self) -> Result<Written, Exit> {
+    /// Writes the run's files. Inside `store/`, it also updates the list of runs and the links `latest`.
+    pub(crate) fn write(&self) -> Result<WrittenReport, Exit> {
         let Self {
             options,
             labels,
@@ -210,7 +210,7 @@ impl Finished<'_> {
                 .map_err(Exit::crash)?;
         }
 
-        let files = self.files();
+        let files = self.file_names();
         let shown = RunLabels {
             node: &labels.node,
             command: &labels.command,
@@ -238,7 +238,7 @@ impl Finished<'_> {
         if let Some(catalog) = Catalog::of(dir.path()) {
             catalog.end(dir.path()).map_err(Exit::crash)?;
         }
-        Ok(Written { results, sentences })
+        Ok(WrittenReport { results, sentences })
     }
 
     fn print_summary(&self) {
@@ -270,7 +270,7 @@ impl Finished<'_> {
         let path = dir.path().display();
         print_line(format!(
             "files        {path}/ ({})",
-            self.files().join(", ")
+            self.file_names().join(", ")
         ));
         print_line(format!("page         {path}/index.html"));
         print_line(format!("again        {}", labels.command));
@@ -285,15 +285,12 @@ impl Finished<'_> {
         let Self { run, checked, .. } = *self;
         let paint = Paint::of_stdout();
         print_line("");
-        match &self.exited()[..] {
-            _ if run.interrupted => print_line(unfinished(checked.verdict)),
+        match &self.exited_nodes()[..] {
+            _ if run.interrupted => print_line(interrupted_message(checked.verdict)),
             [] => {
                 let verdict = match checked.strict_only_remark() {
-                    Some(reservation) => {
-                        format!(
-                            "{} {reservation}",
-                            paint.coloured(checked.verdict, "Valid.")
-                        )
+                    Some(remark) => {
+                        format!("{} {remark}", paint.coloured(checked.verdict, "Valid."))
                     }
                     None => paint.verdict(checked.verdict),
                 };
@@ -309,8 +306,8 @@ impl Finished<'_> {
         }
     }
 
-    /// The files of the run besides its page. A run without a trace is one that was only checked again.
-    fn files(&self) -> Vec<String> {
+    /// Returns the files that the summary lists. A history from `quipu analyze` has no trace, and so fewer files.
+    fn file_names(&self) -> Vec<String> {
         let traced = if self.run.trace.is_empty() {
             &[][..]
         } else {
@@ -324,7 +321,7 @@ impl Finished<'_> {
     }
 
     /// The nodes that exited by themselves. As in Maelstrom, the run then counts as a crash, but its files are written.
-    fn exited(&self) -> Vec<&str> {
+    fn exited_nodes(&self) -> Vec<&str> {
         let exits = self
             .run
             .mistakes
@@ -335,7 +332,7 @@ impl Finished<'_> {
 }
 
 /// The last line about a run that was interrupted.
-const fn unfinished(verdict: Validity) -> &'static str {
+const fn interrupted_message(verdict: Validity) -> &'static str {
     match verdict {
         Validity::Invalid => {
             "Interrupted. The run is already invalid: no later operation could correct \
@@ -345,8 +342,8 @@ const fn unfinished(verdict: Validity) -> &'static str {
     }
 }
 
-/// The texts that were written.
-pub(crate) struct Written {
+/// The parts of a written report that a command may also print.
+pub(crate) struct WrittenReport {
     /// The text of `results.json`.
     pub results: String,
     /// The run as sentences. Empty for a run in real time.

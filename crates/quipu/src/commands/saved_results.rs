@@ -1,4 +1,4 @@
-//! The saved results of a run in real time, which cannot be repeated exactly.
+//! Prints the saved results of a run in real time, which `quipu replay` cannot repeat exactly.
 
 use std::fmt::Display;
 use std::fs;

@@ -73,12 +73,13 @@ Examples:
 Exit codes: 0 correct within the bounds, 1 wrong, 2 more states than --states allows, 130 interrupted, \
 254 usage error, 255 crash. Without --node, 0 means that every row of the table has the expected verdict.";
 
-/// A node on a store with one rule.
+/// One search: a node, the rule for the answers of the store, and the bounds.
 struct Case {
     label: String,
     kind: BuiltIn,
     settings: Settings,
     rule: Rule,
+    /// True if every key starts with the value 0.
     from_zero: bool,
     bounds: Bounds,
 }
@@ -103,6 +104,7 @@ impl SearchCommand {
         }
     }
 
+    /// Searches one node under each rule, and prints the results in full.
     fn run_one(&self, kind: BuiltIn) -> Result<u8, Exit> {
         if !kind.serves().contains(&"g-counter") {
             return Err(Exit::usage(format!("--node: {kind} is not a counter")));
@@ -142,11 +144,12 @@ impl SearchCommand {
         }
 
         self.print_json(&outcomes)?;
-        Ok(interrupt::code(
+        Ok(interrupt::exit_code_or(
             outcomes.iter().map(Outcome::exit_code).fold(0, worse),
         ))
     }
 
+    /// Searches all nodes of [`ROWS`], and prints a table. The exit code says whether the verdicts are as expected.
     fn run_all(&self) -> Result<u8, Exit> {
         if !self.json {
             print_line(format!(
@@ -181,7 +184,7 @@ impl SearchCommand {
                 let from_zero = settings.fence == Fence::Identity;
                 let label = args[1..].join(" ");
                 let settings = settings.clone();
-                let bounds = row.within(self.bounds());
+                let bounds = row.limit_bounds(self.bounds());
                 let case = Case {
                     label,
                     kind,
@@ -212,9 +215,10 @@ impl SearchCommand {
         }
 
         self.print_json(&outcomes)?;
-        Ok(interrupt::code(code))
+        Ok(interrupt::exit_code_or(code))
     }
 
+    /// Returns the rule of `--store`, or both rules.
     fn rules(&self) -> Vec<Rule> {
         self.store.map_or_else(
             || vec![Rule::Definition, Rule::Maelstrom],
@@ -261,7 +265,7 @@ impl SearchCommand {
                     case.label, case.rule
                 )
             });
-            interrupt::flow()
+            interrupt::break_if_requested()
         });
         line.finish();
 
@@ -275,7 +279,9 @@ impl SearchCommand {
         })
     }
 
-    /// True unless the outcome contradicts the expected verdict of the row. Bounds that are too small contradict nothing.
+    /// Returns true unless the outcome contradicts the row's expected verdict.
+    ///
+    /// A faulty counter may pass with fewer than 3 operations, with one node, or with `--lose`.
     fn is_as_expected(&self, row: &Row, outcome: &Outcome) -> bool {
         let is_correct = row.is_correct(outcome.case.rule, self.lose);
         match outcome.verdict {
@@ -308,7 +314,7 @@ impl SearchCommand {
         match verdict {
             Verdict::Right => print_line(format!(
                 "right        all {} executions",
-                grouped(stats.executions)
+                with_commas(stats.executions)
             )),
             Verdict::Wrong(found) => print_line(format!(
                 "wrong        after {}, in {}; nothing shorter is wrong\n\n{found}",
@@ -326,23 +332,24 @@ impl SearchCommand {
         if stats.unanswered > 0 {
             print_line(format!(
                 "UNANSWERED   {} executions end with an unanswered request",
-                grouped(stats.unanswered)
+                with_commas(stats.unanswered)
             ));
         }
         if stats.cut > 0 {
             print_line(format!(
                 "truncated    {} executions ended because no more timers may fire",
-                grouped(stats.cut)
+                with_commas(stats.cut)
             ));
         }
         print_line(format!(
             "searched     {} programs, {} states, {} sums read; {seconds:.1} s\n",
-            grouped(stats.programs.into()),
-            grouped(stats.states.into()),
-            grouped(stats.reads.into())
+            with_commas(stats.programs.into()),
+            with_commas(stats.states.into()),
+            with_commas(stats.reads.into())
         ));
     }
 
+    /// Prints the outcomes as JSON with `--json`. Does nothing without it.
     fn print_json(&self, outcomes: &[Outcome]) -> Result<(), Exit> {
         if !self.json {
             return Ok(());
@@ -360,6 +367,7 @@ impl SearchCommand {
     }
 }
 
+/// Returns the property that a node must satisfy.
 const fn property(kind: BuiltIn) -> Property {
     match kind {
         BuiltIn::Kind(NodeKind::Chain) | BuiltIn::Versioned => Property::Linearizable,
@@ -367,6 +375,7 @@ const fn property(kind: BuiltIn) -> Property {
     }
 }
 
+/// Describes the property that a node must satisfy.
 fn requirement(kind: BuiltIn) -> &'static str {
     match property(kind) {
         Property::Linearizable => {
@@ -405,7 +414,10 @@ impl Outcome {
 
     fn summary(&self) -> String {
         match &self.verdict {
-            Verdict::Right => format!("right: all {} executions", grouped(self.stats.executions)),
+            Verdict::Right => format!(
+                "right: all {} executions",
+                with_commas(self.stats.executions)
+            ),
             Verdict::Wrong(found) => {
                 format!(
                     "wrong: {}, {}",
@@ -459,7 +471,7 @@ impl Outcome {
 }
 
 /// A number with commas between thousands.
-fn grouped(number: u128) -> String {
+fn with_commas(number: u128) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {
@@ -477,7 +489,7 @@ mod tests {
 
     #[test]
     fn numbers_have_thousands_separators() {
-        let formatted = [0, 999, 1000, 12_345, 1_234_567].map(grouped);
+        let formatted = [0, 999, 1000, 12_345, 1_234_567].map(with_commas);
         assert_eq!(formatted, ["0", "999", "1,000", "12,345", "1,234,567"]);
     }
 

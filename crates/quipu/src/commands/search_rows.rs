@@ -21,9 +21,10 @@ enum CorrectOn {
 }
 
 impl Row {
-    /// The bounds of a row. They are lower for `chain`, whose nodes wait for each other: each additional operation or timer
-    /// would take minutes. The name of the row states its bounds.
-    pub(super) fn within(&self, bounds: Bounds) -> Bounds {
+    /// Returns the bounds for this row. They are lower for `chain`, the only row with [`CorrectOn::AllStores`].
+    ///
+    /// Its nodes wait for each other, so each further operation or timer would take minutes.
+    pub(super) fn limit_bounds(&self, bounds: Bounds) -> Bounds {
         match self.correct_on {
             CorrectOn::AllStores => Bounds {
                 operations: bounds.operations.min(3),

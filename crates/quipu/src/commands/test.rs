@@ -23,7 +23,7 @@ use crate::server_flags::ServerFlags;
 use crate::terminal::{ProgressLine, eprint_line};
 use crate::test_flags::{TestDefaults, TestFlags, option_args, shell_command};
 pub(crate) use program::ProgramFlags;
-pub(crate) use subject::{NodeUnderTest, Tested, with_command};
+pub(crate) use subject::{CompletedTest, NodeUnderTest, add_rerun_command};
 pub(crate) use virtual_program::Repeat;
 
 /// Test a built-in node, your own program or a server under faults.
@@ -85,8 +85,8 @@ impl TestCommand {
             .test
             .options(self.program.defaults(self.servers.defaults())?)?;
         self.servers.schedule_faults(&mut options)?;
-        if let Some(flag) = self.servers.given() {
-            self.node.reject_with(flag)?;
+        if let Some(flag) = self.servers.selecting_flag() {
+            self.node.ensure_unset(flag)?;
             self.servers.check(&options)?;
             if self.program.is_virtual {
                 return Err(Exit::usage(format!(
@@ -121,6 +121,7 @@ impl TestCommand {
         Ok(0)
     }
 
+    /// Runs one test, reports it, and returns its exit code.
     fn run_once(&self, options: &Options, out: Option<&Path>, repeat: Repeat) -> Result<u8, Exit> {
         let tested = match self.servers.to_args().zip(self.servers.label()) {
             Some((servers, label)) => {
@@ -134,7 +135,7 @@ impl TestCommand {
                 let dir = create_run_dir(out, options, &label)?;
                 let (run, checked) = self.servers.run(options, &dir)?;
                 let labels = Labels::new(label, shell_command(&args), options, false);
-                Tested {
+                CompletedTest {
                     labels,
                     run,
                     checked,
@@ -146,11 +147,12 @@ impl TestCommand {
         };
 
         log_net(&tested.run, self.log_net_send, self.log_net_recv);
-        tested.finished(options).report(if self.json {
+        let style = if self.json {
             Style::Json
         } else {
             Style::Summary
-        })
+        };
+        tested.report(options).write_and_print(style)
     }
 
     const fn subject(&self) -> NodeUnderTest<'_> {
@@ -168,7 +170,7 @@ pub(crate) fn run_in_virtual_time(
     world_seed: u64,
     make: &MakeNode,
 ) -> Result<(Run, Checked), Exit> {
-    with_progress(interrupt::flow, |watch| {
+    with_progress(interrupt::break_if_requested, |watch| {
         simulate_watched(options, plan, world_seed, make, true, watch)
     })
     .map_err(Exit::crash)
@@ -176,16 +178,16 @@ pub(crate) fn run_in_virtual_time(
 
 /// Runs a test against processes or servers in real time, and shows its progress.
 pub(crate) fn run_in_real_time(options: &Options, world: &mut dyn World) -> Result<Run, Exit> {
-    with_progress(interrupt::flow, |watch| {
+    with_progress(interrupt::break_if_requested, |watch| {
         run(options, &Plan::Random, world, watch)
     })
     .map_err(Exit::crash)
 }
 
-/// A function that ends a run early by breaking, such as [`interrupt::flow`].
+/// A function that is polled during a run, and ends it early by returning `Break`.
 pub(crate) type Stop = fn() -> ControlFlow<()>;
 
-/// Calls `run` with a callback that shows its progress.
+/// Calls `run` with a callback that shows the progress and polls `stop`.
 fn with_progress<T>(
     stop: Stop,
     run: impl FnOnce(&mut dyn FnMut(Progress<'_>) -> ControlFlow<()>) -> T,

@@ -1,8 +1,8 @@
 //! Builds a Rust project in a target directory that all projects share, so that dependencies are compiled once.
 //!
-//! All projects have the same package name, and Cargo compares only the times of files. It would take one project's
-//! binary for another's. A lock therefore admits one build at a time, and a change of project removes the package's
-//! artifacts first.
+//! All projects have the same package name, and Cargo compares only modification times, so it could reuse the binary of
+//! another project. A lock therefore allows one build at a time, and the package's artifacts are removed whenever the
+//! project changes.
 
 use std::env;
 use std::fs::{self, File};
@@ -20,7 +20,7 @@ const LOCKFILE: &str = "Cargo.lock";
 /// Builds the project, and returns the path of its own copy of the binary.
 pub(super) fn build(build: &Build) -> Result<PathBuf, BuildError> {
     let project = &build.project;
-    let shared = directory(project)?;
+    let shared = shared_directory(project)?;
     let lock = File::create(shared.join("lock")).map_err(write_error(&shared))?;
     lock.lock().map_err(write_error(&shared))?;
 
@@ -49,7 +49,7 @@ pub(super) fn build(build: &Build) -> Result<PathBuf, BuildError> {
 }
 
 /// Creates `$XDG_CACHE_HOME/quipu/cargo` or `~/.cache/quipu/cargo`, or else a directory in the project.
-fn directory(project: &Project) -> Result<PathBuf, BuildError> {
+fn shared_directory(project: &Project) -> Result<PathBuf, BuildError> {
     let own = project.path(".quipu/cargo");
     let cache = user_cache().map(|cache| cache.join("cargo"));
     fs::create_dir_all(project.path(".quipu")).map_err(write_error(&own))?;
@@ -62,9 +62,10 @@ fn directory(project: &Project) -> Result<PathBuf, BuildError> {
         .map_err(write_error(&directory))
 }
 
-/// Makes Cargo forget the package if another project was built last.
+/// Runs `cargo clean` for the package if the last build was of another project.
 ///
-/// The marker file is in both directories, so it also distinguishes two projects that have had the same path.
+/// A marker file has the path of that project. The project and the shared directory each have a copy, so a new project
+/// at the path of a deleted one counts as another project.
 fn clean_if_project_changed(build: &Build, target: &Path) -> Result<(), BuildError> {
     let project = &build.project;
     let own = project.path(".quipu/cargo-mark");
@@ -99,6 +100,7 @@ fn clean_if_project_changed(build: &Build, target: &Path) -> Result<(), BuildErr
     fs::write(&shared, mark).map_err(write_error(&shared))
 }
 
+/// Runs `cargo build`, and returns the path of the executable in `target`.
 fn compile(build: &Build, target: &Path) -> Result<PathBuf, BuildError> {
     let has_colour = stderr().is_terminal() && env::var_os("NO_COLOR").is_none();
     let colour = if has_colour {

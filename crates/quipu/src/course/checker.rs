@@ -14,12 +14,13 @@ use quipu_lessons::task::{Exercise, Task};
 use serde_json::{Value as Json, json};
 
 use super::progress::Progress;
-use super::project::{Project, failed};
+use super::project::{Project, file_error};
 use super::{child, page, toolchain};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{Paint, ProgressLine, print_line};
 
+/// The real time for which a node may compute without waiting, before it counts as an endless loop.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings of a check.
@@ -28,7 +29,7 @@ pub(crate) struct Settings {
     /// The number of seeds, if not the usual one.
     pub(crate) seeds: Option<u64>,
     /// True if the failure of a task is shrunk.
-    pub(crate) shrinks: bool,
+    pub(crate) should_shrink: bool,
     /// True if a challenge reports in JSON, and prints nothing.
     pub(crate) as_json: bool,
 }
@@ -46,22 +47,25 @@ enum Status {
 /// The result of a check.
 pub(crate) struct Outcome {
     status: Status,
+    /// The output of the grader or of the compiler.
     lines: Vec<String>,
     /// The report of `quipu challenge --json`.
     challenge: Json,
 }
 
-/// Checks a project, and records it if it is solved. `stop` is polled between runs, and can end the check.
+/// Builds and checks a project. Records a solved exercise in the user's progress.
+///
+/// `stop` is polled during the check, which ends as interrupted once it returns true.
 pub(crate) fn check(
     project: &Project,
     settings: Settings,
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
-    toolchain::find(project.language).map_err(Exit::usage)?;
+    toolchain::check_installed(project.language).map_err(Exit::usage)?;
 
     let outcome = match (toolchain::build(project), project.exercise) {
-        _ if interrupt::is_requested() => Outcome::of(Status::Interrupted, Vec::new()),
-        (Err(error), _) => Outcome::of(
+        _ if interrupt::is_requested() => Outcome::new(Status::Interrupted, Vec::new()),
+        (Err(error), _) => Outcome::new(
             Status::DoesNotBuild,
             error.to_string().lines().map(str::to_owned).collect(),
         ),
@@ -79,6 +83,7 @@ pub(crate) fn check(
     Ok(outcome)
 }
 
+/// Grades the program against a task. After a wrong run, writes its diagram to `.quipu/failure.html`.
 fn check_task(
     project: &Project,
     task: &Task,
@@ -98,32 +103,32 @@ fn check_task(
             (_, 0) => format!("{stage}: run {done}"),
             _ => format!("{stage}: {done} of {total}"),
         });
-        let skips = !settings.shrinks && progress.stage == grade::SHRINKING;
-        if skips || stop() {
+        let skips_shrinking = !settings.should_shrink && progress.stage == grade::SHRINKING;
+        if skips_shrinking || stop() {
             ControlFlow::Break(())
         } else {
-            interrupt::flow()
+            interrupt::break_if_requested()
         }
     });
     line.finish();
 
     if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
-        return Ok(Outcome::of(Status::Interrupted, Vec::new()));
+        return Ok(Outcome::new(Status::Interrupted, Vec::new()));
     }
     if grade.is_solved() && seeds < grade::PROGRAM_RUNS {
-        return Ok(Outcome::of(Status::Unconfirmed, Vec::new()));
+        return Ok(Outcome::new(Status::Unconfirmed, Vec::new()));
     }
 
     let mut lines = grade.lines();
     if let Verdict::Wrong(failure) = &grade.verdict {
         let path = project.private_file("failure.html")?;
-        fs::write(&path, &failure.page).map_err(|error| failed("write", &path, &error))?;
+        fs::write(&path, &failure.page).map_err(|error| file_error("write", &path, &error))?;
         lines.extend([
             String::new(),
             format!("The diagram of this run is in {}.", path.display()),
         ]);
     }
-    Ok(Outcome::of(
+    Ok(Outcome::new(
         if grade.is_solved() {
             Status::Solved
         } else {
@@ -154,7 +159,7 @@ fn check_challenge(
         child::run(&mut command, &|| stop() || interrupt::is_requested()).map_err(spawn_error)?;
     let output = match output {
         Some(output) if !interrupt::is_requested() => output,
-        _ => return Ok(Outcome::of(Status::Interrupted, Vec::new())),
+        _ => return Ok(Outcome::new(Status::Interrupted, Vec::new())),
     };
     Ok(Outcome {
         status: if output.status.success() {
@@ -168,7 +173,7 @@ fn check_challenge(
 }
 
 impl Outcome {
-    const fn of(status: Status, lines: Vec<String>) -> Self {
+    const fn new(status: Status, lines: Vec<String>) -> Self {
         Self {
             status,
             lines,
@@ -195,7 +200,7 @@ impl Outcome {
     }
 
     /// The exit code: 2 stands for an unknown result, as in `quipu test`.
-    pub(crate) const fn code(&self) -> u8 {
+    pub(crate) const fn exit_code(&self) -> u8 {
         match self.status {
             Status::Solved => 0,
             Status::Unconfirmed => 2,
@@ -259,9 +264,11 @@ impl Outcome {
     }
 }
 
-/// Writes the project of the next unsolved exercise, unless it exists, and prints its text.
+/// Creates the project of the next unsolved exercise, unless it exists, and prints its text.
+///
+/// Returns `None`, after a message, if all other exercises are solved.
 pub(crate) fn start_next(project: &Project) -> Result<Option<Project>, Exit> {
-    let Some(exercise) = Progress::of_user().next(Some(project.exercise)) else {
+    let Some(exercise) = Progress::of_user().next_unsolved(Some(project.exercise)) else {
         print_line("You have solved all other tasks and challenges.");
         return Ok(None);
     };

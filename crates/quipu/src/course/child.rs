@@ -14,7 +14,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that a stopped process has to end, before it is killed.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// Runs a command without input, and collects its piped output. Returns `None` if `stop` has ended it.
+/// Runs a command without input, and collects its piped output.
+///
+/// Once `stop` returns true, the process gets SIGTERM, and SIGKILL after [`GRACE_PERIOD`]. The result is then `None`.
 pub(crate) fn run(command: &mut Command, stop: &dyn Fn() -> bool) -> io::Result<Option<Output>> {
     let child = command.stdin(Stdio::null()).spawn()?;
     let process = Pid::from_child(&child);

@@ -10,7 +10,7 @@ use quipu_lessons::plain;
 use quipu_lessons::task::{self, Exercise, Language};
 
 use super::progress::Progress;
-use super::project::{Project, failed};
+use super::project::{Project, file_error};
 use crate::exit::Exit;
 use crate::terminal::{Paint, print_line, text_width};
 
@@ -24,7 +24,7 @@ pub(crate) fn print(markdown: &str) {
 
 /// Prints a project's exercise and the messages of its workload.
 pub(crate) fn print_exercise(project: &Project) -> Result<(), Exit> {
-    print(&Statement::of(project.exercise)?.markdown);
+    print(&Statement::new(project.exercise)?.markdown);
     Ok(())
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn print_first_steps(project: &Project) {
     print_line(format!("    {}", project.check_command(&["--watch"])));
 }
 
-/// Prints the hints that the learner has seen, and one more.
+/// Prints the hints that the learner has seen, and one more. Saves the new count in the project.
 pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
     let hints = project.exercise.text().hints(project.language);
     let file = project.private_file("hints")?;
@@ -47,7 +47,7 @@ pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
         .and_then(|text| text.trim().parse().ok())
         .unwrap_or(0);
     let count = seen.saturating_add(1).min(hints.len());
-    fs::write(&file, format!("{count}\n")).map_err(|error| failed("write", &file, &error))?;
+    fs::write(&file, format!("{count}\n")).map_err(|error| file_error("write", &file, &error))?;
 
     for (index, hint) in hints.iter().take(count).enumerate() {
         print(&format!("Hint {} of {}: {hint}", index + 1, hints.len()));
@@ -103,7 +103,7 @@ pub(crate) fn readme(exercise: Exercise, language: Language) -> Result<String, E
     let Statement {
         mut markdown,
         has_stores,
-    } = Statement::of(exercise)?;
+    } = Statement::new(exercise)?;
 
     let source = language.source_path();
     let _ = write!(
@@ -139,7 +139,7 @@ struct Statement {
 }
 
 impl Statement {
-    fn of(exercise: Exercise) -> Result<Self, Exit> {
+    fn new(exercise: Exercise) -> Result<Self, Exit> {
         let (options, conditions) = match exercise {
             Exercise::Task(task) => {
                 let rules = Rules::parse(task.json).map_err(Exit::crash)?;

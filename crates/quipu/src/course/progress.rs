@@ -13,11 +13,11 @@ use quipu_lessons::task::{self, Exercise};
 
 const SOLVED: &str = "solved ";
 
-/// The file with the list. None if completed lessons are not recorded.
+/// The learner's progress. It holds the path of the file, or `None` if nothing is recorded.
 pub(crate) struct Progress(Option<PathBuf>);
 
 impl Progress {
-    /// Returns the list in `$XDG_STATE_HOME/quipu` or `~/.local/state/quipu`.
+    /// Returns the progress that is kept in `$XDG_STATE_HOME/quipu` or `~/.local/state/quipu`.
     pub(crate) fn of_user() -> Self {
         let given = var_os("XDG_STATE_HOME")
             .map(PathBuf::from)
@@ -26,13 +26,13 @@ impl Progress {
         Self(state.map(|state| state.join("quipu").join("lessons")))
     }
 
-    /// Returns a list that is always empty, and records nothing.
+    /// Returns a progress that is always empty, and records nothing.
     pub(crate) const fn disabled() -> Self {
         Self(None)
     }
 
     /// The lines of the file, among them the names of the completed lessons.
-    pub(crate) fn done(&self) -> BTreeSet<String> {
+    pub(crate) fn lines(&self) -> BTreeSet<String> {
         let text = self
             .0
             .as_ref()
@@ -43,7 +43,7 @@ impl Progress {
 
     /// The ids of the solved exercises.
     pub(crate) fn solved(&self) -> BTreeSet<String> {
-        self.done()
+        self.lines()
             .iter()
             .filter_map(|line| line.strip_prefix(SOLVED))
             .map(str::to_owned)
@@ -51,7 +51,7 @@ impl Progress {
     }
 
     /// Returns the first unsolved exercise after `current`, or else the first one before it.
-    pub(crate) fn next(&self, current: Option<Exercise>) -> Option<Exercise> {
+    pub(crate) fn next_unsolved(&self, current: Option<Exercise>) -> Option<Exercise> {
         let solved = self.solved();
         let current = current.map(Exercise::id);
         let is_current = |exercise: &Exercise| Some(exercise.id()) == current;
@@ -89,7 +89,7 @@ impl Progress {
     /// Appends a line, unless the file has it. A lesson's line is its name.
     pub(crate) fn record_line(&self, name: &str) {
         let Some(path) = &self.0 else { return };
-        if !self.done().contains(name) {
+        if !self.lines().contains(name) {
             // Appending loses no line of a command that runs at the same time.
             let append = |mut file: File| file.write_all(format!("{name}\n").as_bytes());
             // The command itself has succeeded, so a write error is ignored.

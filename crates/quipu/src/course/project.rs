@@ -12,6 +12,7 @@ use super::page;
 use crate::exit::Exit;
 use crate::test_flags::{program_name, shell_command};
 
+/// The file that makes a directory a project. It names the exercise and the language.
 const MARKER: &str = "quipu.json";
 
 /// Some editors on Windows begin a file with this.
@@ -26,6 +27,7 @@ const OTHER_EXTENSIONS: [&str; 5] = ["cjs", "mjs", "mod", "sum", "toml"];
 /// The number of directory levels that are searched for sources.
 const MAX_DEPTH: usize = 8;
 
+/// A directory with one exercise in one language.
 #[derive(Clone, Debug)]
 pub(crate) struct Project {
     /// The path as the user would type it.
@@ -52,7 +54,7 @@ impl Project {
 
     /// Finds the project that contains a path.
     pub(crate) fn find(path: &Path) -> Result<Self, Exit> {
-        let full = fs::canonicalize(path).map_err(|error| failed("find", path, &error))?;
+        let full = fs::canonicalize(path).map_err(|error| file_error("find", path, &error))?;
         let Some(root) = full
             .ancestors()
             .find(|directory| directory.join(MARKER).is_file())
@@ -66,7 +68,7 @@ impl Project {
 
         let directory = relative(root);
         let marker = directory.join(MARKER);
-        let text = fs::read(&marker).map_err(|error| failed("read", &marker, &error))?;
+        let text = fs::read(&marker).map_err(|error| file_error("read", &marker, &error))?;
 
         let text = text
             .strip_prefix(BYTE_ORDER_MARK.as_bytes())
@@ -90,8 +92,7 @@ impl Project {
         })
     }
 
-    /// Returns the project of a generated entry point, such as `runtime/main.py`. The file's own name is the same in
-    /// all projects.
+    /// Returns the project if `path` is one of its generated entry points, such as `runtime/main.py`.
     pub(crate) fn of_entry_point(path: &Path) -> Option<Self> {
         let parent = path.parent()?;
         let is_generated = parent.ends_with("runtime") || parent.ends_with(".quipu");
@@ -102,34 +103,37 @@ impl Project {
         }
     }
 
-    /// Writes the project with the starter. Changes nothing if one of its files exists.
+    /// Writes the project with the starter code. Fails, and changes nothing, if one of its files exists.
     pub(crate) fn create(&self) -> Result<(), Exit> {
-        self.write(&self.files()?)
+        self.write(&self.initial_files()?)
     }
 
     /// Like [`Self::create`], but copies the learner's sources from a previous project.
     pub(crate) fn create_from(&self, previous: &Self) -> Result<(), Exit> {
-        let mut files = self.files()?;
+        let mut files = self.initial_files()?;
         for path in previous.sources() {
-            let text = fs::read_to_string(&path).map_err(|error| failed("read", &path, &error))?;
+            let text =
+                fs::read_to_string(&path).map_err(|error| file_error("read", &path, &error))?;
             let name = path.strip_prefix(&previous.directory).unwrap_or(&path);
-            files.retain(|(known, _)| known != name);
+            files.retain(|(existing, _)| existing != name);
             files.push((name.to_owned(), text));
         }
         self.write(&files)
     }
 
-    /// Moves the learner's file to the parent directory, between `header` and `footer`, and leaves a symlink to it.
+    /// Moves the learner's file next to the project's directory as `name`, and leaves a symlink to it.
+    /// Adds `header` and `footer` to its text.
     pub(crate) fn expose_source(&self, name: &str, header: &str, footer: &str) -> Result<(), Exit> {
         let source = self.source();
         let exposed = self.directory.with_file_name(name);
-        let start = fs::read_to_string(&source).map_err(|error| failed("read", &source, &error))?;
+        let start =
+            fs::read_to_string(&source).map_err(|error| file_error("read", &source, &error))?;
         write_new(&exposed, &format!("{header}{start}{footer}"))?;
 
         let target = "../".repeat(self.language.source_path().split('/').count()) + name;
         fs::remove_file(&source)
             .and_then(|()| symlink(target, &source))
-            .map_err(|error| failed("link", &source, &error))
+            .map_err(|error| file_error("link", &source, &error))
     }
 
     pub(crate) fn exists(&self) -> bool {
@@ -153,7 +157,7 @@ impl Project {
     /// Returns the path of a file that Quipu keeps for this project, and creates its directory.
     pub(crate) fn private_file(&self, name: &str) -> Result<PathBuf, Exit> {
         let directory = self.path(".quipu");
-        fs::create_dir_all(&directory).map_err(|error| failed("create", &directory, &error))?;
+        fs::create_dir_all(&directory).map_err(|error| file_error("create", &directory, &error))?;
         Ok(directory.join(name))
     }
 
@@ -185,7 +189,8 @@ impl Project {
         }
     }
 
-    fn files(&self) -> Result<Vec<(PathBuf, String)>, Exit> {
+    /// Returns the relative path and the content of each file of a new project.
+    fn initial_files(&self) -> Result<Vec<(PathBuf, String)>, Exit> {
         let Self {
             exercise, language, ..
         } = *self;
@@ -211,6 +216,7 @@ impl Project {
         Ok(files)
     }
 
+    /// Writes new files. Checks first that none of them exists.
     fn write(&self, files: &[(PathBuf, String)]) -> Result<(), Exit> {
         if self.exists() {
             return Err(Exit::usage(format!(
@@ -265,8 +271,8 @@ pub(crate) fn ensure_absent(path: &Path) -> Result<(), Exit> {
     )))
 }
 
-/// The error of a file operation.
-pub(crate) fn failed(verb: &str, path: &Path, error: &io::Error) -> Exit {
+/// Returns the usage error `cannot VERB PATH: ERROR`.
+pub(crate) fn file_error(verb: &str, path: &Path, error: &io::Error) -> Exit {
     Exit::usage(format!("cannot {verb} {}: {error}", path.display()))
 }
 
@@ -280,10 +286,10 @@ fn write_new(path: &Path, text: &str) -> Result<(), Exit> {
         }
         file.write_all(text.as_bytes())
     };
-    write().map_err(|error| failed("write", path, &error))
+    write().map_err(|error| file_error("write", path, &error))
 }
 
-/// Returns an absolute path relative to the current directory, if it is at most two levels up.
+/// Makes an absolute path relative to the current directory. Returns it unchanged if that needs more than two `..`.
 fn relative(full: &Path) -> PathBuf {
     let current = std::env::current_dir().unwrap_or_default();
     for (levels, ancestor) in current.ancestors().take(3).enumerate() {

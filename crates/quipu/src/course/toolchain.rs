@@ -127,8 +127,8 @@ pub(super) enum BuildError {
     Interrupted,
 }
 
-/// Checks that the tools of a language are installed.
-pub(crate) fn find(language: Language) -> Result<(), ToolError> {
+/// Checks that the tools of a language are installed, and are recent enough.
+pub(crate) fn check_installed(language: Language) -> Result<(), ToolError> {
     let tools: &[Tool] = match language {
         // Node runs the WebAssembly module that Go builds.
         Language::Go => &[GO, NODE],
@@ -144,7 +144,7 @@ pub(crate) fn find(language: Language) -> Result<(), ToolError> {
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
         let is_too_old =
-            |stdout: &[u8]| version(stdout).is_some_and(|found| found < tool.min_version);
+            |stdout: &[u8]| parse_version(stdout).is_some_and(|found| found < tool.min_version);
 
         let started = now();
         let fault = match child::run(&mut command, &|| started.elapsed() > VERSION_TIMEOUT) {
@@ -163,7 +163,8 @@ pub(crate) fn find(language: Language) -> Result<(), ToolError> {
     Ok(())
 }
 
-fn version(printed: &[u8]) -> Option<[u32; 2]> {
+/// Returns the first two numbers in a tool's output: its major and minor version.
+fn parse_version(printed: &[u8]) -> Option<[u32; 2]> {
     let text = String::from_utf8_lossy(printed);
     let mut numbers = text
         .split(|character: char| !character.is_ascii_digit())
@@ -171,11 +172,11 @@ fn version(printed: &[u8]) -> Option<[u32; 2]> {
     Some([numbers.next()?, numbers.next()?])
 }
 
-/// A program's path for `--bin` and its runtime.
-pub(super) type Built = Result<(PathBuf, Runtime), BuildError>;
+/// The result of a build: the program's path for `--bin`, and the runtime that runs it in virtual time.
+pub(super) type BuildResult = Result<(PathBuf, Runtime), BuildError>;
 
 /// Builds a project, and shows the progress.
-pub(super) fn build(project: &Project) -> Built {
+pub(super) fn build(project: &Project) -> BuildResult {
     let (events, received) = mpsc::channel();
     let started = now();
     let build = Build {
@@ -204,7 +205,7 @@ pub(super) fn build(project: &Project) -> Built {
             Ok(BuildEvent::Ended(outcome)) => break *outcome,
             Err(RecvTimeoutError::Disconnected) => break Err(BuildError::Panicked),
             Err(_) if interrupt::is_requested() => break Err(BuildError::Interrupted),
-            // The thread gets the time to stop its compiler.
+            // The extra seconds let the thread stop its compiler first.
             Err(_) if started.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => {
                 break Err(BuildError::TimedOut);
             }
@@ -219,7 +220,7 @@ pub(super) fn build(project: &Project) -> Built {
 enum BuildEvent {
     Activity(String),
     Warnings(String),
-    Ended(Box<Built>),
+    Ended(Box<BuildResult>),
 }
 
 /// A running build.
@@ -236,7 +237,7 @@ impl Build {
         let _ = self.events.send(BuildEvent::Activity(activity.to_owned()));
     }
 
-    /// Returns a command that runs in the project.
+    /// Returns a command that runs in the project's directory, with piped output.
     pub(super) fn command(&self, compiler: &str) -> Command {
         let mut command = Command::new(compiler);
         command
@@ -267,7 +268,8 @@ impl Build {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    fn prepare(&self) -> Built {
+    /// Compiles the project, or checks its syntax, and prepares it for virtual time.
+    fn prepare(&self) -> BuildResult {
         let project = &self.project;
         let source = project.language.source_path();
         if !project.source().is_file() {
@@ -300,7 +302,7 @@ impl Build {
                 Err(error) => error,
             };
 
-        // If the native compiler fails too, report its error, which has no remarks on WASI.
+        // If a native build fails too, report that error instead, because it does not mention WASI.
         if project.language == Language::Go {
             let arguments = ["build", "-buildvcs=false", "-o", "/dev/null", "."];
             self.run(self.command("go").args(arguments))?;
@@ -315,13 +317,16 @@ mod tests {
 
     #[test]
     fn the_version_of_each_tool_is_read() {
-        assert_eq!(version(b"go version go1.21.3 linux/amd64"), Some([1, 21]));
-        assert_eq!(version(b"v20.20.2"), Some([20, 20]));
         assert_eq!(
-            version(b"cargo 1.85.0 (d73d2caf9 2024-12-31)"),
+            parse_version(b"go version go1.21.3 linux/amd64"),
+            Some([1, 21])
+        );
+        assert_eq!(parse_version(b"v20.20.2"), Some([20, 20]));
+        assert_eq!(
+            parse_version(b"cargo 1.85.0 (d73d2caf9 2024-12-31)"),
             Some([1, 85])
         );
-        assert_eq!(version(b"Python 3.9.1"), Some([3, 9]));
-        assert_eq!(version(b"unknown"), None);
+        assert_eq!(parse_version(b"Python 3.9.1"), Some([3, 9]));
+        assert_eq!(parse_version(b"unknown"), None);
     }
 }

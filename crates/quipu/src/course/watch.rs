@@ -19,34 +19,37 @@ use crate::interrupt;
 use crate::terminal::{Paint, print_line};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
-const KEYS: &str =
+const KEY_HELP: &str =
     "Save a file, or press  h: hint  t: task  r: run again  n: next  l: list  q: quit";
 
-/// Runs until the learner quits. Returns the exit code of the last check.
+/// Checks the project after each save, until the learner quits.
+///
+/// Returns the exit code of the last check of the current exercise, or 1 if there was none.
 pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit> {
-    let _mode = SingleKeys::enable();
-    let keys = Keys::read();
+    let _mode = UnbufferedMode::enable();
+    let keys = Keys::spawn_reader();
+    // The state of the files at the last complete check. `None` causes a new check.
     let mut checked = None;
-    let mut seen = snapshot(&project);
+    let mut current = snapshot(&project);
     let mut code = 1;
 
     while !interrupt::is_requested() && !keys.has_quit() {
         // An editor may save in several steps, so wait until the files stay the same.
-        let previous = std::mem::replace(&mut seen, snapshot(&project));
-        if seen == previous && checked.as_ref() != Some(&seen) {
+        let previous = std::mem::replace(&mut current, snapshot(&project));
+        if current == previous && checked.as_ref() != Some(&current) {
             print_line(
                 Paint::of_stdout().bold(&format!("\nChecking {}\n", project.source().display())),
             );
             let outcome = checker::check(&project, settings, &|| {
-                keys.has_quit() || snapshot(&project) != seen
+                keys.has_quit() || snapshot(&project) != current
             })?;
             outcome.print(&project);
-            code = outcome.code();
+            code = outcome.exit_code();
             if outcome.is_interrupted() {
                 checked = None;
             } else {
-                checked = Some(seen.clone());
-                print_line(KEYS);
+                checked = Some(current.clone());
+                print_line(KEY_HELP);
             }
         }
 
@@ -71,13 +74,13 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
             _ => continue,
         }
         if checked.is_some() {
-            print_line(KEYS);
+            print_line(KEY_HELP);
         }
     }
     Ok(code)
 }
 
-/// Returns the sources with their times and sizes. Comparing by path also notices a save by renaming.
+/// Returns the path, modification time and size of each source file. Polling paths also detects a save by rename.
 fn snapshot(project: &Project) -> Vec<(PathBuf, Option<SystemTime>, u64)> {
     let describe = |path| {
         let metadata = fs::metadata(&path).ok()?;
@@ -93,7 +96,7 @@ struct Keys {
 }
 
 impl Keys {
-    fn read() -> Self {
+    fn spawn_reader() -> Self {
         let (sender, pressed) = mpsc::channel();
         let keys = Self {
             pressed,
@@ -119,10 +122,10 @@ impl Keys {
     }
 }
 
-/// While this exists, the terminal passes on keys without Enter, and does not echo them.
-struct SingleKeys(Termios);
+/// A guard that makes the terminal pass on keys without Enter and without echo. Dropping it restores the old mode.
+struct UnbufferedMode(Termios);
 
-impl SingleKeys {
+impl UnbufferedMode {
     /// Returns `None` if stdin is not a terminal.
     fn enable() -> Option<Self> {
         let original = termios::tcgetattr(stdin()).ok()?;
@@ -135,7 +138,7 @@ impl SingleKeys {
     }
 }
 
-impl Drop for SingleKeys {
+impl Drop for UnbufferedMode {
     fn drop(&mut self) {
         // This fails only if the terminal is gone.
         let _ = termios::tcsetattr(stdin(), OptionalActions::Now, &self.0);

@@ -24,7 +24,7 @@ pub struct BackupCommand {
     data: PathBuf,
 }
 
-/// Returns the directory that a server uses without a setting: the volume of a container image, or its own.
+/// Returns the default data directory: `$QUIPU_DEFAULT_DATA`, which a container image sets, or `quipu-data`.
 fn default_data() -> PathBuf {
     std::env::var_os("QUIPU_DEFAULT_DATA")
         .filter(|dir| !dir.is_empty())

@@ -1,4 +1,4 @@
-//! The flags with which a command reaches a running server.
+//! [`Access`]: the flags with which a command connects to a running server, and the calls through them.
 
 use std::ffi::OsStr;
 use std::fmt::Display;
@@ -17,7 +17,7 @@ use crate::exit::Exit;
 #[derive(Args, Clone, Debug)]
 pub(super) struct Access {
     /// Any server in the cluster: HOST:PORT, a Unix socket, or a URL such as `rediss://USER:PASSWORD@HOST:PORT`
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:6379", value_parser = Unechoed::<ServerUrl>::new())]
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:6379", value_parser = RedactingParser::<ServerUrl>::new())]
     server: ServerUrl,
     /// Password of the server, unless the URL has one
     #[arg(
@@ -52,15 +52,16 @@ impl Access {
         self.server.database
     }
 
-    /// Returns the same access to the server at another `HOST:PORT`.
-    pub(super) fn at(&self, address: &str) -> Self {
+    /// Returns a copy for the server at another `HOST:PORT`, with the same login and TLS settings.
+    pub(super) fn with_address(&self, address: &str) -> Self {
         let mut access = self.clone();
         access.server.location = Location::Tcp(address.to_owned());
         access
     }
 
-    /// Returns the access to another server. It inherits the login and TLS unless its URL has them.
-    pub(super) fn to(&self, other: &ServerUrl) -> Self {
+    /// Returns a copy for the server at another URL. It keeps this login unless the URL has a password, and uses TLS if
+    /// either URL does.
+    pub(super) fn with_url(&self, other: &ServerUrl) -> Self {
         let login = if other.password.is_empty() {
             &self.server
         } else {
@@ -77,7 +78,7 @@ impl Access {
         }
     }
 
-    /// Returns the server with its login. Fails if a certificate or a key cannot be used.
+    /// Returns the address, login and TLS settings, without connecting. Fails if a certificate or a key cannot be used.
     pub(super) fn remote(&self) -> io::Result<Remote> {
         let ServerUrl {
             location,
@@ -86,6 +87,7 @@ impl Access {
             password,
             ..
         } = &self.server;
+        // The URL takes precedence over the flags.
         let [user, password] =
             [(user, &self.user), (password, &self.requirepass)].map(|(in_url, flag)| match flag {
                 Some(flag) if in_url.is_empty() => flag,
@@ -111,13 +113,13 @@ impl Access {
             .map_err(|error| io::Error::new(ErrorKind::InvalidInput, error))
     }
 
-    /// Sends a command and returns the texts and numbers of its reply in order.
+    /// Sends a command on a new connection. Returns the strings and numbers of the reply as a flat list.
     pub(super) fn execute(&self, args: &[&str]) -> Result<Vec<String>, Exit> {
         self.call(args)
             .map_err(|error| Exit::usage(self.describe_error(&error)))
     }
 
-    /// Like [`Self::execute`], but returns the raw error. Errors of the kind [`ErrorKind::Other`] are replies of the server.
+    /// Like [`Self::execute`], but returns the raw error. An error reply has the kind [`ErrorKind::Other`].
     pub(super) fn call(&self, args: &[&str]) -> io::Result<Vec<String>> {
         self.remote()?.open()?.call(args)
     }
@@ -158,15 +160,17 @@ const fn hint(kind: RemoteErrorKind) -> Option<&'static str> {
 
 /// Parses a value that may contain a password. Unlike clap's own errors, its errors do not repeat the value.
 #[derive(Clone)]
-pub(super) struct Unechoed<T>(PhantomData<T>);
+pub(super) struct RedactingParser<T>(PhantomData<T>);
 
-impl<T> Unechoed<T> {
+impl<T> RedactingParser<T> {
     pub(super) const fn new() -> Self {
         Self(PhantomData)
     }
 }
 
-impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser for Unechoed<T> {
+impl<T: FromStr<Err: Display> + Clone + Send + Sync + 'static> TypedValueParser
+    for RedactingParser<T>
+{
     type Value = T;
 
     fn parse_ref(&self, _: &Command, arg: Option<&Arg>, value: &OsStr) -> Result<T, clap::Error> {

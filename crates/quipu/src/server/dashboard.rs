@@ -1,4 +1,11 @@
 //! `quipu demo --sites`: three servers and a page that controls them. The page's files are in `commands/demo`.
+//!
+//! The page is a small shop, with a counter of likes, a cart, a stock of lamps (a bounded counter) and a lock.
+//!
+//! - `page.rs` serves the page and its requests.
+//! - `sites.rs` runs the servers, and polls them.
+//! - `state.rs` has the result of a poll. `story.rs` describes its changes in sentences.
+//! - `temp_dir.rs` has the directory for the servers' data.
 
 mod page;
 mod sites;

@@ -59,7 +59,7 @@ pub struct DoctorCommand {
 
 impl DoctorCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let survey = Survey::take(&self.access, self.reset)?;
+        let survey = Survey::collect(&self.access, self.reset)?;
         let report = diagnose(&survey, &self.ignore);
         print_line(if self.json {
             format!("{:#}", report.json())

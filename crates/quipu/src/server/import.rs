@@ -73,7 +73,7 @@ impl ImportCommand {
 
             // The watcher stops when `_running` is dropped.
             let (_running, end) = channel();
-            thread::spawn(move || watch(&access.address(), &remote, &end));
+            thread::spawn(move || report_stalls(&access.address(), &remote, &end));
             result = self.import(&mut import, &mut line);
             summary.add(import.summary());
             if result.is_err() || interrupt::is_requested() {
@@ -85,10 +85,10 @@ impl ImportCommand {
         if self.json {
             print_line(json(&summary, result.as_ref().err()));
         } else {
-            report(&summary, begin.elapsed().as_secs_f64());
+            print_summary(&summary, begin.elapsed().as_secs_f64());
         }
         match result {
-            Ok(()) => Ok(interrupt::code(u8::from(!summary.left_out.is_empty())).into()),
+            Ok(()) => Ok(interrupt::exit_code_or(u8::from(!summary.left_out.is_empty())).into()),
             Err(error) => Err(Exit::crash(error)),
         }
     }
@@ -97,14 +97,16 @@ impl ImportCommand {
 /// The polling interval for a server that may not be able to write.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The number of slots of a cluster.
+/// The number of hash slots of Redis Cluster.
 const SLOTS: usize = 16_384;
 
 /// The slots of a server.
 type Slots = Vec<RangeInclusive<u16>>;
 
 impl ImportCommand {
-    /// Returns the server, or all servers of its cluster, each with the slots of its keys.
+    /// Returns each server of a sharded cluster with its hash slots, or the single server with `None`.
+    ///
+    /// Fails unless the servers cover all slots.
     fn servers(&self) -> Result<Vec<(Access, Option<Slots>)>, Exit> {
         let nodes = match self.access.call(&["CLUSTER", "NODES"]) {
             Ok(nodes) => nodes.concat(),
@@ -129,29 +131,30 @@ impl ImportCommand {
 
         Ok(servers
             .into_iter()
-            .map(|(address, slots)| (self.access.at(&address), Some(slots)))
+            .map(|(address, slots)| (self.access.with_address(&address), Some(slots)))
             .collect())
     }
 
+    /// Sends the files to one server, and shows the progress.
     fn import(&self, import: &mut Import, line: &mut ProgressLine) -> Result<(), ImportError> {
-        let size: u64 = self.files.iter().map(|file| size(file)).sum();
+        let size: u64 = self.files.iter().map(|file| total_size(file)).sum();
         import_files(import, &self.files, &mut |summary, read| {
             line.update(|| {
                 format!(
                     "{}, {} of {} MB",
-                    contents(summary),
+                    describe_contents(summary),
                     read.min(size) >> 20,
                     size >> 20
                 )
             });
-            interrupt::flow()
+            interrupt::break_if_requested()
         })
     }
 }
 
 /// Reports why an import is stalled, until `end` closes. A server that cannot write its log holds back the replies to
 /// earlier writes, so this probes it on another connection.
-fn watch(address: &str, remote: &Remote, end: &Receiver<()>) {
+fn report_stalls(address: &str, remote: &Remote, end: &Receiver<()>) {
     let probe = || {
         let mut connection = remote.open()?;
         connection.set_timeout(POLL_INTERVAL)?;
@@ -172,7 +175,7 @@ fn watch(address: &str, remote: &Remote, end: &Receiver<()>) {
 }
 
 /// Returns the size of a file, or of the files in a directory.
-fn size(path: &Path) -> u64 {
+fn total_size(path: &Path) -> u64 {
     let sizes =
         fs::read_dir(path).map(|files| files.flatten().filter_map(|file| file.metadata().ok()));
     match sizes {
@@ -182,7 +185,7 @@ fn size(path: &Path) -> u64 {
 }
 
 /// Describes the imported data: `5 keys, 1 function libraries`.
-fn contents(summary: &Summary) -> String {
+fn describe_contents(summary: &Summary) -> String {
     let mut parts = vec![format!("{} keys", summary.keys)];
     for (count, what) in [
         (summary.libraries, "function libraries"),
@@ -195,8 +198,11 @@ fn contents(summary: &Summary) -> String {
     parts.join(", ")
 }
 
-fn report(summary: &Summary, seconds: f64) {
-    print_line(format!("imported {} in {seconds:.1} s", contents(summary)));
+fn print_summary(summary: &Summary, seconds: f64) {
+    print_line(format!(
+        "imported {} in {seconds:.1} s",
+        describe_contents(summary)
+    ));
     if summary.expired > 0 {
         print_line(format!("{} keys had expired", summary.expired));
     }

@@ -20,7 +20,7 @@ pub(crate) fn allocated() -> u64 {
     ALLOCATOR.allocated().try_into().unwrap_or(u64::MAX)
 }
 
-/// Starts a thread that returns unused memory to the system. By itself, the allocator does that only while the program is busy.
+/// Starts a thread that returns unused memory to the system. The allocator does that by itself only while it is in use.
 #[expect(
     clippy::disallowed_methods,
     reason = "the thread has nothing else to do"

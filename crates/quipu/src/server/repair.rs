@@ -39,7 +39,7 @@ Examples:
 
 impl RepairCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
-        let new = self.to.clone().unwrap_or_else(|| {
+        let target = self.to.clone().unwrap_or_else(|| {
             let mut name = self.directory.components().as_path().as_os_str().to_owned();
             name.push("-repaired");
             name.into()
@@ -49,7 +49,7 @@ impl RepairCommand {
         let progress = |file: &str| line.update(|| format!("reading {file}"));
         let result = repair(
             &self.directory,
-            &new,
+            &target,
             self.site.as_deref(),
             self.alone,
             progress,
@@ -57,17 +57,17 @@ impl RepairCommand {
         line.finish();
 
         let repaired = result.map_err(Exit::usage)?;
-        let new = new.display().to_string();
+        let target = target.display().to_string();
         if self.json {
-            print_line(json(&repaired, &new));
+            print_line(json(&repaired, &target));
         } else {
-            self.report(&repaired, &new);
+            self.report(&repaired, &target);
         }
         Ok(ExitCode::SUCCESS)
     }
 
-    fn report(&self, repaired: &Repaired, new: &str) {
-        print_line(format!("{new} has {} valid records", repaired.records));
+    fn report(&self, repaired: &Repaired, target: &str) {
+        print_line(format!("{target} has {} valid records", repaired.records));
         for lost in &repaired.lost {
             let part = match lost.until {
                 0 => "the whole file".to_owned(),
@@ -105,11 +105,11 @@ impl RepairCommand {
         } else {
             ""
         };
-        eprint_line(format!("start it with: quipu serve --data {new}{peer}"));
+        eprint_line(format!("start it with: quipu serve --data {target}{peer}"));
     }
 }
 
-fn json(repaired: &Repaired, new: &str) -> String {
+fn json(repaired: &Repaired, target: &str) -> String {
     let lost = repaired.lost.iter();
     let lost: Vec<_> = lost
         .map(
@@ -123,7 +123,7 @@ fn json(repaired: &Repaired, new: &str) -> String {
         .collect();
 
     serde_json::json!({
-        "folder": new,
+        "folder": target,
         "records": repaired.records,
         "lost": lost,
         "lacks_copy": repaired.lacks_snapshot,

@@ -1,4 +1,12 @@
-//! `quipu serve`: the server.
+//! `quipu serve`: turns flags, environment variables and a `redis.conf` into a [`Config`], and runs the server.
+//!
+//! - `sources.rs` merges the sources of settings. `values.rs` parses single values.
+//! - `file.rs` and `encoding.rs` read and rewrite the configuration file.
+//! - `directives.rs`, `redis_flags.rs` and `spelling.rs` accept the directives and the command line of `redis-server`.
+//! - `failover.rs`, `http.rs`, `ranges.rs`, `service.rs`, `shared_log.rs`, `tls.rs` and `tunables.rs` each have a group
+//!   of flags. `help.rs` has their headings.
+//! - `processes.rs` supervises the worker processes of `--cores`.
+//! - `messages.rs` writes the log. `introduction.rs` has its first message.
 
 mod directives;
 mod encoding;
@@ -30,7 +38,7 @@ use quipu_server::{
     serve,
 };
 
-use super::connection::{Unechoed, reject_url};
+use super::connection::{RedactingParser, reject_url};
 use crate::exit::Exit;
 use crate::server::memory::{allocated, spawn_purger};
 use crate::terminal::print_line;
@@ -43,12 +51,12 @@ use ranges::{RangeFlags, check_directory};
 use redis_flags::RedisFlags;
 use service::{Permissions, ServiceFlags};
 use shared_log::LogFlags;
-use sources::Combined;
+use sources::CombinedSettings;
 pub(crate) use spelling::respell;
 use tls::TlsFlags;
 use tunables::TunableFlags;
 use values::{
-    Address, Given, Interfaces, InvalidValue, Memory, Peer, PrefixMode, SiteName, first,
+    Address, Interfaces, InvalidValue, Memory, OrEmpty, Peer, PrefixMode, SiteName, first,
     first_list, resolve, value, values,
 };
 
@@ -67,7 +75,7 @@ pub struct ServeCommand {
     ///
     /// Values may be quoted. Comments begin with `#`. `include FILE` reads another file.
     #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
-    config: Option<Given<PathBuf>>,
+    config: Option<OrEmpty<PathBuf>>,
     #[command(flatten)]
     settings: Settings,
     /// Leave the directory's cluster and start a new one; opens a backup without affecting the running sites
@@ -96,25 +104,25 @@ const STOPPED: &str = "stopped; all changes are on disk";
 struct Settings {
     /// Port for clients and other sites [default: 6379, or the next free one]
     #[arg(long, value_name = "PORT", env = "QUIPU_PORT", value_parser = values::port, help_heading = NETWORK)]
-    port: Option<Given<u16>>,
+    port: Option<OrEmpty<u16>>,
     /// Address to listen on; repeatable [default: 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", env = "QUIPU_BIND", num_args = 1.., value_delimiter = ',', help_heading = NETWORK)]
-    bind: Vec<Given<Interfaces>>,
+    bind: Vec<OrEmpty<Interfaces>>,
     /// Unix socket for clients; with --port 0, the server does not listen on TCP [default: none]
     #[arg(long, value_name = "FILE", env = "QUIPU_UNIXSOCKET", help_heading = NETWORK)]
-    unixsocket: Option<Given<PathBuf>>,
+    unixsocket: Option<OrEmpty<PathBuf>>,
     /// Permissions of the Unix socket in octal, such as 770 [default: by the umask]
     #[arg(long, value_name = "MODE", env = "QUIPU_UNIXSOCKETPERM", help_heading = NETWORK)]
-    unixsocketperm: Option<Given<Permissions>>,
+    unixsocketperm: Option<OrEmpty<Permissions>>,
     /// Address at which other sites reach this one [default: the first --bind with the port]
-    #[arg(long, value_name = "HOST:PORT", env = "QUIPU_ANNOUNCE", value_parser = Unechoed::<Given<Address>>::new(), help_heading = NETWORK)]
-    announce: Option<Given<Address>>,
+    #[arg(long, value_name = "HOST:PORT", env = "QUIPU_ANNOUNCE", value_parser = RedactingParser::<OrEmpty<Address>>::new(), help_heading = NETWORK)]
+    announce: Option<OrEmpty<Address>>,
     #[command(flatten)]
     http: HttpFlags,
     /// Name of this site (a replica that accepts writes), unique in its cluster
     /// [default: a random one, kept in the data directory]
     #[arg(long, value_name = "NAME", env = "QUIPU_SITE", help_heading = REPLICATION)]
-    site: Option<Given<SiteName>>,
+    site: Option<OrEmpty<SiteName>>,
     /// Address of any site in the cluster to join, or its `redis://` or `rediss://` URL; repeatable
     ///
     /// New sites that all have the same list of all their addresses form one cluster.
@@ -123,18 +131,18 @@ struct Settings {
         value_name = "HOST:PORT",
         env = "QUIPU_PEER",
         hide_env_values = true,
-        value_parser = Unechoed::<Given<Peer>>::new(),
+        value_parser = RedactingParser::<OrEmpty<Peer>>::new(),
         value_delimiter = ',',
         help_heading = REPLICATION
     )]
-    peer: Vec<Given<Peer>>,
+    peer: Vec<OrEmpty<Peer>>,
     /// Commands that run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong (all, as on
     /// one Redis) [default: decisions]
     ///
     /// PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. Each start sets these modes for the
     /// whole cluster. `quipu home` changes them while it runs.
     #[arg(long, value_name = "MODE", env = "QUIPU_CONSISTENCY", value_delimiter = ',', help_heading = REPLICATION)]
-    consistency: Vec<Given<PrefixMode>>,
+    consistency: Vec<OrEmpty<PrefixMode>>,
     #[command(flatten)]
     log: LogFlags,
     #[command(flatten)]
@@ -143,33 +151,33 @@ struct Settings {
     ranges: RangeFlags,
     /// Data directory, for the write-ahead log and snapshots [default: ./quipu-data]
     #[arg(long, value_name = "DIR", env = "QUIPU_DATA", help_heading = STORAGE)]
-    data: Option<Given<PathBuf>>,
+    data: Option<OrEmpty<PathBuf>>,
     /// When writes become durable: always (on disk before the reply), everysec, no (left to the operating system), log
     /// (in the shared log before the reply) [default: everysec]
     #[arg(long, visible_alias = "appendfsync", value_name = "WHEN", env = "QUIPU_FSYNC", help_heading = STORAGE)]
-    fsync: Option<Given<Fsync>>,
+    fsync: Option<OrEmpty<Fsync>>,
     /// Maximum number of clients [default: 10000]
     #[arg(long, value_name = "N", env = "QUIPU_MAXCLIENTS", help_heading = LIMITS)]
-    maxclients: Option<Given<usize>>,
+    maxclients: Option<OrEmpty<usize>>,
     /// Maximum number of clients from one IP address [default: no limit]
     #[arg(long, value_name = "N", env = "QUIPU_MAXCLIENTS_PER_ADDRESS", help_heading = LIMITS)]
-    maxclients_per_address: Option<Given<usize>>,
+    maxclients_per_address: Option<OrEmpty<usize>>,
     /// Maximum number of commands per second for each client [default: no limit]
     #[arg(long, value_name = "N", env = "QUIPU_MAXCOMMANDS_PER_SECOND", help_heading = LIMITS)]
-    maxcommands_per_second: Option<Given<u64>>,
+    maxcommands_per_second: Option<OrEmpty<u64>>,
     /// Maximum memory, such as 500mb or 2gb; see --maxmemory-policy [default: no limit]
     #[arg(long, value_name = "SIZE", env = "QUIPU_MAXMEMORY", help_heading = LIMITS)]
-    maxmemory: Option<Given<Memory>>,
+    maxmemory: Option<OrEmpty<Memory>>,
     /// Eviction policy at the memory limit: noeviction (refuse writes), allkeys-lru, allkeys-lfu, allkeys-random,
     /// volatile-lru, volatile-lfu, volatile-random, volatile-ttl [default: noeviction]
     #[arg(long, value_name = "POLICY", env = "QUIPU_MAXMEMORY_POLICY", help_heading = LIMITS)]
-    maxmemory_policy: Option<Given<Policy>>,
+    maxmemory_policy: Option<OrEmpty<Policy>>,
     /// Number of keys sampled for each eviction [default: 5]
     #[arg(long, value_name = "N", env = "QUIPU_MAXMEMORY_SAMPLES", help_heading = LIMITS)]
-    maxmemory_samples: Option<Given<usize>>,
+    maxmemory_samples: Option<OrEmpty<usize>>,
     /// How long the idempotency IDs of QUIPU.INCRBY are remembered, in seconds [default: 86400, a day]
     #[arg(long, value_name = "SECONDS", env = "QUIPU_REMEMBER_IDS", help_heading = LIMITS)]
-    remember_ids: Option<Given<u32>>,
+    remember_ids: Option<OrEmpty<u32>>,
     #[command(flatten)]
     tunables: TunableFlags,
     /// Password that clients must send with AUTH
@@ -180,25 +188,25 @@ struct Settings {
         hide_env_values = true,
         help_heading = SECURITY
     )]
-    requirepass: Option<Given<String>>,
+    requirepass: Option<OrEmpty<String>>,
     /// ACL file, as in Redis: one `user NAME RULE ...` per line
     #[arg(long, value_name = "FILE", env = "QUIPU_ACLFILE", help_heading = SECURITY)]
-    aclfile: Option<Given<PathBuf>>,
+    aclfile: Option<OrEmpty<PathBuf>>,
     /// Shared secret with which the sites of a cluster authenticate each other
     #[arg(long, value_name = "SECRET", env = "QUIPU_SECRET", hide_env_values = true, help_heading = SECURITY)]
-    secret: Option<Given<String>>,
+    secret: Option<OrEmpty<String>>,
     #[command(flatten)]
     tls: TlsFlags,
     /// Minimum level of log messages: debug, verbose, notice, warning [default: notice]
     #[arg(long, value_name = "LEVEL", env = "QUIPU_LOGLEVEL", help_heading = LOGGING)]
-    loglevel: Option<Given<Level>>,
+    loglevel: Option<OrEmpty<Level>>,
     /// File for log messages [default: stderr]
     #[arg(long, value_name = "FILE", env = "QUIPU_LOGFILE", help_heading = LOGGING)]
-    logfile: Option<Given<PathBuf>>,
+    logfile: Option<OrEmpty<PathBuf>>,
     /// Format of log messages: text or json, both with timestamp and level [default: text, and only the message on a
     /// terminal]
     #[arg(long, value_name = "FORMAT", env = "QUIPU_LOG_FORMAT", help_heading = LOGGING)]
-    log_format: Option<Given<LogFormat>>,
+    log_format: Option<OrEmpty<LogFormat>>,
     #[command(flatten)]
     service: ServiceFlags,
 }
@@ -210,7 +218,7 @@ impl ServeCommand {
             file.as_slice(),
             "write --peer before each address of a site",
         )?;
-        let Combined {
+        let CombinedSettings {
             settings,
             config,
             warnings,
@@ -219,14 +227,16 @@ impl ServeCommand {
         settings.failover.check()?;
 
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
-        messages.check()?;
+        messages.check_writable()?;
+        // Workers read the same settings as their parent, which has already logged the warnings.
         if !ranges::is_child() {
             messages.write(Level::Warning, &warnings.join("\n"));
         }
 
-        let service = Rc::new(settings.service.service());
+        let service = Rc::new(settings.service.into_service());
         let plan = settings.ranges.plan(&config)?;
         check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
+        // With several processes, the parent returns in the `match` below, so only workers get past it.
         let is_worker = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
         let config = match plan {
             None => config,
@@ -238,7 +248,7 @@ impl ServeCommand {
                     processes::end_with_parent();
                     messages.set_prefix(&format!("process {index}: "));
                 }
-                plan.config(config, index)
+                plan.process_config(config, index)
             }
         };
 
@@ -255,30 +265,31 @@ impl ServeCommand {
             ..config
         };
 
-        let at_start = Rc::clone(&messages);
-        let later = Rc::clone(&messages);
+        let startup_log = Rc::clone(&messages);
+        let server_log = Rc::clone(&messages);
         let level = config.level;
-        let introduction = Introduction::of(&config);
-        let running = Rc::clone(&service);
-        let ready = move |ready: &Ready| {
+        let introduction = Introduction::new(&config);
+        let ready_service = Rc::clone(&service);
+        let on_ready = move |ready: &Ready| {
             for note in &ready.notes {
-                at_start.write(Level::Warning, note);
+                startup_log.write(Level::Warning, note);
             }
             if is_worker {
                 return print_line(processes::READY);
             }
-            running.report_ready(&at_start);
+            ready_service.report_ready(&startup_log);
             if level <= Level::Notice {
-                at_start.write(Level::Notice, &introduction.text(ready));
+                startup_log.write(Level::Notice, &introduction.text(ready));
             }
         };
 
         spawn_purger();
-        serve(config, ready, move |level, text| later.write(level, &text)).map_err(|error| {
-            match error {
-                StartError::Unsaved { .. } => Exit::crash(error),
-                _ => Exit::usage(error),
-            }
+        serve(config, on_ready, move |level, text| {
+            server_log.write(level, &text)
+        })
+        .map_err(|error| match error {
+            StartError::Unsaved { .. } => Exit::crash(error),
+            _ => Exit::usage(error),
         })?;
         if !is_worker && level <= Level::Notice {
             messages.write(Level::Notice, STOPPED);
@@ -330,7 +341,7 @@ impl Settings {
         }
     }
 
-    /// Makes the relative paths of Redis's settings start in `dir`, which is Redis's working directory.
+    /// Resolves the relative paths of Redis's settings against `dir`, which is Redis's working directory.
     fn resolve_paths(&mut self, dir: &Path) {
         for path in [&mut self.unixsocket, &mut self.aclfile, &mut self.logfile] {
             resolve(path, dir);
@@ -339,7 +350,8 @@ impl Settings {
         self.service.resolve_paths(dir);
     }
 
-    fn config(self) -> Config {
+    /// Converts the settings to the server's configuration, with defaults for the missing ones.
+    fn into_config(self) -> Config {
         let port = value(self.port);
         let bind: Vec<_> = values(self.bind)
             .into_iter()

@@ -12,10 +12,10 @@ use clap::Args;
 use quipu_server::{RemoteErrorKind, ServerUrl};
 use serde_json::json;
 
-use super::connection::{Access, Unechoed};
+use super::connection::{Access, RedactingParser};
 use crate::exit::Exit;
 use crate::terminal::{ProgressLine, now, print_line};
-use election::{Election, fields_of, wait_for_elections};
+use election::{Election, parse_info_fields, wait_for_elections};
 pub(crate) use home::HomeCommand;
 
 /// The time within which a server must receive a range.
@@ -69,7 +69,7 @@ pub struct MoveCommand {
     /// Number of the range
     range: u16,
     /// Server that receives the range; --server is the one that holds it now
-    #[arg(long, value_name = "ADDRESS", value_parser = Unechoed::<ServerUrl>::new())]
+    #[arg(long, value_name = "ADDRESS", value_parser = RedactingParser::<ServerUrl>::new())]
     to: ServerUrl,
     #[command(flatten)]
     access: Access,
@@ -79,7 +79,7 @@ impl MembersCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let reply = self.access.execute(&["QUIPU.MEMBERS"])?;
         let info = self.access.execute(&["INFO", "replication"])?.concat();
-        let fields = fields_of(&info);
+        let fields = parse_info_fields(&info);
         // Earlier releases lack some fields.
         let field = |wanted: &str| {
             fields
@@ -89,7 +89,7 @@ impl MembersCommand {
         };
 
         let elections = Election::parse(&fields);
-        // A site can have another role in each range.
+        // A site can have a different role in each range, so a role is shown only if there is one election.
         let role = |name| {
             if let [election] = &elections[..] {
                 Some(election.role_of(name))
@@ -105,7 +105,7 @@ impl MembersCommand {
                 .rsplit_once(",link=")?;
             Some([name, "-", if link == "up" { "linked" } else { "away" }])
         });
-        // A server lists the members of each of its ranges.
+        // A server lists the members of each of its ranges, so duplicates are removed.
         let rows = reply.as_chunks::<3>().0;
         let members = rows
             .iter()
@@ -208,13 +208,13 @@ impl MoveCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let range = self.range.to_string();
         let from = &self.access;
-        let to = from.to(&self.to);
+        let to = from.with_url(&self.to);
         let id = ["CLUSTER", "MYID"];
         if from.execute(&id)? == to.execute(&id)? {
             return Err(Exit::usage("--server and --to are the same server"));
         }
 
-        let mut remaining = from.held()?;
+        let mut remaining = from.assigned_ranges()?;
         if !remaining.contains(&range) {
             return Err(Exit::usage(format!(
                 "{} does not hold range {range}, only {}",
@@ -229,12 +229,12 @@ impl MoveCommand {
             ));
         }
 
-        let held = to.held()?;
+        let target_ranges = to.assigned_ranges()?;
         to.execute(&[
             "CONFIG",
             "SET",
             "hold",
-            &format!("{},{range}", held.join(",")),
+            &format!("{},{range}", target_ranges.join(",")),
         ])?;
 
         let begin = now();
@@ -244,7 +244,7 @@ impl MoveCommand {
             if begin.elapsed() > MOVE_TIMEOUT {
                 return Err(error);
             }
-            if !to.held()?.contains(&range) {
+            if !to.assigned_ranges()?.contains(&range) {
                 return Err(Exit::usage(format!(
                     "{} cannot take range {range}: see its log",
                     to.address()
@@ -254,7 +254,7 @@ impl MoveCommand {
             sleep(POLL_INTERVAL);
         }
 
-        while from.still_has(&range)? {
+        while from.has_range_data(&range)? {
             if begin.elapsed() > MOVE_TIMEOUT {
                 return Err(Exit::crash(format!(
                     "{} has not released range {range}",
@@ -267,7 +267,7 @@ impl MoveCommand {
         line.finish();
 
         print_line(format!("{} holds range {range}", to.address()));
-        if held.contains(&range) {
+        if target_ranges.contains(&range) {
             print_line(
                 "it was a holder before, so the range has one copy less: failover needs three voters",
             );
@@ -277,8 +277,8 @@ impl MoveCommand {
 }
 
 impl Access {
-    /// Returns the numbers of the ranges that a server should hold.
-    fn held(&self) -> Result<Vec<String>, Exit> {
+    /// Returns the ranges in the server's setting `hold`. It may not have received all of them yet.
+    fn assigned_ranges(&self) -> Result<Vec<String>, Exit> {
         let setting = self
             .execute(&["CONFIG", "GET", "hold"])?
             .pop()
@@ -287,7 +287,7 @@ impl Access {
     }
 
     /// Returns true while a server has the data of a range, even if it no longer should.
-    fn still_has(&self, range: &str) -> Result<bool, Exit> {
+    fn has_range_data(&self, range: &str) -> Result<bool, Exit> {
         let info = self.execute(&["INFO", "cluster"])?.concat();
         let held = info
             .lines()

@@ -1,4 +1,7 @@
 //! One attempt at a challenge: its runs with one seed, and the verdict on all of them.
+//!
+//! An *official* run has the options of the challenge's own Maelstrom test. An *extra* run ([`ExtraRun`]) checks a
+//! requirement that only the challenge's text states. A [`Goal`] is one requirement, with its verdict.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +11,7 @@ use quipu_harness::report::results;
 use serde_json::{Value as Json, json};
 
 use crate::commands::report::{CRASH, Style, run_dir_path};
-use crate::commands::test::{NodeUnderTest, Repeat, Tested};
+use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
 use crate::exit::Exit;
 use crate::interrupt::INTERRUPTED;
 use crate::terminal::{Paint, eprint_line, print_line};
@@ -49,7 +52,9 @@ pub(super) struct Outcome {
 }
 
 impl Attempt<'_> {
-    /// Executes the runs, until one crashes or is interrupted. `out` replaces the default directory.
+    /// Executes the runs, until one crashes or is interrupted. Skips the extra runs once a history was not valid.
+    ///
+    /// `out` replaces the default directory. `repeat` applies only to the first run.
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
         let mut outcome = Outcome {
             code: 0,
@@ -59,11 +64,11 @@ impl Attempt<'_> {
             results: Vec::new(),
         };
         let mut worst = Validity::Valid;
-        let mut is_wrong = false;
+        let mut has_invalid_history = false;
 
         for (index, options) in self.runs.iter().enumerate() {
             // An extra run would show the same failure again, under a misleading name.
-            if options.extra_run.is_some() && is_wrong {
+            if options.extra_run.is_some() && has_invalid_history {
                 break;
             }
 
@@ -80,13 +85,15 @@ impl Attempt<'_> {
             };
 
             outcome.record_run(options, &tested);
-            let code = tested.finished(options).exit_code();
+            let code = tested.report(options).exit_code();
             let checked = &tested.checked;
+            // The codes differ if a node has crashed or the run was interrupted.
             if code != checked.verdict.exit_code() {
                 return Outcome { code, ..outcome };
             }
             worst = worst.max(checked.verdict);
-            is_wrong |= checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
+            has_invalid_history |=
+                checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
 
         Outcome {
@@ -115,13 +122,14 @@ impl Attempt<'_> {
         self.subject.label(self.runs[0].workload)
     }
 
+    /// Executes the run with this index, and prints or writes its results as `output` says.
     fn run_one(
         &self,
         index: usize,
         directory: &Path,
         output: Output,
         repeat: Repeat,
-    ) -> Result<Tested, Exit> {
+    ) -> Result<CompletedTest, Exit> {
         let options = &self.runs[index];
         let mut heading = options.run_title().unwrap_or_default();
         if self.runs.len() > 1 {
@@ -148,8 +156,8 @@ impl Attempt<'_> {
             .subject
             .run_as(self.command.clone(), options, Some(directory), repeat)?;
         match output {
-            Output::Summary => drop(tested.finished(options).report(Style::Goals)?),
-            Output::Files => drop(tested.finished(options).write()?),
+            Output::Summary => drop(tested.report(options).write_and_print(Style::Goals)?),
+            Output::Files => drop(tested.report(options).write()?),
             Output::Nothing => {}
         }
         Ok(tested)
@@ -166,7 +174,7 @@ impl Attempt<'_> {
             None if index > 0 => "partition",
             None => "",
         };
-        let official = self
+        let official_count = self
             .runs
             .iter()
             .filter(|run| run.extra_run.is_none())
@@ -174,7 +182,7 @@ impl Attempt<'_> {
 
         match out {
             Some(out) if options.extra_run.is_some() => out.join(variant),
-            Some(out) if official == 1 => out.to_owned(),
+            Some(out) if official_count == 1 => out.to_owned(),
             Some(out) => out.join((index + 1).to_string()),
             None => run_dir_path(
                 None,
@@ -186,7 +194,7 @@ impl Attempt<'_> {
 }
 
 impl Outcome {
-    /// The last lines: advice, both verdicts, and the result with the goals that were not met.
+    /// Returns the last lines of the output: both verdicts, the unmet goals with advice, and the result.
     pub(super) fn conclusion(&self, challenge: Challenge) -> Vec<String> {
         let (validity, result) = match self.code {
             0 => (Validity::Valid, "passed"),
@@ -233,8 +241,8 @@ impl Outcome {
     }
 
     /// Adds a finished run.
-    fn record_run(&mut self, options: &Options, tested: &Tested) {
-        let Tested {
+    fn record_run(&mut self, options: &Options, tested: &CompletedTest) {
+        let CompletedTest {
             labels,
             run,
             checked,
@@ -247,7 +255,7 @@ impl Outcome {
 
         for goal in &checked.goals {
             let is_listed =
-                |known: &Goal| known.name == goal.name && known.validity == goal.validity;
+                |listed: &Goal| listed.name == goal.name && listed.validity == goal.validity;
             if goal.validity > Some(Validity::Valid) && !self.unmet.iter().any(is_listed) {
                 self.unmet.push(goal.clone());
             }
@@ -255,7 +263,7 @@ impl Outcome {
 
         let all = results::to_json(options, &labels.node, run, checked);
         let mut result = json!({
-            "result": result_name(tested.finished(options).exit_code()),
+            "result": result_name(tested.report(options).exit_code()),
             "directory": dir.path().display().to_string(),
             "goals": checked.goals.iter().map(Goal::to_json).collect::<Json>(),
         });

@@ -22,11 +22,11 @@ pub(super) fn save(challenge: Challenge, report: &Json) {
         return;
     }
 
-    let file = file(challenge);
+    let file = report_path(challenge);
     // Several attempts may end at once. Each replaces the whole file.
     let temporary = file.with_extension(format!("draft-{}", std::process::id()));
     let write = || -> io::Result<()> {
-        fs::create_dir_all(directory())?;
+        fs::create_dir_all(reports_dir())?;
         fs::write(&temporary, format!("{report:#}\n"))?;
         fs::rename(&temporary, &file)
     };
@@ -39,7 +39,7 @@ pub(super) fn save(challenge: Challenge, report: &Json) {
 }
 
 /// Prints all challenges with their last results.
-pub(super) fn list(as_json: bool) {
+pub(super) fn print_list(as_json: bool) {
     if as_json {
         let entry = |challenge: Challenge| {
             json!({
@@ -103,9 +103,9 @@ fn describe(report: &Json, paint: Paint) -> String {
     )
 }
 
-/// The report of the last attempt, if there is a readable one.
+/// Reads the report of the last attempt. Returns `None` if there is none, or after a warning if it is unreadable.
 fn load(challenge: Challenge) -> Option<Json> {
-    let file = file(challenge);
+    let file = report_path(challenge);
     let error = match fs::read(&file) {
         Err(error) if error.kind() == ErrorKind::NotFound => return None,
         Err(error) => error.to_string(),
@@ -121,10 +121,10 @@ fn load(challenge: Challenge) -> Option<Json> {
     None
 }
 
-fn directory() -> PathBuf {
+fn reports_dir() -> PathBuf {
     Path::new(catalog::NAME).join("challenges")
 }
 
-fn file(challenge: Challenge) -> PathBuf {
-    directory().join(format!("{challenge}.json"))
+fn report_path(challenge: Challenge) -> PathBuf {
+    reports_dir().join(format!("{challenge}.json"))
 }

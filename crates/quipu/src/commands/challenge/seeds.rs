@@ -28,9 +28,11 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Runs the attempts. Also returns the one that decides the result: the first with the worst exit code.
+    /// Runs the attempts, until one ends with an error or the user interrupts.
     ///
-    /// A seed in virtual time can be repeated, so it leaves no files. One in real time keeps them, in `out/SEED`.
+    /// Returns the counts, and the attempt that decides the result: the first with the worst exit code.
+    ///
+    /// An attempt in virtual time can be repeated, so it leaves no files. One in real time keeps them, in `out/SEED`.
     pub(super) fn run<'a>(
         attempts: impl Iterator<Item = Attempt<'a>>,
         count: u64,
@@ -100,6 +102,7 @@ impl Tally {
         })
     }
 
+    /// Counts the outcome of a seed, unless it was interrupted.
     fn record(&mut self, seed: u64, outcome: &Outcome) {
         match outcome.code {
             INTERRUPTED => return,
@@ -116,7 +119,7 @@ impl Tally {
     }
 }
 
-/// Orders exit codes: passed, unknown, failed, interrupted, crashed.
+/// Ranks exit codes from best to worst: passed, unknown, failed, interrupted, crashed.
 const fn severity(code: u8) -> u8 {
     match code {
         1 => 2,

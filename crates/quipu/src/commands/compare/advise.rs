@@ -78,7 +78,7 @@ fn print_choice(application: &Application, advice: &Advice) {
             "{:.1} ms per change, {:.1} ms per read, at most {} operations a second in total",
             candidate.changes.latency_ms,
             candidate.read_ms,
-            rounded(candidate.operations)
+            format_rounded(candidate.operations)
         )
     };
 
@@ -126,7 +126,7 @@ fn print_choice(application: &Application, advice: &Advice) {
 }
 
 /// Formats a number with two significant digits, with commas between thousands: 710,000.
-fn rounded(number: f64) -> String {
+fn format_rounded(number: f64) -> String {
     let unit = 10_f64.powf((number.max(1.0).log10().floor() - 1.0).max(0.0));
     let mut text = format!("{:.0}", (number / unit).round() * unit);
 
@@ -161,12 +161,13 @@ fn print_costs(advice: &Advice) {
             candidate.mechanism.title(),
             candidate.changes.latency_ms,
             candidate.read_ms,
-            rounded(candidate.operations),
+            format_rounded(candidate.operations),
             candidate.changes.attempts,
         ));
     }
 }
 
+/// Prints the result of an exhaustive search: the shortest schedule that breaks the invariant, or that there is none.
 fn print_search(search: &Search, invariant: Invariant) {
     print_line("");
     if search.story.is_empty() {
@@ -193,7 +194,7 @@ mod tests {
 
     #[test]
     fn numbers_have_two_significant_digits() {
-        let shown = [0.0, 7.4, 85.4, 1234.0, 709_423.0, 12_345_678.0].map(rounded);
+        let shown = [0.0, 7.4, 85.4, 1234.0, 709_423.0, 12_345_678.0].map(format_rounded);
         assert_eq!(shown, ["0", "7", "85", "1,200", "710,000", "12,000,000"]);
     }
 }

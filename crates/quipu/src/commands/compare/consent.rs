@@ -1,4 +1,4 @@
-//! The decision whether packages may be installed.
+//! Decides whether `quipu compare --engine` may install the packages of missing engines.
 
 /// Returns true if the installation may go ahead. `ask` prompts the user and returns the answer.
 ///

@@ -15,7 +15,7 @@ use quipu_engines::{Engine, EngineKind, KvError, Mechanism, Memory, Settings, bl
 
 use self::row::{Row, Setting};
 use super::consent::may_install;
-use super::write;
+use super::write_file;
 use crate::exit::Exit;
 use crate::terminal::{StepProgress, eprint_line, print_line};
 
@@ -83,10 +83,12 @@ fn parse_seconds(text: &str) -> Result<f64, InvalidSeconds> {
 const SEED: u64 = 1;
 
 impl EngineFlags {
+    /// Returns true if `--engine` was given.
     pub(super) fn are_given(&self) -> bool {
         !self.engines.is_empty()
     }
 
+    /// Installs missing engines, measures all targets, and prints the results or writes them to `out`.
     pub(super) fn run(&self, out: Option<&Path>, quick: bool) -> Result<(), Exit> {
         let targets = self.targets()?;
         let started: Vec<_> = targets.iter().filter_map(Target::kind_to_start).collect();
@@ -107,7 +109,7 @@ impl EngineFlags {
         for round in 0..self.rounds {
             for target in &targets {
                 for setting in self.settings(target) {
-                    self.measure_one(&mut rows, target, &setting, duration, round)?;
+                    self.measure_setting(&mut rows, target, &setting, duration, round)?;
                 }
             }
         }
@@ -119,7 +121,7 @@ impl EngineFlags {
         self.report(&rows.all, duration, system_load.as_deref(), out)
     }
 
-    /// Lists the packages that these engines lack, and installs them unless the user declines.
+    /// Lists the missing packages of these engines, and installs them. Fails if the user declines.
     fn install(&self, kinds: &[EngineKind]) -> Result<(), Exit> {
         let Some(installation) = Installation::of(kinds) else {
             return Ok(());
@@ -127,7 +129,7 @@ impl EngineFlags {
 
         eprint_line(installation.to_string());
         let is_terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
-        if !may_install(self.yes, is_terminal, ask) {
+        if !may_install(self.yes, is_terminal, prompt_user) {
             let command = installation.command();
             return Err(Exit::usage(format!(
                 "nothing was installed; to install the packages yourself, run: {command}"
@@ -151,7 +153,7 @@ impl EngineFlags {
             for (path, content) in
                 report::files(rows, duration, self.rounds, &versions, system_load)
             {
-                write(&dir.join(path), &content)?;
+                write_file(&dir.join(path), &content)?;
             }
             print_line(format!(
                 "measured {} rows; open {}",
@@ -168,6 +170,7 @@ impl EngineFlags {
         Ok(())
     }
 
+    /// Parses the values of `--engine`.
     fn targets(&self) -> Result<Vec<Target>, Exit> {
         let mut targets = Vec::new();
         for name in &self.engines {
@@ -187,12 +190,12 @@ impl EngineFlags {
         Ok(targets)
     }
 
-    /// The settings in which an engine is measured: with and without fsync, or one if it cannot be chosen.
+    /// Returns one setting for each value of `--fsync`, or a single one if this command cannot control fsync.
     fn settings(&self, target: &Target) -> Vec<Setting> {
         let (name, kind) = match target {
             Target::Started(kind) => (kind.name().to_owned(), *kind),
             Target::Running(url) => (
-                without_password(url),
+                without_login(url),
                 EngineKind::of_url(url).unwrap_or(EngineKind::Memory),
             ),
         };
@@ -220,8 +223,9 @@ impl EngineFlags {
         mechanisms.sum::<u64>() * self.clients.len() as u64 * u64::from(self.rounds)
     }
 
-    /// Starts an engine in one setting, measures each mechanism with each number of clients, and stops the engine.
-    fn measure_one(
+    /// Measures each mechanism with each number of clients, in one setting. Starts and stops the engine, unless it is a
+    /// running server or in memory.
+    fn measure_setting(
         &self,
         rows: &mut Rows,
         target: &Target,
@@ -241,12 +245,12 @@ impl EngineFlags {
             Target::Started(kind) => {
                 let mut engine =
                     Launched::start(*kind, setting.fsync != Some(false)).map_err(Exit::crash)?;
-                wait(engine.ready(&client))?.map_err(Exit::crash)?;
+                run_blocking(engine.ready(&client))?.map_err(Exit::crash)?;
                 (engine.url(), Some(engine))
             }
         };
 
-        // The clients of a store in memory share its handle, because it has no address.
+        // The in-memory store has no address, so its clients share a handle.
         let memory = Memory::new(&client);
         let connect = || async {
             if setting.kind == EngineKind::Memory {
@@ -271,7 +275,7 @@ impl EngineFlags {
                     seed: SEED,
                 };
 
-                let measured = wait(measure(&load, connect))?;
+                let measured = run_blocking(measure(&load, connect))?;
                 let measured = measured.map_err(|error: KvError| {
                     Exit::crash(format!("{setting}, {mechanism}: {error}"))
                 })?;
@@ -290,6 +294,7 @@ struct Rows {
 }
 
 impl Rows {
+    /// Adds a round's measurement to its row, and counts it for the progress bar.
     fn add(&mut self, setting: &Setting, mechanism: Mechanism, clients: u16, measured: Measured) {
         self.done += 1;
         let is_same_row = |row: &&mut Row| {
@@ -319,7 +324,7 @@ impl Target {
 }
 
 /// Prompts on the terminal and returns the answer, which is empty if it cannot be read.
-fn ask() -> String {
+fn prompt_user() -> String {
     let _ = write!(io::stderr(), "Run it now? [y/N] ");
     io::stdin()
         .lines()
@@ -328,7 +333,7 @@ fn ask() -> String {
         .unwrap_or_default()
 }
 
-fn wait<F: Future>(future: F) -> Result<F::Output, Exit> {
+fn run_blocking<F: Future>(future: F) -> Result<F::Output, Exit> {
     block_on(future).map_err(|error| Exit::crash(format!("the runtime: {error}")))
 }
 
@@ -338,8 +343,8 @@ fn load_average() -> Option<String> {
     text.split(' ').next().map(str::to_owned)
 }
 
-/// The URL without its password.
-fn without_password(url: &str) -> String {
+/// Returns the URL without its `USER:PASSWORD@`.
+fn without_login(url: &str) -> String {
     match (url.split_once("://"), url.rsplit_once('@')) {
         (Some((scheme, _)), Some((_, host))) => format!("{scheme}://{host}"),
         _ => url.to_owned(),
@@ -353,11 +358,11 @@ mod tests {
     #[test]
     fn a_password_is_not_shown() {
         assert_eq!(
-            without_password("postgres://me:secret@db:5432/x"),
+            without_login("postgres://me:secret@db:5432/x"),
             "postgres://db:5432/x"
         );
         assert_eq!(
-            without_password("redis://127.0.0.1:6379"),
+            without_login("redis://127.0.0.1:6379"),
             "redis://127.0.0.1:6379"
         );
     }

@@ -28,7 +28,7 @@ pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
         return Ok(page);
     }
 
-    let (before, tasks, after) = split(&page)?;
+    let (before, tasks, after) = split_at_tasks(&page)?;
     let mut course: Json = serde_json::from_str(tasks).map_err(Exit::crash)?;
     for task in course["tasks"]
         .as_array_mut()
@@ -46,8 +46,8 @@ pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
     ))
 }
 
-/// Splits the page before and after the JSON of its tasks.
-fn split(page: &str) -> Result<(&str, &str, &str), Exit> {
+/// Splits the page into the text before the JSON of its tasks, that JSON, and the text after it.
+fn split_at_tasks(page: &str) -> Result<(&str, &str, &str), Exit> {
     let no_tasks = || Exit::crash("the page of the course has no tasks");
     let begin = page.find(TASKS).ok_or_else(no_tasks)? + TASKS.len();
     let end = begin + page[begin..].find('<').ok_or_else(no_tasks)?;
@@ -67,7 +67,7 @@ pub(super) fn fragment(page: &str, link: &str) -> Result<String, Exit> {
         )));
     }
 
-    let (_, tasks, _) = split(page)?;
+    let (_, tasks, _) = split_at_tasks(page)?;
     if !is_link && !tasks.contains(&format!("\"name\":\"{fragment}\"")) {
         return Err(Exit::usage(format!(
             "there is no lesson or task `{link}`; `{} learn` lists the lessons, and a link contains a `#`",
@@ -85,16 +85,16 @@ pub(super) fn write_redirect(dir: &Path, fragment: &str) -> Result<PathBuf, Exit
         "{MARKER}\n<meta charset=\"utf-8\">\n<title>Quipu</title>\n\
          <meta http-equiv=\"refresh\" content=\"0; url={address}\">\n<a href=\"{address}\">Open the course</a>\n"
     );
-    replace(dir, "open.html", &page)
+    write_own_page(dir, "open.html", &page)
 }
 
 /// Writes the page into a directory, and returns its path.
 pub(super) fn write(dir: &Path, page: &str) -> Result<PathBuf, Exit> {
-    replace(dir, "index.html", page)
+    write_own_page(dir, "index.html", page)
 }
 
 /// Writes a page, and returns its path. Fails if a file with this name exists that this command did not write.
-fn replace(dir: &Path, name: &str, page: &str) -> Result<PathBuf, Exit> {
+fn write_own_page(dir: &Path, name: &str, page: &str) -> Result<PathBuf, Exit> {
     let path = dir.join(name);
     if fs::read(&path).is_ok_and(|old| !old.starts_with(MARKER.as_bytes())) {
         let dir = dir.display();
@@ -108,7 +108,7 @@ fn replace(dir: &Path, name: &str, page: &str) -> Result<PathBuf, Exit> {
     Ok(path)
 }
 
-/// Opens a page in the system's browser, and does not wait until it is closed.
+/// Opens a page in the system's browser.
 pub(super) fn open(page: &Path) -> Result<(), Exit> {
     let page = fs::canonicalize(page).map_err(Exit::crash)?;
     browser::open(page).map_err(Exit::usage)
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_whole_and_begins_with_its_mark() {
+    fn the_page_is_self_contained_and_begins_with_its_marker() {
         let page = text(true).expect("the page was compressed with zlib");
         assert!(page.starts_with(MARKER));
         for part in ["<script id=\"module\"", "<script id=\"worker\"", "</html>"] {
@@ -133,7 +133,7 @@ mod tests {
     fn the_page_without_solutions_has_all_tasks_and_no_solution() {
         let tasks = |with_solutions| {
             let page = text(with_solutions).unwrap();
-            let course: Json = serde_json::from_str(split(&page).unwrap().1).unwrap();
+            let course: Json = serde_json::from_str(split_at_tasks(&page).unwrap().1).unwrap();
             course["tasks"].as_array().unwrap().clone()
         };
         let all = tasks(true);

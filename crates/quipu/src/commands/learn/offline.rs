@@ -1,7 +1,7 @@
 //! Python for the browser course without a network: a cached copy of Pyodide, which becomes part of the page.
 //!
 //! Browsers do not let a page that is opened as a file load other files into its workers. A web server would give
-//! the page another origin, and with it an empty progress.
+//! the page another origin, so the browser would not find the learner's saved progress.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -41,13 +41,13 @@ pub(super) struct Pyodide(Vec<(&'static str, Vec<u8>)>);
 impl Pyodide {
     /// Returns the copy in the user's cache, if it is complete.
     pub(super) fn cached() -> Option<Self> {
-        Self::read(&cache()?)
+        Self::read(&cache_dir()?)
     }
 
     /// Returns the copy in the user's cache. Downloads it first if necessary.
     pub(super) fn set_up() -> Result<Self, Exit> {
         let no_home = || Exit::usage("there is no home directory for a cache; set XDG_CACHE_HOME");
-        let cache = cache().ok_or_else(no_home)?;
+        let cache = cache_dir().ok_or_else(no_home)?;
         if Self::read(&cache).is_none() {
             print_line(format!("downloading Pyodide {VERSION} with npm"));
             download(&cache)?;
@@ -60,6 +60,7 @@ impl Pyodide {
         Ok(pyodide)
     }
 
+    /// Reads the files from a directory. Returns `None` if one is missing or has the wrong size.
     fn read(directory: &Path) -> Option<Self> {
         let file = |(name, size)| {
             let bytes = fs::read(directory.join(name)).ok()?;
@@ -85,11 +86,11 @@ impl Pyodide {
 }
 
 /// Returns the directory of this version, in `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
-fn cache() -> Option<PathBuf> {
+fn cache_dir() -> Option<PathBuf> {
     Some(user_cache()?.join("pyodide").join(VERSION))
 }
 
-/// Installs the package in a project beside `cache`, and moves it there.
+/// Installs the package in a temporary npm project next to `cache`, and then moves it to `cache`.
 fn download(cache: &Path) -> Result<(), Exit> {
     let unwritable = |error: io::Error| {
         let cache = cache.display();
@@ -108,7 +109,7 @@ fn download(cache: &Path) -> Result<(), Exit> {
         fs::rename(project.join("node_modules/pyodide"), cache).map_err(unwritable)
     });
 
-    // A leftover only takes space in the cache.
+    // If this fails, the project only wastes space in the cache.
     let _ = fs::remove_dir_all(&project);
     moved
 }

@@ -18,7 +18,7 @@ use super::run_in_real_time;
 use crate::commands::read_text;
 use crate::course::project::Project;
 use crate::exit::Exit;
-use crate::node_flags::check_serving;
+use crate::node_flags::check_node_workload;
 use crate::test_flags::TestDefaults;
 
 /// The time limit for a node's answer to `init`, the same as Maelstrom's.
@@ -81,7 +81,7 @@ pub(crate) struct ProgramFlags {
 impl ProgramFlags {
     /// Checks that the program can be started, before anything is written or run. Builds it for virtual time.
     pub(crate) fn check(&self, workload: Workload) -> Result<(), Exit> {
-        check_serving(workload)?;
+        check_node_workload(workload)?;
         match &self.bin {
             Some(_) if self.is_virtual => self.prepare().map(drop),
             Some(bin) => self.launch(bin).map(drop),
@@ -89,7 +89,7 @@ impl ProgramFlags {
         }
     }
 
-    /// The names of the nodes in messages, from all flags that give some.
+    /// Returns the node names of `--nodes-file`, `--nodes` and `-n`, in this order.
     fn names(&self) -> Result<NodeNames, Exit> {
         let mut names = Vec::new();
         if let Some(path) = &self.nodes_file {
@@ -118,7 +118,7 @@ impl ProgramFlags {
         NodeNames::new(names).map_err(Exit::usage)
     }
 
-    /// The names for a test with these options. None if they are n0, n1, and so on.
+    /// Returns the given node names if there is one for each node, and otherwise the default n0, n1, and so on.
     pub(super) fn names_for(&self, options: &Options) -> Result<NodeNames, Exit> {
         let names = self.names()?;
         let fits = names.given().len() == usize::from(options.node_count);
@@ -204,7 +204,7 @@ impl ProgramFlags {
         Ok((run, checked))
     }
 
-    /// The configuration of a traced run. `directories` are those for the nodes' logs and for their files.
+    /// Returns the configuration of a traced run. The pair has the directories for the nodes' logs and for their files.
     pub(super) fn config<P>(
         &self,
         launch: P,
@@ -213,7 +213,7 @@ impl ProgramFlags {
         (logs, files): (PathBuf, PathBuf),
     ) -> Result<ProcessConfig<P>, Exit> {
         // Real processes take their own time to handle a message.
-        let hop = if self.is_virtual {
+        let hop_seconds = if self.is_virtual {
             options.hop / 1000.0
         } else {
             0.0
@@ -222,7 +222,7 @@ impl ProgramFlags {
             launch,
             node_count: options.node_count,
             names: self.names_for(options)?,
-            network: network_config(options, Duration::from_secs_f64(hop)),
+            network: network_config(options, Duration::from_secs_f64(hop_seconds)),
             seq_kv: seq_kv_model(options.seq_kv),
             seed: world_seed,
             logs,
@@ -234,7 +234,7 @@ impl ProgramFlags {
         })
     }
 
-    /// Checks a run, including the nodes' protocol mistakes.
+    /// Checks a run. Without `--like-maelstrom`, the nodes' protocol violations count against it too.
     pub(super) fn check_run(&self, options: &Options, run: &Run) -> Checked {
         let mut checked = check_run(options, run);
         if !self.like_maelstrom {
@@ -243,6 +243,7 @@ impl ProgramFlags {
         checked
     }
 
+    /// Returns the value of `--bin`, or a usage error.
     pub(super) fn path(&self) -> Result<&Path, Exit> {
         self.bin
             .as_deref()

@@ -9,13 +9,13 @@ use quipu_harness::run::saved::{SavedRun, VERSION};
 use quipu_harness::run::{simulate_watched, world_seed};
 
 use super::{ProgramFlags, Repeat, Stop, with_progress};
-use crate::commands::report::{Finished, Labels, create_run_dir};
+use crate::commands::report::{Labels, RunReport, create_run_dir};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
 use crate::test_flags::{TestDefaults, option_args, shell_command};
 
-/// The flags that select the nodes of a test. `--bin` takes precedence.
+/// The flags that select the nodes of a test: a program if `--bin` is given, and otherwise a built-in node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeUnderTest<'a> {
     pub node: &'a NodeFlags,
@@ -23,7 +23,7 @@ pub(crate) struct NodeUnderTest<'a> {
 }
 
 /// A run whose report has not been written yet.
-pub(crate) struct Tested {
+pub(crate) struct CompletedTest {
     pub labels: Labels,
     pub run: Run,
     pub checked: Checked,
@@ -32,9 +32,9 @@ pub(crate) struct Tested {
     pub dir: RunDirectory,
 }
 
-impl Tested {
-    /// The report of the run.
-    pub(crate) fn finished<'a>(&'a self, options: &'a Options) -> Finished<'a> {
+impl CompletedTest {
+    /// Returns the report of the run, without writing or printing it.
+    pub(crate) fn report<'a>(&'a self, options: &'a Options) -> RunReport<'a> {
         let Self {
             labels,
             run,
@@ -42,7 +42,7 @@ impl Tested {
             saved,
             dir,
         } = self;
-        Finished {
+        RunReport {
             options,
             labels,
             run,
@@ -59,17 +59,17 @@ impl NodeUnderTest<'_> {
         if self.program.bin.is_none() {
             return self.node.check(workload);
         }
-        self.node.reject_with("--bin")?;
+        self.node.ensure_unset("--bin")?;
         self.program.check(workload)
     }
 
-    /// Runs one test, with its results in `out` or in the default directory.
+    /// Runs one test. Creates its directory, `out` or the default one, but does not write the report.
     pub(crate) fn run(
         self,
         options: &Options,
         out: Option<&Path>,
         repeat: Repeat,
-    ) -> Result<Tested, Exit> {
+    ) -> Result<CompletedTest, Exit> {
         self.run_as(self.command("test", options), options, out, repeat)
     }
 
@@ -80,15 +80,15 @@ impl NodeUnderTest<'_> {
         options: &Options,
         out: Option<&Path>,
         repeat: Repeat,
-    ) -> Result<Tested, Exit> {
+    ) -> Result<CompletedTest, Exit> {
         let dir = create_run_dir(out, options, &self.label(options.workload))?;
         if !self.is_real_time() {
-            let saved = self.saved(options.clone(), world_seed(options.seed), None)?;
-            return self.run_saved(saved, command, dir, repeat, interrupt::flow);
+            let saved = self.to_saved_run(options.clone(), world_seed(options.seed), None)?;
+            return self.run_saved(saved, command, dir, repeat, interrupt::break_if_requested);
         }
 
         let (run, checked) = self.program.run_real(options, &dir)?;
-        Ok(Tested {
+        Ok(CompletedTest {
             labels: self.labels(options, command)?,
             run,
             checked,
@@ -97,7 +97,7 @@ impl NodeUnderTest<'_> {
         })
     }
 
-    /// Runs a test in virtual time. `command` repeats it.
+    /// Executes the run that `saved` describes, in virtual time. `command` is the shell command that repeats it.
     pub(crate) fn run_saved(
         self,
         saved: SavedRun,
@@ -105,21 +105,21 @@ impl NodeUnderTest<'_> {
         dir: RunDirectory,
         repeat: Repeat,
         stop: Stop,
-    ) -> Result<Tested, Exit> {
+    ) -> Result<CompletedTest, Exit> {
         let options = &saved.options;
         let (run, checked) = if self.program.bin.is_some() {
             let result = self.program.run_virtual(&saved, repeat, &dir, stop);
-            result.map_err(|exit| with_command(exit, &command))?
+            result.map_err(|exit| add_rerun_command(exit, &command))?
         } else {
             let plan = saved.plan();
-            let make = self.node.make(options.workload);
+            let make = self.node.constructor(options.workload);
             with_progress(stop, |watch| {
                 simulate_watched(options, &plan, saved.world_seed, &make, true, watch)
             })
             .map_err(Exit::crash)?
         };
 
-        Ok(Tested {
+        Ok(CompletedTest {
             labels: self.labels(options, command)?,
             run,
             checked,
@@ -128,8 +128,8 @@ impl NodeUnderTest<'_> {
         })
     }
 
-    /// Describes a run of this subject in virtual time.
-    pub(crate) fn saved(
+    /// Returns the description from which a run of this subject is repeated in virtual time. Writes no file.
+    pub(crate) fn to_saved_run(
         self,
         options: Options,
         world_seed: u64,
@@ -192,7 +192,7 @@ impl NodeUnderTest<'_> {
 }
 
 /// Adds the command that reproduces a crash to its message.
-pub(crate) fn with_command(exit: Exit, command: &str) -> Exit {
+pub(crate) fn add_rerun_command(exit: Exit, command: &str) -> Exit {
     match exit {
         Exit::Crash(message) => Exit::Crash(format!("{message}\nto run it again: {command}")),
         other => other,

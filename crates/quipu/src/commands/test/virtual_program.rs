@@ -71,7 +71,7 @@ impl ProgramFlags {
         Ok(flags)
     }
 
-    /// The description of the program in a saved run.
+    /// Returns the working directory and the program's fingerprint, for a saved run. Builds the program if necessary.
     pub(crate) fn to_saved(&self) -> Result<SavedProgram, Exit> {
         Ok(SavedProgram {
             directory: std::env::current_dir()
@@ -133,7 +133,9 @@ impl ProgramFlags {
         };
 
         let mut run = repeat
-            .run(options, plan, config, &mut |_| interrupt::flow())
+            .run(options, plan, config, &mut |_| {
+                interrupt::break_if_requested()
+            })
             .map_err(|error| Exit::crash(with_hint(&error)))?;
         // Only the seed that ran twice has a trace. Drop it, so that causes are not reported for that seed alone.
         run.trace.clear();
@@ -141,7 +143,7 @@ impl ProgramFlags {
         Ok((run, checked))
     }
 
-    /// Recognizes and builds the program at the first call.
+    /// Returns the program for virtual time. The first call detects its language, builds it, and prints a note.
     pub(super) fn prepare(&self) -> Result<&Program, Exit> {
         if let Some(program) = self.prepared.get() {
             return Ok(program);
@@ -163,7 +165,7 @@ impl ProgramFlags {
     }
 }
 
-/// The message of an error. If virtual time is its cause, a hint follows.
+/// Returns the message of an error, with a hint if running in real time would avoid it.
 fn with_hint(error: &ProgramError) -> String {
     match error {
         ProgramError::Escape(_) | ProgramError::Divergence(_) => {

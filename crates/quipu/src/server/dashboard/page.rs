@@ -35,14 +35,14 @@ const PAGE: &str = concat!(
 
 const PORT: u16 = 7070;
 
-/// Number of further ports that are tried if this one is in use.
-const MORE_PORTS: u16 = 20;
+/// The number of ports from [`PORT`] on that are tried, before the system chooses one.
+const PORT_COUNT: u16 = 20;
 
 /// Number of sites.
 const SITES: usize = super::state::NAMES.len();
 
 /// Starts the sites and serves the page until Ctrl-C.
-pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
+pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<u8, Exit> {
     let listener = listen(port)?;
     let port = listener.local_addr().map_err(Exit::crash)?.port();
 
@@ -53,8 +53,8 @@ pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
     let sites = Arc::new(Sites::start(&dir)?);
 
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP]).map_err(Exit::crash)?;
-    let watched = Arc::clone(&sites);
-    thread::spawn(move || watched.watch());
+    let polled = Arc::clone(&sites);
+    thread::spawn(move || polled.poll_forever());
     let served = Arc::clone(&sites);
     thread::spawn(move || serve(listener, port, served));
 
@@ -62,7 +62,7 @@ pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
     print_line(format!(
         "Paris, Tokyo and Oslo run on this machine. Dashboard: {address}\nCtrl-C stops them and removes their data."
     ));
-    if opens && let Err(error) = browser::open(&address) {
+    if open_browser && let Err(error) = browser::open(&address) {
         eprint_line(error.to_string());
     }
 
@@ -71,11 +71,12 @@ pub(crate) fn show(port: Option<u16>, opens: bool) -> Result<u8, Exit> {
     Ok(0)
 }
 
+/// Binds a non-blocking listener on loopback: to the given port, or else to the first free one.
 fn listen(port: Option<u16>) -> Result<TcpListener, Exit> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let listener = match port {
         Some(port) => bind(port),
-        None => (PORT..PORT + MORE_PORTS)
+        None => (PORT..PORT + PORT_COUNT)
             .map(bind)
             .find(Result::is_ok)
             .unwrap_or_else(|| bind(0)),
@@ -167,7 +168,7 @@ async fn events(
     Sse::new(events).keep_alive(KeepAlive::default())
 }
 
-/// Runs a command, which is the body, at a site.
+/// Runs the Redis command in the request's body at a site.
 async fn command(
     State(sites): State<Arc<Sites>>,
     Path(site): Path<usize>,
@@ -176,8 +177,8 @@ async fn command(
     if site >= SITES {
         return StatusCode::NOT_FOUND;
     }
-    // A site may wait for its home.
-    match tokio::task::spawn_blocking(move || sites.run(site, &line)).await {
+    // The call blocks while the site waits for its home.
+    match tokio::task::spawn_blocking(move || sites.run_command(site, &line)).await {
         Ok(true) => StatusCode::NO_CONTENT,
         _ => StatusCode::BAD_REQUEST,
     }
@@ -202,6 +203,7 @@ async fn start(State(sites): State<Arc<Sites>>, Path(site): Path<usize>) -> Stat
     StatusCode::NO_CONTENT
 }
 
+/// Cuts or heals the link between two sites.
 async fn link(
     State(sites): State<Arc<Sites>>,
     Path((one, other, state)): Path<(usize, usize, String)>,

@@ -1,4 +1,4 @@
-//! The running sites: real servers in a temporary directory, watched by a client.
+//! The demo's sites: three `quipu serve` processes in a temporary directory, the page's actions on them, and polling.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ use super::temp_dir::TempDir;
 use crate::exit::Exit;
 use crate::terminal::now;
 
-/// The ports from here on belong to the sites, if they are free.
+/// The first of the sites' consecutive ports, if those are free.
 const FIRST_PORT: u16 = 7001;
 
 /// The polling interval after an action on the page.
@@ -33,14 +33,14 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of polls within which the sites must be ready.
 const STARTUP_POLLS: u32 = 600;
 
-/// Time after which a site that does not answer a poll counts as stopped.
+/// The timeout of a poll. A site that does not answer counts as starting while its process runs.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Longest time for the reply to a command. A buyer waits up to 10 seconds for other sites.
-const LONG_TIMEOUT: Duration = Duration::from_secs(12);
+/// The timeout of a command. Taking from the stock can wait up to 10 seconds for other sites.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Longest time for the home to report a fencing token. One that is cut off never does.
-const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
+/// The timeout of `QUIPU.FENCE`. It is short, because a partitioned home never answers.
+const FENCE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The environment variables that the cluster sets for each site.
 const SITE_VARIABLES: [&str; 5] = [
@@ -62,17 +62,18 @@ const COMMANDS: [&str; 7] = [
     "SHUTDOWN",
 ];
 
-/// Releases a lock only for its holder.
+/// A Redis function that deletes a lock only if the caller holds it.
 const RELEASE: &str = "#!lua name=locks
 redis.register_function('release', function(keys, args)
   if redis.call('GET', keys[1]) == args[1] then return redis.call('DEL', keys[1]) end
   return 0
 end)";
 
-/// Three sites, and what the page shows of them.
+/// The three running sites, and their state as the page shows it.
 pub(super) struct Sites {
     cluster: Mutex<Cluster>,
     ports: Vec<u16>,
+    /// The page's view of the sites.
     board: Mutex<(State, Story)>,
     /// The page's state, as JSON.
     updates: watch::Sender<String>,
@@ -96,13 +97,14 @@ impl Sites {
         Ok(sites)
     }
 
+    /// Spawns the servers, without waiting for them. Without `first_port`, they get any free ports.
     fn launch(dir: &TempDir, first_port: Option<u16>) -> Result<Self, Exit> {
         let program = std::env::current_exe()
             .map_err(Exit::crash)?
             .display()
             .to_string();
 
-        // The settings of other servers of the user do not apply.
+        // Unset the user's own `QUIPU_*` variables, which are meant for other servers.
         let is_plain = |name: &str| {
             name.chars()
                 .all(|character| character.is_ascii_alphanumeric() || character == '_')
@@ -139,6 +141,7 @@ impl Sites {
         })
     }
 
+    /// Waits until the sites are linked and have elected a home, and loads the demo's data.
     fn initialize(&self, dir: &TempDir) -> Result<(), Exit> {
         self.wait_until(dir, |state| state.is_settled() && state.can_fail_over())?;
         self.load_demo_data().map_err(Exit::crash)?;
@@ -148,11 +151,12 @@ impl Sites {
             state
                 .sites
                 .iter()
-                .map(|site| site.content.stock.1)
+                .map(|site| site.content.own_stock)
                 .eq([4, 3, 3])
         })
     }
 
+    /// Polls until `is_ready` returns true. Fails if a site exits, or after [`STARTUP_POLLS`] polls.
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
     fn wait_until(&self, dir: &TempDir, is_ready: fn(&State) -> bool) -> Result<(), Exit> {
         let mut connections = [const { None }; 3];
@@ -160,7 +164,7 @@ impl Sites {
             self.poll(&mut connections);
             let state = self.board().0.clone();
             // Check the process: if a site could not bind its port, another demo may answer there.
-            if let Some(site) = (0..3).find(|site| !self.cluster().is_running(number(*site))) {
+            if let Some(site) = (0..3).find(|site| !self.cluster().is_running(node_index(*site))) {
                 let log =
                     fs::read_to_string(dir.path.join(format!("n{site}.log"))).unwrap_or_default();
                 let message = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
@@ -177,7 +181,7 @@ impl Sites {
 
     /// Gives the sites ten lamps to sell, and the function that releases a lock.
     fn load_demo_data(&self) -> io::Result<()> {
-        let mut home = self.connect(0, LONG_TIMEOUT)?;
+        let mut home = self.connect(0, COMMAND_TIMEOUT)?;
         home.call(&["FUNCTION", "LOAD", RELEASE])?;
         home.call(&["QUIPU.STOCK", "ADD", "lamps", "10"])?;
         NAMES[1..].iter().try_for_each(|name| {
@@ -191,7 +195,7 @@ impl Sites {
         self.cluster().kill();
     }
 
-    /// Returns a receiver of the page's text.
+    /// Returns a receiver of the page's state as JSON, and wakes the polling thread.
     pub(super) fn subscribe(&self) -> watch::Receiver<String> {
         let updates = self.updates.subscribe();
         self.wake_poller();
@@ -199,7 +203,7 @@ impl Sites {
     }
 
     /// Polls the sites forever: often after an action on the page, and not at all while no page is open.
-    pub(super) fn watch(&self) {
+    pub(super) fn poll_forever(&self) {
         let wake_receiver = self
             .wake_receiver
             .lock()
@@ -231,15 +235,17 @@ impl Sites {
         let _ = self.wake_sender.send(());
     }
 
-    /// Runs a command of the page at a site. Returns false if there is no such command.
-    pub(super) fn run(&self, site: usize, line: &str) -> bool {
+    /// Runs a command of the page at a site, and records a like or a rejection in the story.
+    ///
+    /// Returns false if the command is not in [`COMMANDS`], and otherwise true, even if it fails.
+    pub(super) fn run_command(&self, site: usize, line: &str) -> bool {
         let args: Vec<&str> = line.split_whitespace().collect();
         let Some(name) = args.first().filter(|name| COMMANDS.contains(name)) else {
             return false;
         };
 
         let reply = self
-            .connect(site, LONG_TIMEOUT)
+            .connect(site, COMMAND_TIMEOUT)
             .and_then(|mut connection| connection.call(&args));
         let story = &mut self.board().1;
         match reply {
@@ -256,7 +262,8 @@ impl Sites {
         true
     }
 
-    /// Kills a site with `SIGKILL`. If it was the home, measures how long a decision at another site waits.
+    /// Kills a site with `SIGKILL`. If it was the home, blocks until a coordinated command succeeds or fails at another
+    /// site, and records a success as the failover time.
     pub(super) fn kill(&self, site: usize) {
         let state = self.board().0.clone();
         let is_survivor =
@@ -266,11 +273,11 @@ impl Sites {
         } else {
             None
         };
-        let connection = survivor.and_then(|survivor| self.connect(survivor, LONG_TIMEOUT).ok());
+        let connection = survivor.and_then(|survivor| self.connect(survivor, COMMAND_TIMEOUT).ok());
 
         self.board().1.record_kill(site);
         let killed = now();
-        self.cluster().kill_site(number(site));
+        self.cluster().kill_site(node_index(site));
         self.wake_poller();
 
         let Some(mut connection) = connection else {
@@ -290,7 +297,7 @@ impl Sites {
     /// Starts a site that has stopped.
     pub(super) fn restart(&self, site: usize) {
         // If this fails, the site is shown as stopped.
-        let _ = self.cluster().start_again(number(site));
+        let _ = self.cluster().start_again(node_index(site));
         self.wake_poller();
     }
 
@@ -299,7 +306,8 @@ impl Sites {
         let pair = (one.min(other), one.max(other));
         // Lock first, so that the polling thread never sees merged values while the link is still listed as cut.
         let cuts = &mut self.board().0.cuts;
-        self.cluster().set_cut(number(one), number(other), is_cut);
+        self.cluster()
+            .set_cut(node_index(one), node_index(other), is_cut);
         if is_cut {
             cuts.insert(pair);
         } else {
@@ -315,10 +323,11 @@ impl Sites {
             .map(|(site, connection)| self.poll_site(site, connection))
             .collect();
 
-        let mut seen = self.board().0.clone();
-        let expiry = |state: &State| Some(state.sites[state.home()?].content.lock.as_ref()?.1);
-        let old_expiry = expiry(&seen);
-        for ((site, (phase, content)), port) in seen.sites.iter_mut().zip(results).zip(&self.ports)
+        let mut polled = self.board().0.clone();
+        let lock_ttl = |state: &State| Some(state.sites[state.home()?].content.lock.as_ref()?.1);
+        let old_ttl = lock_ttl(&polled);
+        for ((site, (phase, content)), port) in
+            polled.sites.iter_mut().zip(results).zip(&self.ports)
         {
             site.phase = phase;
             site.port = *port;
@@ -327,14 +336,14 @@ impl Sites {
             }
         }
 
-        // The same holder may have taken the lock again.
-        if seen.current_fence().is_none() || expiry(&seen) > old_expiry {
-            seen.fence = self.fence(&seen).or(seen.fence);
+        // A longer TTL means that the lock was taken again, possibly by the same holder.
+        if polled.current_fence().is_none() || lock_ttl(&polled) > old_ttl {
+            polled.fence = self.fetch_fence(&polled).or(polled.fence);
         }
 
         let (state, story) = &mut *self.board();
-        state.sites = seen.sites;
-        state.fence = seen.fence;
+        state.sites = polled.sites;
+        state.fence = polled.fence;
         story.observe(state);
 
         let mut page = state.json();
@@ -349,12 +358,12 @@ impl Sites {
     }
 
     /// Asks the home for the fencing token of the lock, if the lock is held.
-    fn fence(&self, state: &State) -> Option<Fence> {
+    fn fetch_fence(&self, state: &State) -> Option<Fence> {
         let home = state.home()?;
         let Content { lock, term, .. } = &state.sites[home].content;
         let (holder, _) = lock.clone()?;
         let token = self
-            .connect(home, SHORT_TIMEOUT)
+            .connect(home, FENCE_TIMEOUT)
             .ok()?
             .call(&["QUIPU.FENCE", "lock"])
             .ok()?
@@ -366,6 +375,7 @@ impl Sites {
         })
     }
 
+    /// Returns a site's phase, and its content if it answers. Opens `connection` if needed, and drops it on an error.
     fn poll_site(
         &self,
         site: usize,
@@ -374,12 +384,12 @@ impl Sites {
         if connection.is_none() {
             *connection = self.connect(site, POLL_TIMEOUT).ok();
         }
-        if let Some(Ok(content)) = connection.as_mut().map(content) {
+        if let Some(Ok(content)) = connection.as_mut().map(fetch_content) {
             return (Phase::Running, Some(content));
         }
 
         *connection = None;
-        let is_running = self.cluster().is_running(number(site));
+        let is_running = self.cluster().is_running(node_index(site));
         (
             if is_running {
                 Phase::Starting
@@ -406,8 +416,8 @@ impl Sites {
     }
 }
 
-/// Reads what the page shows of a site.
-fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
+/// Reads the values and the replication state of a site.
+fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
     let mut call = |line: &str| connection.call(&line.split(' ').collect::<Vec<_>>());
     let number = |parts: &[String]| {
         parts
@@ -425,7 +435,6 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     // The reply names each number: left, here, others, lost.
     let stock = call("QUIPU.STOCK SHOW lamps")?;
     let part = |at: usize| number(stock.get(at..).unwrap_or_default());
-    let stock = (part(1), part(3));
 
     let holder = call("GET lock")?.pop();
     let ttl_ms = number(&call("PTTL lock")?);
@@ -449,7 +458,8 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     Ok(Content {
         likes,
         cart,
-        stock,
+        total_stock: part(1),
+        own_stock: part(3),
         lock,
         home,
         term,
@@ -458,6 +468,7 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     })
 }
 
-fn number(site: usize) -> u16 {
+/// Converts the index of a site to the type that [`Cluster`] uses.
+fn node_index(site: usize) -> u16 {
     u16::try_from(site).unwrap_or(u16::MAX)
 }

@@ -12,7 +12,7 @@ pub(super) const NAMES: [&str; 3] = ["Paris", "Tokyo", "Oslo"];
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct State {
     pub(super) sites: [Site; 3],
-    /// Pairs of sites, the smaller number first.
+    /// The cut links, as pairs of site indexes with the smaller one first.
     pub(super) cuts: BTreeSet<(usize, usize)>,
     /// The latest fencing token that a home has reported.
     pub(super) fence: Option<Fence>,
@@ -34,7 +34,7 @@ pub(super) struct Fence {
 pub(super) struct Site {
     pub(super) port: u16,
     pub(super) phase: Phase,
-    /// The content that it has shown last.
+    /// The content at the last successful poll.
     pub(super) content: Content,
 }
 
@@ -52,8 +52,10 @@ pub(super) enum Phase {
 pub(super) struct Content {
     pub(super) likes: i64,
     pub(super) cart: BTreeMap<String, i64>,
-    /// The remaining lamps: in total as far as this site knows, and in this site's own share.
-    pub(super) stock: (i64, i64),
+    /// The remaining lamps at all sites, as far as this site knows.
+    pub(super) total_stock: i64,
+    /// The remaining lamps that this site has the rights to sell.
+    pub(super) own_stock: i64,
     /// The holder, and the seconds until the lock expires.
     pub(super) lock: Option<(String, u64)>,
     /// The elected home, which decides about the lock. Empty if this site knows none.
@@ -67,7 +69,7 @@ pub(super) struct Content {
 }
 
 impl State {
-    /// Returns the number of the first site that each site can reach, directly or through the third one.
+    /// Returns the connected component of each site, named by its lowest site index. `[0, 0, 0]` means no partition.
     pub(super) fn groups(&self) -> [usize; 3] {
         let mut groups = [0, 1, 2];
         let is_open = |one: usize, other: usize| {
@@ -89,7 +91,7 @@ impl State {
         groups
     }
 
-    /// Returns the elected home. A deposed one may not know it yet, so the highest term counts.
+    /// Returns the index of the elected home. A deposed leader may still claim the role, so the highest term wins.
     pub(super) fn home(&self) -> Option<usize> {
         let leads = |site: &usize| {
             self.sites[*site].phase == Phase::Running
@@ -108,7 +110,7 @@ impl State {
             .is_some_and(|home| self.sites.iter().all(|site| follows(site, home)))
     }
 
-    /// Returns the fencing token of the holder that the home knows, if this home has reported it.
+    /// Returns the fencing token, unless it is outdated: its holder and its term must match those at the current home.
     pub(super) fn current_fence(&self) -> Option<&Fence> {
         let Content { lock, term, .. } = &self.sites[self.home()?].content;
         let (holder, _) = lock.as_ref()?;
@@ -117,7 +119,7 @@ impl State {
             .filter(|fence| fence.holder == *holder && fence.term == *term)
     }
 
-    /// Returns true if all sites run, and have exchanged everything over the links that are not cut.
+    /// Returns true if all sites run and are connected, and no link that is up has any lag.
     pub(super) fn is_settled(&self) -> bool {
         let has_all =
             |one: usize, other: usize| self.sites[one].content.up_to_date.contains(NAMES[other]);
@@ -132,7 +134,7 @@ impl State {
     pub(super) fn json(&self) -> Json {
         let groups = self.groups();
         let sites = NAMES.iter().zip(&self.sites).zip(groups).map(|((name, site), group)| {
-            let Content { likes, cart, stock: (left, here), lock, home, term, .. } = &site.content;
+            let Content { likes, cart, total_stock, own_stock, lock, home, term, .. } = &site.content;
             let lock = lock.as_ref().map(|(holder, seconds)| json!({"holder": holder, "seconds": seconds}));
             let phase = match site.phase {
                 Phase::Stopped => "stopped",
@@ -141,8 +143,8 @@ impl State {
             };
             json!({
                 "name": name, "port": site.port, "phase": phase, "group": group,
-                "likes": likes, "cart": cart, "left": left, "here": here, "lock": lock, "home": home,
-                "term": term,
+                "likes": likes, "cart": cart, "left": total_stock, "here": own_stock, "lock": lock,
+                "home": home, "term": term,
             })
         });
         // A token is text, because JavaScript would round it.

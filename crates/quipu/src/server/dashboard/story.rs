@@ -1,4 +1,4 @@
-//! Sentences about what has happened, for the page.
+//! The dashboard's event log. It compares consecutive states of the sites, and describes each change in a sentence.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,15 +7,16 @@ use serde_json::{Value as Json, json};
 use super::state::{Content, Fence, NAMES, Phase, Site, State};
 
 /// Number of sentences that the page shows.
-const SHOWN: usize = 5;
+const MAX_LINES: usize = 5;
 
-/// The latest sentences, and what is needed for the next ones.
+/// The latest sentences, and the earlier state from which the next ones are derived.
 #[derive(Default)]
 pub(super) struct Story {
     /// The number of all sentences so far.
     count: u64,
     lines: VecDeque<Json>,
-    seen: State,
+    /// The state at the last call of `observe`.
+    previous: State,
     /// The latest home, and its term.
     home: Option<(usize, u64)>,
     /// The sites that the page has killed, until a sentence reports it.
@@ -23,9 +24,9 @@ pub(super) struct Story {
     /// The content that all sites had when they last were equal.
     common: Content,
     /// Likes that the page has counted at each site since then.
-    counted: [i64; 3],
+    new_likes: [i64; 3],
     /// The content of the sites and their groups during the last partition.
-    apart: Option<([Content; 3], [usize; 3])>,
+    last_partition: Option<([Content; 3], [usize; 3])>,
 }
 
 impl Story {
@@ -36,12 +37,12 @@ impl Story {
 
     /// Returns the values that all sites had when they last were equal.
     pub(super) fn common(&self) -> Json {
-        json!({"likes": self.common.likes, "cart": self.common.cart, "left": self.common.stock.0})
+        json!({"likes": self.common.likes, "cart": self.common.cart, "left": self.common.total_stock})
     }
 
     /// Records that the page has counted a like at a site.
     pub(super) fn record_like(&mut self, site: usize) {
-        self.counted[site] += 1;
+        self.new_likes[site] += 1;
     }
 
     /// Records that the page kills a site.
@@ -49,11 +50,10 @@ impl Story {
         self.killed[site] = true;
     }
 
-    /// Reports a client that did not get the lock or a lamp. Without an `error` of the server, another client has the
-    /// lock.
+    /// Adds a sentence about a rejected command. `error` is the error reply, or `None` if the lock was taken.
     pub(super) fn record_rejection(&mut self, site: usize, error: Option<&str>) {
         let name = NAMES[site];
-        let content = &self.seen.sites[site].content;
+        let content = &self.previous.sites[site].content;
         let code = error.map(|reply| reply.split_once(' ').map_or(reply, |(code, _)| code));
         let text = match code {
             None => {
@@ -78,13 +78,13 @@ impl Story {
         self.push_line(&text, error);
     }
 
-    /// Compares the state with the previous one, and reports what has happened.
+    /// Compares the state with the previous one, and adds sentences about stops, partitions, merges and elections.
     pub(super) fn observe(&mut self, state: &State) {
         let groups = state.groups();
-        if let Some(text) = stopped(&self.seen, state, &mut self.killed) {
+        if let Some(text) = describe_stops(&self.previous, state, &mut self.killed) {
             self.push_line(&text, None);
         }
-        if let Some(text) = partitioned(&self.seen, state) {
+        if let Some(text) = describe_cut(&self.previous, state) {
             self.push_line(&text, None);
         }
 
@@ -94,21 +94,21 @@ impl Story {
             (
                 site.content.likes,
                 site.content.cart.clone(),
-                site.content.stock.0,
+                site.content.total_stock,
             )
         };
         if !is_connected && state.sites.iter().all(|site| site.phase != Phase::Starting) {
-            self.apart = Some((
+            self.last_partition = Some((
                 state.sites.each_ref().map(|site| site.content.clone()),
                 groups,
             ));
         } else if state.is_settled() && others.iter().all(|site| shared(site) == shared(first)) {
-            if let Some((contents, groups)) = self.apart.take() {
-                let text = self.converged(&first.content, &contents, groups);
+            if let Some((contents, groups)) = self.last_partition.take() {
+                let text = self.describe_convergence(&first.content, &contents, groups);
                 self.push_line(&text, None);
             }
             self.common = first.content.clone();
-            self.counted = [0; 3];
+            self.new_likes = [0; 3];
         }
 
         // The story of an election needs the fencing token, which a new home reports a moment later.
@@ -121,18 +121,18 @@ impl Story {
                 .home
                 .is_some_and(|(old, old_term)| old != home && old_term < term)
             {
-                self.push_line(&self.elected(state, home, term), None);
+                self.push_line(&self.describe_election(state, home, term), None);
             }
             if self.home.is_none_or(|(_, old_term)| old_term <= term) {
                 self.home = Some((home, term));
             }
         }
 
-        self.seen = state.clone();
+        self.previous = state.clone();
     }
 
     /// Describes a new home, and what has become of the lock.
-    fn elected(&self, state: &State, home: usize, term: u64) -> String {
+    fn describe_election(&self, state: &State, home: usize, term: u64) -> String {
         let elected = format!(
             "{} has been elected as the home, in term {term}.",
             NAMES[home]
@@ -141,7 +141,7 @@ impl Story {
             return elected;
         };
         if self
-            .seen
+            .previous
             .fence
             .as_ref()
             .is_some_and(|old| old.token == *token)
@@ -152,23 +152,31 @@ impl Story {
         }
     }
 
-    /// Describes how the sites have converged after a partition.
-    fn converged(&self, now: &Content, contents: &[Content; 3], groups: [usize; 3]) -> String {
+    /// Describes how the sites have converged on `now`. `contents` and `groups` are from the time of the partition.
+    fn describe_convergence(
+        &self,
+        now: &Content,
+        contents: &[Content; 3],
+        groups: [usize; 3],
+    ) -> String {
         let mut sentences = Vec::new();
-        if let Some(text) = self.likes(now.likes, contents, groups) {
+        if let Some(text) = self.describe_likes(now.likes, contents, groups) {
             sentences.push(text);
         }
         if contents
             .iter()
             .any(|content| content.cart != contents[0].cart)
         {
-            sentences.push(format!("The carts have merged: {}.", cart(&now.cart)));
+            sentences.push(format!(
+                "The carts have merged: {}.",
+                describe_cart(&now.cart)
+            ));
         }
         if contents
             .iter()
-            .any(|content| content.stock.0 != now.stock.0)
+            .any(|content| content.total_stock != now.total_stock)
         {
-            let left = counted(now.stock.0, "lamp");
+            let left = counted(now.total_stock, "lamp");
             sentences.push(format!("No lamp was sold twice, and {left} are left."));
         }
 
@@ -179,17 +187,22 @@ impl Story {
         sentences.join(" ")
     }
 
-    /// Describes which sites have counted how many likes during the partition.
-    fn likes(&self, total: i64, contents: &[Content; 3], groups: [usize; 3]) -> Option<String> {
+    /// Describes which sites have counted how many likes during the partition. Returns `None` if there were none.
+    fn describe_likes(
+        &self,
+        total: i64,
+        contents: &[Content; 3],
+        groups: [usize; 3],
+    ) -> Option<String> {
         let before = self.common.likes;
         let gain = total - before;
 
         // Clients other than the page may have counted, too. Then only the sum of each group is known.
-        let mut parts: Vec<(String, i64)> = if self.counted.iter().sum::<i64>() == gain {
+        let mut parts: Vec<(String, i64)> = if self.new_likes.iter().sum::<i64>() == gain {
             NAMES
                 .iter()
                 .map(ToString::to_string)
-                .zip(self.counted)
+                .zip(self.new_likes)
                 .collect()
         } else {
             let members = |group: usize| (0..3).filter(move |site| groups[*site] == group);
@@ -203,7 +216,7 @@ impl Story {
         };
         parts.retain(|(_, likes)| *likes != 0);
 
-        let known: i64 = parts.iter().map(|(_, likes)| likes).sum();
+        let attributed: i64 = parts.iter().map(|(_, likes)| likes).sum();
         let all = format!("all three now show {total}");
         let earlier = if before == 0 {
             String::new()
@@ -212,7 +225,7 @@ impl Story {
         };
 
         Some(match &*parts {
-            _ if known != gain => format!("The likes have converged: {all}."),
+            _ if attributed != gain => format!("The likes have converged: {all}."),
             [(name, likes)] => {
                 format!(
                     "{name} counted {} during the partition: {all}{earlier}.",
@@ -227,7 +240,7 @@ impl Story {
                 let names: Vec<&str> = parts.iter().map(|(name, _)| &**name).collect();
                 format!(
                     "{} each counted {} during the partition: {all}{earlier}.",
-                    list(&names),
+                    join_with_and(&names),
                     counted(*likes, "like")
                 )
             }
@@ -235,7 +248,10 @@ impl Story {
                 let mut each = vec![format!("{name} counted {}", counted(*likes, "like"))];
                 each.extend(others.iter().map(|(name, likes)| format!("{name} {likes}")));
                 let each: Vec<&str> = each.iter().map(String::as_str).collect();
-                format!("{} during the partition: {all}{earlier}.", list(&each))
+                format!(
+                    "{} during the partition: {all}{earlier}.",
+                    join_with_and(&each)
+                )
             }
             [] => return None,
         })
@@ -245,12 +261,12 @@ impl Story {
         self.count += 1;
         self.lines
             .push_front(json!({"id": self.count, "text": text, "detail": detail}));
-        self.lines.truncate(SHOWN);
+        self.lines.truncate(MAX_LINES);
     }
 }
 
 /// Describes which sites have stopped, and which keep running. Clears their entries in `killed`.
-fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
+fn describe_stops(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     let names = |is_wanted: &dyn Fn(usize) -> bool| -> Vec<&str> {
         (0..3)
             .filter(|site| is_wanted(*site))
@@ -286,16 +302,16 @@ fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     };
     Some(format!(
         "{} {have} {how}. {data} on disk, and {others}.",
-        list(&stopped)
+        join_with_and(&stopped)
     ))
 }
 
 /// Describes the effect of a newly cut link.
-fn partitioned(old: &State, new: &State) -> Option<String> {
+fn describe_cut(old: &State, new: &State) -> Option<String> {
     let (one, other) = *new.cuts.difference(&old.cuts).next()?;
     let pair = [NAMES[one], NAMES[other]];
     if new.sites.iter().any(|site| site.phase != Phase::Running) {
-        return Some(format!("{} have no link now.", list(&pair)));
+        return Some(format!("{} have no link now.", join_with_and(&pair)));
     }
 
     let groups = new.groups();
@@ -304,7 +320,7 @@ fn partitioned(old: &State, new: &State) -> Option<String> {
     Some(match *alone {
         [] => format!(
             "{} have no link, so their changes travel through {}.",
-            list(&pair),
+            join_with_and(&pair),
             NAMES[3 - one - other]
         ),
         [site] => format!(
@@ -323,15 +339,15 @@ fn counted(count: i64, noun: &str) -> String {
     }
 }
 
-/// Joins texts as in a sentence.
-fn list(parts: &[&str]) -> String {
+/// Joins texts as `a, b and c`.
+fn join_with_and(parts: &[&str]) -> String {
     match parts {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         _ => parts.concat(),
     }
 }
 
-fn cart(lines: &BTreeMap<String, i64>) -> String {
+fn describe_cart(lines: &BTreeMap<String, i64>) -> String {
     let line = |(name, count): (&String, &i64)| match (&**name, count) {
         ("apples", 1) => "1 apple".to_owned(),
         _ => format!("{count} {name}"),
@@ -362,7 +378,8 @@ mod tests {
         state
     }
 
-    /// The last sentence after Tokyo was cut off with `before` likes, showed `apart`, and came back. `clicks` are those of the page.
+    /// Returns the last sentence after a partition of Tokyo has healed. All sites had `before` likes at its start, and
+    /// `apart` at its end. `clicks` are the likes that came from the page.
     fn last_sentence(before: i64, apart: [i64; 3], clicks: [i64; 3]) -> String {
         let mut story = Story::default();
         story.observe(&state([before; 3], false));
@@ -505,8 +522,10 @@ mod tests {
     }
 
     #[test]
-    fn a_cart_has_apples_and_one_apple() {
-        let lines = |apples| cart(&[("apples".to_owned(), apples), ("bread".to_owned(), 1)].into());
+    fn one_apple_is_singular() {
+        let lines = |apples| {
+            describe_cart(&[("apples".to_owned(), apples), ("bread".to_owned(), 1)].into())
+        };
         assert_eq!(
             (lines(1), lines(2)),
             ("1 apple, 1 bread".into(), "2 apples, 1 bread".into())

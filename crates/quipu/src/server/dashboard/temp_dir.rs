@@ -10,6 +10,7 @@ use std::process::{Child, Command, Stdio};
 /// A directory that is removed when it is dropped, or when this process has ended for any other reason.
 pub(super) struct TempDir {
     pub(super) path: PathBuf,
+    /// A shell that removes the directory after this process has ended.
     guard: Option<Child>,
 }
 

@@ -5,34 +5,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_server::migration::OK_WITH_WARNING;
 
 use super::report::Severity::{Note, Unknown, Warning};
-use super::report::{Finding, shell_word, size};
+use super::report::{Finding, format_size, shell_quote};
 use super::survey::{SiteStatus, Survey};
 
-/// The replication lag from which a linked site counts as behind, in bytes.
+/// The replication lag above which a linked site is reported, in bytes.
 const MAX_LAG: u64 = 10_000_000;
 
-/// The difference of two clocks that is reported, in milliseconds. Sites themselves tolerate ten seconds.
-const MAX_SKEW: u64 = 1000;
+/// The clock skew between two sites above which it is reported. Sites themselves tolerate ten seconds.
+const MAX_SKEW_MS: u64 = 1000;
 
-/// The number of recent changes of the leader from which they are reported. A rolling restart causes fewer.
-const MAX_LEADER_CHANGES: u64 = 6;
+/// The number of recent leader changes that is reported. A rolling restart causes fewer.
+const UNSTABLE_LEADER_CHANGES: u64 = 6;
 
+/// Returns the findings about the state of the cluster.
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
-    let mut findings = gaps(survey);
-    findings.extend(homes(survey));
+    let mut findings = unchecked_sites(survey);
+    findings.extend(home_problems(survey));
     findings.extend(fixed_home(survey));
     findings.extend(unstable_leader(survey));
     findings.extend(missing_links(survey));
-    findings.extend(skew(survey));
+    findings.extend(clock_skew(survey));
 
     for site in &survey.sites {
-        findings.extend(lags(site));
+        findings.extend(lagging_peers(site));
         findings.extend(weakened_channels(site));
-        findings.extend(migration(site));
-        findings.extend(clock(site));
-        findings.extend(disk(site));
-        findings.extend(shared_log(site));
-        findings.extend(memory(site));
+        findings.extend(incomplete_migration(site));
+        findings.extend(wrong_clock(site));
+        findings.extend(disk_errors(site));
+        findings.extend(shared_log_problem(site));
+        findings.extend(low_memory(site));
         findings.extend(loading(site));
     }
 
@@ -51,8 +52,8 @@ fn legacy_format(survey: &Survey) -> Option<Finding> {
 }
 
 /// Reports the sites that have not answered, or have rejected some commands.
-fn gaps(survey: &Survey) -> Vec<Finding> {
-    let silent = survey.silent.iter().map(|site| {
+fn unchecked_sites(survey: &Survey) -> Vec<Finding> {
+    let silent = survey.unanswered.iter().map(|site| {
         let detail = format!(
             "{}. If it runs, check it with --server and an address that reaches it.",
             site.reason
@@ -81,7 +82,7 @@ fn gaps(survey: &Survey) -> Vec<Finding> {
 }
 
 /// Reports each problem of a home once, with the sites that see it.
-fn homes(survey: &Survey) -> Vec<Finding> {
+fn home_problems(survey: &Survey) -> Vec<Finding> {
     let mut problems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for site in &survey.sites {
         for problem in site
@@ -104,7 +105,7 @@ fn homes(survey: &Survey) -> Vec<Finding> {
     problems.into_iter().map(finding).collect()
 }
 
-/// Reports a cluster that has enough sites for an elected home, and a fixed one.
+/// Reports a fixed home in a cluster that has enough sites to elect one.
 fn fixed_home(survey: &Survey) -> Option<Finding> {
     let site = survey
         .sites
@@ -115,7 +116,7 @@ fn fixed_home(survey: &Survey) -> Option<Finding> {
     let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
     finding.command = Some(format!(
         "quipu home --auto --server {}",
-        shell_word(&site.address)
+        shell_quote(&site.address)
     ));
     Some(finding)
 }
@@ -127,7 +128,7 @@ fn unstable_leader(survey: &Survey) -> Option<Finding> {
         .iter()
         .map(|site| site.number("home_recent_leader_changes"))
         .max()?;
-    if changes < MAX_LEADER_CHANGES {
+    if changes < UNSTABLE_LEADER_CHANGES {
         return None;
     }
 
@@ -159,7 +160,7 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
             Vec::from_iter(sites).join(", ")
         );
         let so_far = if lag > 0 {
-            format!(" (up to {} so far)", size(lag))
+            format!(" (up to {} so far)", format_size(lag))
         } else {
             String::new()
         };
@@ -172,17 +173,17 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
     missing.into_iter().map(finding).collect()
 }
 
-fn lags(site: &SiteStatus) -> impl Iterator<Item = Finding> {
+fn lagging_peers(site: &SiteStatus) -> impl Iterator<Item = Finding> {
     site.links().filter(|link| link.is_up && link.lag_bytes > MAX_LAG).map(|link| {
-        let summary = format!("{} is {} behind {}", link.to, size(link.lag_bytes), site.name());
+        let summary = format!("{} is {} behind {}", link.to, format_size(link.lag_bytes), site.name());
         let detail = "Its reads are stale, and races are more likely. If the lag stays, the network or its \
                       disk cannot keep up with the writes.";
         Finding::new(Warning, "lag", summary, detail)
     })
 }
 
-/// Reports the two sites whose clocks differ most. A slow answer widens the bounds, and causes no report.
-fn skew(survey: &Survey) -> Option<Finding> {
+/// Reports the two sites whose clocks differ most. Only skew that the response times cannot explain counts.
+fn clock_skew(survey: &Survey) -> Option<Finding> {
     let clocks = || {
         survey
             .sites
@@ -194,7 +195,7 @@ fn skew(survey: &Survey) -> Option<Finding> {
     let skew = latest
         .start()
         .checked_sub(*earliest.end())
-        .filter(|skew| *skew > MAX_SKEW)?;
+        .filter(|skew| *skew > MAX_SKEW_MS)?;
 
     let summary = format!("the clock of {ahead} is at least {skew} ms ahead of that of {behind}");
     let detail = "Keys expire at different times, and an earlier write can win over a later one. Synchronize \
@@ -202,7 +203,8 @@ fn skew(survey: &Survey) -> Option<Finding> {
     Some(Finding::new(Warning, "clock", summary, detail))
 }
 
-fn clock(site: &SiteStatus) -> Option<Finding> {
+/// Reports what a site itself has found about its clock and those of its peers.
+fn wrong_clock(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
     let (severity, summary) = match (site.text("clock_status"), site.text("clock_wrong_at")) {
         ("wrong", _) => (
@@ -226,7 +228,7 @@ fn clock(site: &SiteStatus) -> Option<Finding> {
     Some(Finding::new(severity, "clock", summary, detail))
 }
 
-fn disk(site: &SiteStatus) -> Option<Finding> {
+fn disk_errors(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
     let summary = match site.text("log_problem") {
         "" if site.number("disk_errors") == 0 => return None,
@@ -241,7 +243,7 @@ fn disk(site: &SiteStatus) -> Option<Finding> {
     ))
 }
 
-fn shared_log(site: &SiteStatus) -> Option<Finding> {
+fn shared_log_problem(site: &SiteStatus) -> Option<Finding> {
     let problem = site.info.get("shared_log_problem")?;
     let detail = "The site keeps serving, but does not replicate.";
     Some(Finding::new(
@@ -252,7 +254,8 @@ fn shared_log(site: &SiteStatus) -> Option<Finding> {
     ))
 }
 
-fn memory(site: &SiteStatus) -> Option<Finding> {
+/// Reports a site without an eviction policy that uses over 90 % of `maxmemory`.
+fn low_memory(site: &SiteStatus) -> Option<Finding> {
     let used = site.number("used_memory");
     let limit = site.number("maxmemory");
     let is_full =
@@ -263,14 +266,15 @@ fn memory(site: &SiteStatus) -> Option<Finding> {
     let summary = format!(
         "{} uses {} of its {} of memory",
         site.name(),
-        size(used),
-        size(limit)
+        format_size(used),
+        format_size(limit)
     );
     let detail =
         "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
     Some(Finding::new(Warning, "memory", summary, detail))
 }
 
+/// Reports a site that cannot order the messages of Pub/Sub channels in strong mode.
 fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
     if site.number("pubsub_weakened") == 0 {
         return None;
@@ -282,8 +286,8 @@ fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
     Some(Finding::new(Warning, "channel", summary, detail))
 }
 
-/// Reports the first thing that a running or finished replication from Redis has left out.
-fn migration(site: &SiteStatus) -> Option<Finding> {
+/// Reports the first omission of a running or finished migration from Redis.
+fn incomplete_migration(site: &SiteStatus) -> Option<Finding> {
     let ended = site
         .text("last_master_result")
         .strip_prefix(OK_WITH_WARNING);

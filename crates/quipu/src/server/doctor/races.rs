@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quipu_server::{Mode, Preset, RaceKind, presets};
 use serde_json::{Value, json};
 
-use super::report::{Finding, Severity, counted, shell_word};
+use super::report::{Finding, Severity, counted, shell_quote};
 use super::survey::{RaceEntry, SiteStatus, Survey};
 
 /// The address that `quipu home` uses without `--server`.
@@ -14,13 +14,16 @@ const DEFAULT_SERVER: &str = "127.0.0.1:6379";
 /// The races on the keys with one prefix, at all sites.
 struct RacedPrefix<'a> {
     prefix: &'a str,
-    /// The mode of these keys, and true if it was chosen for a prefix and not for all keys.
-    mode: (Mode, bool),
+    /// The consistency mode of these keys.
+    mode: Mode,
+    /// True if the mode was set for a prefix, and false if it is that of all keys.
+    has_own_mode: bool,
     /// The package that is known to use the prefix.
     preset: Option<Preset>,
     by_kind: BTreeMap<RaceKind, RaceEntry>,
 }
 
+/// Returns a finding for each prefix with races, except the `ignored` ones, and a note if sites only sample races.
 pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
     let mut prefixes: BTreeMap<&str, RacedPrefix<'_>> = BTreeMap::new();
     let Some(first) = survey.sites.first() else {
@@ -29,7 +32,7 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
 
     for site in &survey.sites {
         for race in &site.races {
-            let new = RacedPrefix::of(race, site);
+            let new = RacedPrefix::for_race(race, site);
             let covers = |ignored: &String| {
                 new.prefix
                     .starts_with(ignored.strip_suffix('*').unwrap_or(ignored))
@@ -50,7 +53,7 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
         site.number("races_unchecked_changes") > 0
             || site.gaps.is_empty() && listed < site.number("total_races")
     };
-    if let Some(sites) = survey.names(is_sampling) {
+    if let Some(sites) = survey.names_where(is_sampling) {
         let summary = format!("the races at {sites} are a sample");
         let detail = "More concurrent writes or prefixes arrived than a site examines. Counts are lower \
                       bounds, and a rare race can be missing.";
@@ -60,13 +63,17 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
 }
 
 impl<'a> RacedPrefix<'a> {
-    /// Returns the prefix under which a race is reported, without races.
-    fn of(race: &'a RaceEntry, site: &'a SiteStatus) -> Self {
-        let (chosen, mode) = site.mode_of(&race.key);
-        // An entry with a longer prefix would override the preset, or a guessed prefix.
-        let fits = |preset: &Preset| preset.owns(&race.key) && preset.prefix.len() >= chosen.len();
-        let known = presets().filter(|preset| preset.mode == Mode::Strong && fits(preset));
-        let preset = known.reduce(|best, next| {
+    /// Returns an empty group for the prefix under which a race is reported.
+    ///
+    /// That is the longest prefix of a known package that owns the key. Without one, it is the prefix that the site has
+    /// guessed, or the prefix of the key's mode if that is longer.
+    fn for_race(race: &'a RaceEntry, site: &'a SiteStatus) -> Self {
+        let (mode_prefix, mode) = site.mode_of(&race.key);
+        // The longest prefix decides the mode, so a suggestion for a shorter one would have no effect.
+        let fits =
+            |preset: &Preset| preset.owns(&race.key) && preset.prefix.len() >= mode_prefix.len();
+        let candidates = presets().filter(|preset| preset.mode == Mode::Strong && fits(preset));
+        let preset = candidates.reduce(|best, next| {
             if next.prefix.len() > best.prefix.len() {
                 next
             } else {
@@ -74,15 +81,16 @@ impl<'a> RacedPrefix<'a> {
             }
         });
 
-        let guessed = if chosen.len() > race.prefix.len() {
-            chosen
+        let guessed = if mode_prefix.len() > race.prefix.len() {
+            mode_prefix
         } else {
             &race.prefix
         };
         let prefix = preset.map_or(guessed, |preset| preset.prefix);
         Self {
             prefix,
-            mode: (mode, !chosen.is_empty()),
+            mode,
+            has_own_mode: !mode_prefix.is_empty(),
             preset,
             by_kind: BTreeMap::new(),
         }
@@ -101,10 +109,15 @@ impl<'a> RacedPrefix<'a> {
         entry.count = count;
     }
 
+    /// Returns the finding for this prefix. `server` is the address for the suggested command.
     fn finding(&self, server: &str) -> Finding {
         let is_harmless = self.by_kind.keys().all(|kind| self.is_harmless(*kind));
-        let is_settled = matches!(self.mode, (Mode::Strong, _) | (Mode::Local, true));
-        let severity = if is_harmless || is_settled {
+        // The operator has already fixed these races, or has accepted them.
+        let is_decided = matches!(
+            (self.mode, self.has_own_mode),
+            (Mode::Strong, _) | (Mode::Local, true)
+        );
+        let severity = if is_harmless || is_decided {
             Severity::Note
         } else {
             Severity::Warning
@@ -131,14 +144,14 @@ impl<'a> RacedPrefix<'a> {
             )
         }));
         finding.details.push(self.advice(is_harmless).to_owned());
-        if self.mode.0 != Mode::Strong {
+        if self.mode != Mode::Strong {
             finding.command = Some(self.command(server));
         }
 
         let races: Vec<_> = self.by_kind.values().map(|race| self.json(race)).collect();
         let fields = [
             ("prefix", json!(self.prefix)),
-            ("mode", json!(self.mode.0.name())),
+            ("mode", json!(self.mode.name())),
             ("package", json!(self.preset.map(|preset| preset.package))),
             ("races", json!(races)),
         ];
@@ -156,7 +169,7 @@ impl<'a> RacedPrefix<'a> {
     }
 
     const fn advice(&self, is_harmless: bool) -> &'static str {
-        match self.mode {
+        match (self.mode, self.has_own_mode) {
             (Mode::Strong, _) => {
                 "These keys are in strong mode now, so the races are from before, or from a forced move of \
                  the home. `quipu doctor --reset` forgets them."
@@ -179,12 +192,12 @@ impl<'a> RacedPrefix<'a> {
         let choice = match (self.preset, self.prefix) {
             (Some(preset), _) => format!("--for {}", preset.package),
             (None, "") => "--prefix '*' --mode strong".to_owned(),
-            (None, prefix) => format!("--prefix {} --mode strong", shell_word(prefix)),
+            (None, prefix) => format!("--prefix {} --mode strong", shell_quote(prefix)),
         };
         let server = if server == DEFAULT_SERVER {
             String::new()
         } else {
-            format!(" --server {}", shell_word(server))
+            format!(" --server {}", shell_quote(server))
         };
         format!("quipu home {choice}{server}")
     }

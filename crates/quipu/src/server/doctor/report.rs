@@ -80,6 +80,7 @@ impl Finding {
         object
     }
 
+    /// Returns the finding as lines for the terminal.
     fn lines(&self) -> Vec<String> {
         let heading = wrapped(&format!("{}: {}", self.severity.name(), self.summary), "");
         let mut lines: Vec<_> = heading
@@ -111,6 +112,7 @@ impl<'a> Report<'a> {
         Self { survey, findings }
     }
 
+    /// Returns 1 if there is a warning, else 2 if something could not be checked, else 0.
     pub(super) fn exit_code(&self) -> u8 {
         match self.findings.first().map(|finding| finding.severity) {
             Some(Severity::Warning) => 1,
@@ -131,7 +133,7 @@ impl<'a> Report<'a> {
             })
         });
 
-        let silent = self.survey.silent.iter();
+        let silent = self.survey.unanswered.iter();
         let silent = silent
             .map(|site| json!({ "name": site.name, "address": site.address, "answered": false }));
 
@@ -182,7 +184,7 @@ impl<'a> Report<'a> {
     fn table(&self) -> String {
         let mut rows = vec![["site", "address", "clock", "lag", "races"].map(str::to_owned)];
         for site in &self.survey.sites {
-            let lag = size(self.lag_of(site));
+            let lag = format_size(self.lag_of(site));
             rows.push(
                 [
                     site.name(),
@@ -196,7 +198,7 @@ impl<'a> Report<'a> {
         }
         rows.extend(
             self.survey
-                .silent
+                .unanswered
                 .iter()
                 .map(|site| [&site.name, &site.address, "?", "?", "?"].map(printable)),
         );
@@ -234,7 +236,7 @@ pub(super) fn counted(count: u64, noun: &str) -> String {
 }
 
 /// Returns a size with a decimal unit.
-pub(super) fn size(bytes: u64) -> String {
+pub(super) fn format_size(bytes: u64) -> String {
     match bytes {
         ..10_000 => format!("{bytes} B"),
         10_000..10_000_000 => format!("{} kB", bytes / 1000),
@@ -243,7 +245,7 @@ pub(super) fn size(bytes: u64) -> String {
 }
 
 /// Quotes a text as one argument of a POSIX shell.
-pub(super) fn shell_word(text: &str) -> String {
+pub(super) fn shell_quote(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/@,+".contains(&byte);
     if !text.is_empty() && text.bytes().all(is_plain) {
         text.to_owned()

@@ -6,14 +6,15 @@ use quipu_server::Mode;
 
 use super::report::Finding;
 use super::report::Severity::{self, Note, Warning};
-use super::survey::{SiteStatus, Survey, part_of};
+use super::survey::{SiteStatus, Survey, subfield};
 
-/// A check of each site's settings.
+/// A check that runs on each site's settings, and yields one finding for all sites that fail it.
 struct SettingRule {
     severity: Severity,
     check: &'static str,
+    /// Returns true if a site has the unsafe setting.
     applies: fn(&SiteStatus, &Survey) -> bool,
-    /// The summary, which the names of the sites follow.
+    /// The start of the summary. The names of the sites are appended.
     summary: &'static str,
     detail: &'static str,
 }
@@ -75,9 +76,10 @@ const LOCKS_AND_QUEUES: &str = "setnx eval evalsha fcall quipu.fence lpop rpop l
                                 brpop blmpop blmove brpoplpush zpopmin zpopmax bzpopmin bzpopmax \
                                 xreadgroup";
 
+/// Returns the findings about unsafe settings.
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let apply = |rule: &SettingRule| {
-        let sites = survey.names(|site| (rule.applies)(site, survey))?;
+        let sites = survey.names_where(|site| (rule.applies)(site, survey))?;
         Some(Finding::new(
             rule.severity,
             rule.check,
@@ -93,7 +95,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     RULES.iter().map(apply).chain(others).flatten().collect()
 }
 
-/// Reports queues whose pops an elected home protects, and whose pushes it does not.
+/// Reports queues whose pops run at an elected home, but whose pushes are plain writes with a single copy.
 fn unprotected_queues(survey: &Survey) -> Option<Finding> {
     const MAX_NAMES: usize = 5;
     let mut keys = BTreeSet::new();
@@ -106,7 +108,7 @@ fn unprotected_queues(survey: &Survey) -> Option<Finding> {
             (0..site.info.len()).map_while(|index| site.info.get(&format!("queue{index}")));
         keys.extend(
             queues
-                .map(|queue| part_of(queue, "key"))
+                .map(|queue| subfield(queue, "key"))
                 .filter(|key| site.mode_of(key).1 == Mode::Decisions),
         );
     }
@@ -135,7 +137,7 @@ fn evicted_locks(survey: &Survey) -> Option<Finding> {
     if !has_locks(survey) {
         return None;
     }
-    let sites = survey.names(evicts)?;
+    let sites = survey.names_where(evicts)?;
 
     // An `allkeys` policy also evicts keys without a TTL.
     let evicts_all =
@@ -167,7 +169,7 @@ fn unequal_memory(survey: &Survey) -> Option<Finding> {
     let is_comparable = |site: &&SiteStatus| {
         !site.is_set("slave_read_only") && !site.is_witness() && !site.is_set("cluster_enabled")
     };
-    let sites = survey.names(|site| {
+    let sites = survey.names_where(|site| {
         let keeps_more = |other: &SiteStatus| {
             !evicts(other) || other.number("maxmemory") > site.number("maxmemory")
         };
@@ -186,10 +188,10 @@ fn is_public(site: &SiteStatus) -> bool {
     site.is_set("public_address")
 }
 
-/// Returns true if a site decides for other sites.
+/// Returns true if a site is the home of some keys, and has peers.
 fn is_home(site: &SiteStatus) -> bool {
     let mut homes = (0..site.info.len()).map_while(|index| site.info.get(&format!("home{index}")));
-    site.links().next().is_some() && homes.any(|home| part_of(home, "site") == site.name())
+    site.links().next().is_some() && homes.any(|home| subfield(home, "site") == site.name())
 }
 
 fn evicts(site: &SiteStatus) -> bool {

@@ -1,4 +1,4 @@
-//! The answers of all sites of a cluster.
+//! Queries all sites of a cluster for `quipu doctor`, and parses their replies into a [`Survey`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ pub(super) struct Survey {
     /// The sites that have answered, beginning with `--server`.
     pub(super) sites: Vec<SiteStatus>,
     /// The members that have not answered.
-    pub(super) silent: Vec<SilentSite>,
+    pub(super) unanswered: Vec<SilentSite>,
 }
 
 /// A member that has not answered.
@@ -38,7 +38,7 @@ pub(super) struct SiteStatus {
     pub(super) address: String,
     /// The fields of `INFO`.
     pub(super) info: BTreeMap<String, String>,
-    /// The bounds of the site's time at the start of the survey, in milliseconds since 1970.
+    /// The lower and upper bound of the site's clock at the start of the survey, in milliseconds since 1970.
     pub(super) clock: Option<RangeInclusive<u64>>,
     pub(super) races: Vec<RaceEntry>,
     /// The consistency mode of each prefix.
@@ -63,30 +63,32 @@ pub(super) struct RaceEntry {
 }
 
 impl Survey {
-    /// Asks a server, and then all other servers that it names, in parallel. Fails if the first does not
-    /// answer.
-    pub(super) fn take(access: &Access, resets: bool) -> Result<Self, Exit> {
+    /// Queries a server, and then in parallel all other servers that it names. Fails if the first does not answer.
+    ///
+    /// With `reset_races`, each site clears its races after it has reported them.
+    pub(super) fn collect(access: &Access, reset_races: bool) -> Result<Self, Exit> {
         let start = now();
-        let first = Probe::begin(access.clone(), start, resets)
-            .finish()
+        let first = Probe::spawn(access.clone(), start, reset_races)
+            .wait()
             .map_err(Exit::usage)?;
 
-        let begin = |(name, address): &(String, String)| {
+        let spawn = |(name, address): &(String, String)| {
             (
                 name.clone(),
-                Probe::begin(access.at(address), start, resets),
+                Probe::spawn(access.with_address(address), start, reset_races),
             )
         };
-        let probes: Vec<_> = first.others.iter().map(begin).collect();
+        let probes: Vec<_> = first.others.iter().map(spawn).collect();
 
         let mut survey = Self {
             sites: vec![first],
-            silent: Vec::new(),
+            unanswered: Vec::new(),
         };
         for (name, probe) in probes {
             let address = probe.address.clone();
-            let reason = match probe.finish() {
+            let reason = match probe.wait() {
                 Ok(site) if name.is_empty() || site.name() == name => {
+                    // One server can be listed under several addresses.
                     if survey
                         .sites
                         .iter()
@@ -107,7 +109,7 @@ impl Survey {
             } else {
                 name
             };
-            survey.silent.push(SilentSite {
+            survey.unanswered.push(SilentSite {
                 name,
                 address,
                 reason,
@@ -124,8 +126,8 @@ impl Survey {
             .unwrap_or_default()
     }
 
-    /// Returns the names of the sites that pass a test as a list in prose, or `None` if there is none.
-    pub(super) fn names(&self, test: impl Fn(&SiteStatus) -> bool) -> Option<String> {
+    /// Returns the names of the sites that pass a test, separated by commas, or `None` if there is none.
+    pub(super) fn names_where(&self, test: impl Fn(&SiteStatus) -> bool) -> Option<String> {
         let names: Vec<_> = self
             .sites
             .iter()
@@ -136,7 +138,7 @@ impl Survey {
     }
 }
 
-/// The requests to one site. They run on a thread, because a connection to a host that drops packets can block for minutes.
+/// The queries to one site. They run on a thread, because connecting to an unreachable host can block for minutes.
 struct Probe {
     address: String,
     answer: Receiver<Result<SiteStatus, ProbeError>>,
@@ -156,11 +158,11 @@ enum ProbeError {
 }
 
 impl Probe {
-    fn begin(access: Access, start: Instant, resets: bool) -> Self {
+    fn spawn(access: Access, start: Instant, reset_races: bool) -> Self {
         let (sender, answer) = channel();
         let address = access.address();
         std::thread::spawn(move || {
-            let status = SiteStatus::fetch(&access, start, resets);
+            let status = SiteStatus::fetch(&access, start, reset_races);
             let status = status.map_err(|source| ProbeError::Failed {
                 access: Box::new(access),
                 source,
@@ -176,7 +178,8 @@ impl Probe {
         }
     }
 
-    fn finish(self) -> Result<SiteStatus, ProbeError> {
+    /// Waits for the site's status until the deadline.
+    fn wait(self) -> Result<SiteStatus, ProbeError> {
         let timeout = self.deadline.saturating_duration_since(now());
         match self.answer.recv_timeout(timeout) {
             Ok(status) => status,
@@ -188,7 +191,7 @@ impl Probe {
 }
 
 impl SiteStatus {
-    /// Returns the longest prefix of a key that has a mode, and that mode.
+    /// Returns the longest prefix of a key that has a mode, and that mode. Without one, `""` and the default mode.
     pub(super) fn mode_of(&self, key: &str) -> (&str, Mode) {
         let entries = self
             .modes
@@ -210,7 +213,8 @@ impl SiteStatus {
         site
     }
 
-    fn fetch(access: &Access, start: Instant, resets: bool) -> io::Result<Self> {
+    /// Queries a site for its `INFO`, members, modes and races. `start` is the start of the survey.
+    fn fetch(access: &Access, start: Instant, reset_races: bool) -> io::Result<Self> {
         let elapsed = || u64::try_from((now() - start).as_millis()).unwrap_or(u64::MAX);
         let sent = elapsed();
         let info = access.call(&["INFO", "everything"])?;
@@ -258,7 +262,7 @@ impl SiteStatus {
             };
             site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
 
-            let args: &[&str] = if resets {
+            let args: &[&str] = if reset_races {
                 &["QUIPU.RACES", "RESET"]
             } else {
                 &["QUIPU.RACES"]
@@ -283,6 +287,7 @@ impl SiteStatus {
         })
     }
 
+    /// Records another server, unless its address is already listed.
     fn add_other(&mut self, name: &str, address: &str) {
         if self.others.iter().all(|(_, known)| known != address) {
             self.others.push((name.to_owned(), address.to_owned()));
@@ -303,6 +308,7 @@ impl SiteStatus {
         self.text(field).parse().unwrap_or(0)
     }
 
+    /// Returns true if a field of `INFO` is 1.
     pub(super) fn is_set(&self, field: &str) -> bool {
         self.text(field) == "1"
     }
@@ -326,7 +332,7 @@ impl SiteStatus {
     pub(super) fn links(&self) -> impl Iterator<Item = LinkStatus<'_>> {
         let lines = (0..self.info.len()).map_while(|index| self.info.get(&format!("peer{index}")));
         lines.map(|line| {
-            let part = |name| part_of(line, name);
+            let part = |name| subfield(line, name);
             let lag_bytes = part("lag_bytes").parse().unwrap_or(0);
             LinkStatus {
                 to: part("name"),
@@ -349,14 +355,14 @@ pub(super) struct LinkStatus<'a> {
 }
 
 /// Returns a value in a field of `INFO` such as `name=paris,link=up`, or an empty text.
-pub(super) fn part_of<'a>(field: &'a str, name: &str) -> &'a str {
+pub(super) fn subfield<'a>(field: &'a str, name: &str) -> &'a str {
     field
         .split(',')
         .find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
         .unwrap_or_default()
 }
 
-/// Reads the reply of a site to `QUIPU.RACES`. A later release can add fields and kinds, which are skipped.
+/// Parses a site's reply to `QUIPU.RACES`. Skips unknown fields and kinds, which a later release may add.
 pub(super) fn parse_races(reply: &[String], site: &str) -> Vec<RaceEntry> {
     let parse = |pairs: &[[String; 2]]| {
         let field = |wanted| {
@@ -376,6 +382,7 @@ pub(super) fn parse_races(reply: &[String], site: &str) -> Vec<RaceEntry> {
         })
     };
 
+    // The reply is a flat list of names and values. Each entry begins with `prefix`.
     reply
         .as_chunks()
         .0

@@ -1,4 +1,4 @@
-//! The findings for made-up answers. `tests/serve/doctor.rs` asks real servers.
+//! Tests of the findings, with synthetic replies. `tests/serve/doctor.rs` queries real servers.
 
 use quipu_server::Mode;
 use serde_json::Value;
@@ -14,7 +14,7 @@ fn survey(paris: &str, tokyo: &str) -> Survey {
     };
     Survey {
         sites: vec![site("paris", paris), site("tokyo", tokyo)],
-        silent: Vec::new(),
+        unanswered: Vec::new(),
     }
 }
 
@@ -192,7 +192,7 @@ fn the_exit_code_is_that_of_the_worst_finding() {
             address: String::new(),
             reason: String::new(),
         };
-        survey.silent.extend(is_silent.then_some(silent));
+        survey.unanswered.extend(is_silent.then_some(silent));
         assert_eq!(diagnose(&survey, &[]).exit_code(), code);
     }
 }

@@ -1,4 +1,4 @@
-//! The directives of Redis and Valkey that are neither flags of this server nor settings of `CONFIG SET`.
+//! The treatment of `redis.conf` directives of Redis and Valkey that are not flags of this server.
 //!
 //! A directive is ignored only if the server is then at least as safe as Redis with it. Otherwise it is refused.
 
@@ -8,14 +8,13 @@ use quipu_server::{is_ignored_setting, setting_names};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
     /// The server always behaves as the directive says.
-    Holds,
+    Satisfied,
+    /// The directive has no effect. The server lists it in a warning.
     Ignored,
     /// The server does not start. The text has the cause and the fix.
     Refused(&'static str),
     /// The server takes the directive as a setting of `CONFIG SET`.
-    Setting {
-        has_effect: bool,
-    },
+    Setting { has_effect: bool },
 }
 
 /// Other names of directives, each with the name that this server uses.
@@ -33,7 +32,8 @@ const ALIASES: [(&str, &str); 8] = [
     ("slaveof", "replicaof"),
 ];
 
-/// Directives with the one value that describes this server, and the treatment of all other values.
+/// Directives that cannot be configured: the name, the value that matches this server's behaviour if there is one, and
+/// the treatment of all other values.
 #[rustfmt::skip]
 const FIXED: &[(&str, Option<&str>, Treatment)] = &[
     ("acl-pubsub-default", Some("resetchannels"), Treatment::Ignored),
@@ -113,7 +113,7 @@ pub(super) fn canonical(name: &str) -> &str {
         .map_or(name, |(_, name)| name)
 }
 
-/// Returns the value that a flag of this server has for a value of Redis, or `None` if there is none.
+/// Converts a value of Redis to that of this server's flag. Returns `None` if the flag has no equivalent.
 pub(super) fn translate(name: &str, value: &str) -> Option<String> {
     match (name, &*value.to_ascii_lowercase()) {
         ("log-format", "legacy") => Some("text".to_owned()),
@@ -125,10 +125,14 @@ pub(super) fn translate(name: &str, value: &str) -> Option<String> {
 
 /// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown.
 pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
-    if let Some((_, holds, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
+    if let Some((_, fixed_value, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
         let is_met =
-            holds.is_some_and(|holds| holds.eq_ignore_ascii_case(value) || value.is_empty());
-        return Some(if is_met { Treatment::Holds } else { *otherwise });
+            fixed_value.is_some_and(|fixed| fixed.eq_ignore_ascii_case(value) || value.is_empty());
+        return Some(if is_met {
+            Treatment::Satisfied
+        } else {
+            *otherwise
+        });
     }
     if setting_names().any(|known| known == name) {
         return Some(Treatment::Setting {

@@ -1,12 +1,12 @@
 //! Configuration files with comments in Latin-1, GBK or another encoding that extends ASCII.
 //!
-//! Redis reads bytes, so such files work there. Each byte that is not UTF-8 becomes a character for private use, and
-//! that byte again when the file is rewritten.
+//! Redis reads bytes, so such files work there. Here, each byte that is not valid UTF-8 is decoded as a Unicode
+//! private-use character. Rewriting the file restores the byte.
 
-/// The character for the byte 0.
-const FIRST: u32 = 0x10_fe00;
+/// An invalid byte is decoded as this code point plus its value.
+const PRIVATE_USE_BASE: u32 = 0x10_fe00;
 
-/// Returns the text of a file in which only some bytes are not UTF-8.
+/// Decodes UTF-8, and maps each invalid byte to a private-use character.
 pub(super) fn decode(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
@@ -15,7 +15,7 @@ pub(super) fn decode(bytes: &[u8]) -> String {
             chunk
                 .invalid()
                 .iter()
-                .filter_map(|byte| char::from_u32(FIRST + u32::from(*byte))),
+                .filter_map(|byte| char::from_u32(PRIVATE_USE_BASE + u32::from(*byte))),
         );
     }
     text
@@ -38,9 +38,10 @@ pub(super) fn has_raw_bytes(text: &str) -> bool {
     text.chars().any(|character| raw_byte(character).is_some())
 }
 
+/// Returns the invalid byte that a character stands for, if any.
 fn raw_byte(character: char) -> Option<u8> {
     u32::from(character)
-        .checked_sub(FIRST)?
+        .checked_sub(PRIVATE_USE_BASE)?
         .try_into()
         .ok()
         .filter(|byte: &u8| !byte.is_ascii())

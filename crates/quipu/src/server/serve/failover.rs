@@ -6,7 +6,7 @@ use clap::Args;
 use quipu_server::{Failover, Role};
 
 use super::help::FAILOVER;
-use super::values::{Given, InvalidValue, YesNo, first, value};
+use super::values::{InvalidValue, OrEmpty, YesNo, first, value};
 use crate::exit::Exit;
 
 #[derive(Args, Clone, Debug)]
@@ -23,10 +23,10 @@ pub(super) struct FailoverFlags {
         default_missing_value = "yes",
         help_heading = FAILOVER
     )]
-    failover: Option<Given<YesNo>>,
+    failover: Option<OrEmpty<YesNo>>,
     /// Silence of the leader after which the voters elect another one, in milliseconds [default: 1000]
     #[arg(long, value_name = "MS", env = "QUIPU_FAILOVER_AFTER", help_heading = FAILOVER)]
-    failover_after: Option<Given<ElectionTimeout>>,
+    failover_after: Option<OrEmpty<ElectionTimeout>>,
     /// Run as a witness: a third voter for two sites, which stores no keys and serves no clients [default: no]
     #[arg(
         long,
@@ -36,10 +36,10 @@ pub(super) struct FailoverFlags {
         default_missing_value = "yes",
         help_heading = FAILOVER
     )]
-    witness: Option<Given<YesNo>>,
+    witness: Option<OrEmpty<YesNo>>,
     /// With no, this site never votes or leads [default: yes, except with --fsync log or --read-only]
     #[arg(long, value_name = "yes|no", env = "QUIPU_VOTE", help_heading = FAILOVER)]
-    vote: Option<Given<YesNo>>,
+    vote: Option<OrEmpty<YesNo>>,
 }
 
 /// The value of `--failover-after`, in milliseconds.
@@ -70,7 +70,8 @@ impl FailoverFlags {
 
     /// Refuses settings that contradict each other.
     pub(super) fn check(&self) -> Result<(), Exit> {
-        if switch(self.witness.clone()) == Some(true) && switch(self.vote.clone()) == Some(false) {
+        if as_bool(self.witness.clone()) == Some(true) && as_bool(self.vote.clone()) == Some(false)
+        {
             return Err(Exit::usage(
                 "a witness does nothing but vote: omit --vote no or --witness",
             ));
@@ -79,20 +80,20 @@ impl FailoverFlags {
     }
 
     pub(super) fn settings(self) -> Failover {
-        let role = match (switch(self.witness), switch(self.vote)) {
+        let role = match (as_bool(self.witness), as_bool(self.vote)) {
             (Some(true), _) => Some(Role::Witness),
             (_, vote) => vote.map(|votes| if votes { Role::Voter } else { Role::NonVoter }),
         };
         let after =
             value(self.failover_after).map_or(Failover::default().after, |timeout| timeout.0);
         Failover {
-            elects: switch(self.failover) == Some(true),
+            elects: as_bool(self.failover) == Some(true),
             role,
             after,
         }
     }
 }
 
-fn switch(given: Option<Given<YesNo>>) -> Option<bool> {
+fn as_bool(given: Option<OrEmpty<YesNo>>) -> Option<bool> {
     value(given).map(|switch| switch.0)
 }

@@ -1,4 +1,4 @@
-//! The syntax of the configuration file: that of `redis.conf`, and what else people write in such files.
+//! Reads and rewrites the configuration file. Its syntax is a superset of that of `redis.conf`.
 //!
 //! Beyond Redis's syntax, `=` or `:` can follow a name, and a comment can follow a value. Where that changes
 //! the meaning of a password, [`Line::ambiguity`] reports it.
@@ -48,16 +48,17 @@ enum SyntaxError {
 pub(super) struct Line {
     pub(super) name: String,
     pub(super) value: String,
-    /// The rest of the line with quotes and comment.
-    pub(super) written: String,
+    /// The text after the name and its separator, including quotes and a comment.
+    pub(super) raw_value: String,
     /// The file. `None` for a flag.
     pub(super) file: Option<PathBuf>,
     number: usize,
     /// The value as Redis reads it, if Redis finds the name and exactly one argument.
-    in_redis: Option<Vec<u8>>,
+    redis_value: Option<Vec<u8>>,
 }
 
 impl Line {
+    /// Creates the line that is equivalent to `--name value...`.
     pub(super) fn of_flag(name: &str, values: &[&str]) -> Self {
         Self {
             name: name.to_owned(),
@@ -67,7 +68,7 @@ impl Line {
     }
 
     /// Returns the same line with another name and value.
-    pub(super) fn with(&self, name: &str, value: String) -> Self {
+    pub(super) fn with_setting(&self, name: &str, value: String) -> Self {
         Self {
             name: name.to_owned(),
             value,
@@ -83,32 +84,35 @@ impl Line {
         }
     }
 
+    /// Returns a usage error that begins with the line's origin.
     pub(super) fn error(&self, message: impl Display) -> Exit {
         Exit::usage(format!("{}: {message}", self.origin()))
     }
 
-    /// Returns a warning if Redis reads another password. Fails if there would be none here.
+    /// Returns a warning if this line sets a credential that Redis would parse differently.
+    ///
+    /// Fails if Redis reads a value where this parser sees only a comment, because the credential would be unset.
     pub(super) fn ambiguity(&self) -> Result<Option<String>, Exit> {
         let name = &self.name;
-        let is_other = |value: &&[u8]| {
+        let is_different = |value: &&[u8]| {
             *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#")
         };
         if !CREDENTIALS.contains(&canonical(name)) {
             return Ok(None);
         }
-        let Some(in_redis) = self.in_redis.as_deref().filter(is_other) else {
+        let Some(redis_value) = self.redis_value.as_deref().filter(is_different) else {
             return Ok(None);
         };
 
-        if self.value.is_empty() && in_redis.starts_with(b"#") {
+        if self.value.is_empty() && redis_value.starts_with(b"#") {
             return Err(self.error(format!(
                 "the text after `{name}` is a value for Redis, and a comment here: put it in quotes, or write `{name} \"\"` for none"
             )));
         }
 
-        let difference = match in_redis {
+        let difference = match redis_value {
             [b'=', ..] => "the `=` at the start is not part of the value",
-            _ if self.written.contains('\\') => "a backslash only keeps the next character",
+            _ if self.raw_value.contains('\\') => "a backslash only keeps the next character",
             _ => "quotes count only around the whole value, and curved quotes count too",
         };
         let hint = "write the exact value in single quotes";
@@ -121,17 +125,17 @@ impl Line {
 
 /// Reads the lines of a file that set something, and those of the files that it includes.
 pub(super) fn read(path: &Path) -> Result<Vec<Line>, Exit> {
-    with_includes(lines_of(path)?)
+    expand_includes(parse_file(path)?)
 }
 
 /// Replaces each `include` with the lines of its files.
-pub(super) fn with_includes(lines: Vec<Line>) -> Result<Vec<Line>, Exit> {
+pub(super) fn expand_includes(lines: Vec<Line>) -> Result<Vec<Line>, Exit> {
     let mut all = Vec::new();
-    expand(lines, MAX_DEPTH, &mut all)?;
+    expand_into(lines, MAX_DEPTH, &mut all)?;
     Ok(all)
 }
 
-fn expand(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exit> {
+fn expand_into(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exit> {
     for line in lines {
         if line.name != "include" {
             all.push(line);
@@ -146,18 +150,19 @@ fn expand(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exi
             .iter()
             .rfind(|line| line.name == "dir")
             .map_or("", |line| &line.value);
-        for path in matching(&Path::new(dir).join(&line.value)) {
+        for path in glob_paths(&Path::new(dir).join(&line.value)) {
             if let Err(error) = fs::metadata(&path) {
                 return Err(line.error(format!("cannot include `{}`: {error}", path.display())));
             }
-            expand(lines_of(&path)?, depth, all)?;
+            expand_into(parse_file(&path)?, depth, all)?;
         }
     }
     Ok(())
 }
 
-/// Returns the paths that match a pattern such as `conf.d/*.conf`, in alphabetical order.
-fn matching(pattern: &Path) -> Vec<PathBuf> {
+/// Returns the paths that match a pattern such as `conf.d/*.conf`, in alphabetical order. A path without wildcards is
+/// returned even if it does not exist.
+fn glob_paths(pattern: &Path) -> Vec<PathBuf> {
     pattern.iter().fold(vec![PathBuf::new()], |parents, part| {
         let glob = part.as_bytes();
         if !glob.iter().any(|byte| b"*?[".contains(byte)) {
@@ -185,7 +190,8 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
     })
 }
 
-fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
+/// Reads and parses one file, without following `include`.
+fn parse_file(path: &Path) -> Result<Vec<Line>, Exit> {
     let text = read_text(path).or_else(|error| {
         let is_other_text = |bytes: &Vec<u8>| !bytes.contains(&0) && str::from_utf8(bytes).is_err();
         fs::read(path)
@@ -217,7 +223,9 @@ fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
     Ok(lines)
 }
 
-/// Changes settings in a file. Its other lines and all comments stay.
+/// Rewrites a file atomically with new values for `settings`, for `CONFIG REWRITE`. Other lines and comments stay.
+///
+/// `users`, if given, replaces all `user` lines.
 pub(super) fn write(
     path: &Path,
     settings: &[(String, String)],
@@ -240,7 +248,7 @@ pub(super) fn write(
         ));
     }
 
-    let mut text = changed(&encoding::decode(&bytes), settings);
+    let mut text = apply_settings(&encoding::decode(&bytes), settings);
     if let Some(users) = users {
         text = without_users(&text) + users;
     }
@@ -259,8 +267,9 @@ pub(super) fn write(
     fs::rename(new, path)
 }
 
-/// Changes the last line of each setting, or appends one if an included file could override that line.
-fn changed(text: &str, settings: &[(String, String)]) -> String {
+/// Returns the text with the last line of each setting changed. A setting is appended instead if it has no line after
+/// the last `include`, which could override it.
+fn apply_settings(text: &str, settings: &[(String, String)]) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let parsed: Vec<_> = text
         .lines()
@@ -268,25 +277,25 @@ fn changed(text: &str, settings: &[(String, String)]) -> String {
         .collect();
 
     for (name, value) in settings {
-        let value = in_bytes(name, value);
+        let value = with_unit(name, value);
         let latest = parsed
             .iter()
             .enumerate()
             .rev()
             .filter_map(|(at, line)| Some((at, line.as_ref()?)));
         let mut latest = latest.take_while(|(_, line)| line.name != "include");
-        let new = format!("{name} {}", quoted(&value));
+        let new = format!("{name} {}", quote_if_needed(&value));
         match latest.find(|(_, line)| canonical(&line.name) == canonical(name)) {
             Some((_, old)) if old.value == value => {}
-            Some((at, old)) => lines[at] = new + comment(&lines[at], &old.value),
+            Some((at, old)) => lines[at] = new + trailing_comment(&lines[at], &old.value),
             None => lines.push(new),
         }
     }
     lines.join("\n") + "\n"
 }
 
-/// Returns a value with its unit. In this file, a small size without one counts megabytes.
-fn in_bytes(name: &str, value: &str) -> String {
+/// Appends `b` to the value of `maxmemory`, because a small number without a unit would be read as megabytes.
+fn with_unit(name: &str, value: &str) -> String {
     if name == "maxmemory" {
         format!("{value}b")
     } else {
@@ -294,7 +303,7 @@ fn in_bytes(name: &str, value: &str) -> String {
     }
 }
 
-fn quoted(value: &str) -> String {
+fn quote_if_needed(value: &str) -> String {
     let is_plain =
         |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
     if !value.is_empty() && value.chars().all(is_plain) {
@@ -304,7 +313,7 @@ fn quoted(value: &str) -> String {
 }
 
 /// Returns the comment at the end of a line, with the space before it.
-fn comment<'a>(line: &'a str, value: &str) -> &'a str {
+fn trailing_comment<'a>(line: &'a str, value: &str) -> &'a str {
     let is_value = |text: &str| {
         parse(text)
             .ok()
@@ -319,7 +328,9 @@ fn comment<'a>(line: &'a str, value: &str) -> &'a str {
         .map_or("", |end| &line[end..])
 }
 
-/// Parses a line such as `port 7002`, `port = 7002` or `secret "one # two"  # comment`. Returns `None` for an empty line.
+/// Parses a line such as `port 7002`, `port = 7002` or `secret "one # two"  # comment`.
+///
+/// Returns `None` for an empty line or a comment.
 fn parse(line: &str) -> Result<Option<Line>, SyntaxError> {
     // Concatenated files can have a byte order mark in any line.
     let line = line.trim_start_matches('\u{feff}').trim();
@@ -334,56 +345,58 @@ fn parse(line: &str) -> Result<Option<Line>, SyntaxError> {
     let (name, rest) = line.split_at(end);
     let name = name.trim_start_matches("--").to_ascii_lowercase();
 
-    let written = rest
+    let raw_value = rest
         .strip_prefix(':')
         .unwrap_or(rest)
         .trim_start_matches(is_separator)
         .to_owned();
-    // A colon between spaces separates, too. Others belong to the value, as in `bind ::1`.
-    let after_colon = written
+    // A colon between spaces is a separator too. Other colons belong to the value, as in `bind ::1`.
+    let after_colon = raw_value
         .strip_prefix(':')
         .filter(|rest| rest.starts_with(char::is_whitespace));
-    let text = after_colon.map_or(&*written, str::trim_start);
+    let text = after_colon.map_or(&*raw_value, str::trim_start);
 
     let tokens = split_args(line.as_bytes()).unwrap_or_default();
     let args = tokens
         .split_first()
         .filter(|(first, _)| first.eq_ignore_ascii_case(name.as_bytes()))
         .map(|(_, args)| args);
-    let in_redis = args
+    let redis_value = args
         .filter(|args| args.len() == 1)
         .map(|args| args[0].clone());
     let joined = || String::from_utf8(args?.join(&b' ')).ok();
 
     let value = if name == "user" {
-        // The hash of a password begins with `#`.
+        // Use Redis's parsing, without comments, because the hash of a password begins with `#`.
         let is_whole = |token: &Vec<u8>| !token.iter().any(u8::is_ascii_whitespace);
         let rules = joined().filter(|_| tokens.iter().all(is_whole));
         rules.ok_or(SyntaxError::InvalidUser)?
     } else if LISTS.contains(&name.as_str()) {
-        list(&plain(text))
-    } else if text.starts_with(|first| closing(first).is_some()) && name != "rename-command" {
+        normalize_list(&strip_comment(text))
+    } else if text.starts_with(|first| closing_quotes(first).is_some()) && name != "rename-command"
+    {
         // Fall back on Redis's reading, but never join several arguments into a password.
-        let may_join = in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name));
+        let may_join = redis_value.is_some() || !CREDENTIALS.contains(&canonical(&name));
         match unquote(text) {
             Err(error) if may_join => joined().ok_or(error)?,
             unquoted => unquoted?,
         }
     } else {
-        plain(text)
+        strip_comment(text)
     };
 
     Ok(Some(Line {
         name,
         value,
-        written,
-        in_redis,
+        raw_value,
+        redis_value,
         ..Line::default()
     }))
 }
 
-/// Returns the quotes that can end a text after this one. Word processors write the curved ones.
-const fn closing(quote: char) -> Option<&'static [char]> {
+/// Returns the quotes that can close an opening quote, or `None` for other characters. Curved quotes come from word
+/// processors.
+const fn closing_quotes(quote: char) -> Option<&'static [char]> {
     match quote {
         '"' => Some(&['"']),
         '\'' => Some(&['\'']),
@@ -393,22 +406,22 @@ const fn closing(quote: char) -> Option<&'static [char]> {
     }
 }
 
-/// Returns the value without a comment.
-fn plain(written: &str) -> String {
+/// Removes a comment from an unquoted value. A `#` begins one only at the start or after whitespace.
+fn strip_comment(text: &str) -> String {
     let is_comment =
-        |(at, _): &(usize, &str)| written[..*at].ends_with(char::is_whitespace) || *at == 0;
-    let comment = written.match_indices('#').find(is_comment);
+        |(at, _): &(usize, &str)| text[..*at].ends_with(char::is_whitespace) || *at == 0;
+    let comment = text.match_indices('#').find(is_comment);
     comment
-        .map_or(written, |(at, _)| &written[..at])
+        .map_or(text, |(at, _)| &text[..at])
         .trim_end()
         .to_owned()
 }
 
 /// Returns the value between quotes. In double quotes, a backslash keeps the next character, as in Redis.
-fn unquote(written: &str) -> Result<String, SyntaxError> {
-    let mut characters = written.chars();
+fn unquote(text: &str) -> Result<String, SyntaxError> {
+    let mut characters = text.chars();
     let quote = characters.next();
-    let closing = quote.and_then(closing).unwrap_or_default();
+    let closing = quote.and_then(closing_quotes).unwrap_or_default();
     let mut value = String::new();
     loop {
         match characters.next() {
@@ -420,8 +433,8 @@ fn unquote(written: &str) -> Result<String, SyntaxError> {
     }
 
     let rest = characters.as_str();
-    let is_at_end =
-        rest.is_empty() || rest.starts_with(char::is_whitespace) && plain(rest.trim()).is_empty();
+    let is_at_end = rest.is_empty()
+        || rest.starts_with(char::is_whitespace) && strip_comment(rest.trim()).is_empty();
     if is_at_end {
         Ok(value)
     } else {
@@ -429,8 +442,8 @@ fn unquote(written: &str) -> Result<String, SyntaxError> {
     }
 }
 
-/// Separates values by commas only. Each can be in quotes.
-fn list(value: &str) -> String {
+/// Splits a list at whitespace, commas and quotes, and joins its values with commas.
+fn normalize_list(value: &str) -> String {
     let is_between =
         |character: char| character.is_whitespace() || ",\"'“”„‘’‚".contains(character);
     let values = value.split(is_between);
@@ -471,20 +484,20 @@ mod tests {
             ("requirepass", "one \"two\""),
         ];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let new = changed(text, &settings);
+        let new = apply_settings(text, &settings);
         assert_eq!(
             new,
             "# My server\nport 7002\n\nrequirepass \"one \\\"two\\\"\"  # for clients\nmaxclients 6 # few\nmaxmemory 1000b\nhz 10\n"
         );
         assert_eq!(parsed(new.lines().nth(3).unwrap()).1, "one \"two\"");
-        assert_eq!(changed(&new, &settings), new);
+        assert_eq!(apply_settings(&new, &settings), new);
     }
 
     #[test]
-    fn a_changed_setting_is_written_where_it_counts() {
+    fn a_changed_setting_is_written_after_the_last_include() {
         let settings = [("hz", "5"), ("masterauth", "new"), ("timeout", "9")];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let new = changed(
+        let new = apply_settings(
             "timeout 1\ninclude more.conf\nhz 1\nhz 2\nprimaryauth old\n",
             &settings,
         );
@@ -508,22 +521,27 @@ mod tests {
             let Ok(Some(line)) = parse(&format!("requirepass {text}")) else {
                 continue;
             };
-            let Some([in_redis]) =
+            let Some([redis_value]) =
                 split_args(text.as_bytes()).and_then(|args| <[_; 1]>::try_from(args).ok())
             else {
                 continue;
             };
-            let is_separator = matches!(&*in_redis, b"=" | b":" | b"#");
+            let is_separator = matches!(&*redis_value, b"=" | b":" | b"#");
             assert!(
-                in_redis == line.value.as_bytes() || is_separator || line.ambiguity() != Ok(None),
+                redis_value == line.value.as_bytes()
+                    || is_separator
+                    || line.ambiguity() != Ok(None),
                 "{text}"
             );
-            assert_eq!(parsed(&format!("requirepass {}", quoted(&text))).1, text);
+            assert_eq!(
+                parsed(&format!("requirepass {}", quote_if_needed(&text))).1,
+                text
+            );
         }
     }
 
     #[test]
-    fn lines_are_read_as_people_write_them() {
+    fn common_variants_of_the_syntax_are_parsed() {
         for (line, name, value) in [
             ("port 7002", "port", "7002"),
             ("\tport\t=\t7002\t# the first site\r", "port", "7002"),

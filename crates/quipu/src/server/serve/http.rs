@@ -1,4 +1,4 @@
-//! Flags for JSON over HTTP.
+//! The flags of the HTTP API and of the metrics endpoint.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
@@ -7,14 +7,14 @@ use clap::Args;
 use quipu_server::{Http, MIN_TOKEN_SECRET};
 
 use super::help::{NETWORK, SECURITY};
-use super::{Given, InvalidValue, first, first_list, value, values};
-use crate::server::connection::Unechoed;
+use super::{InvalidValue, OrEmpty, first, first_list, value, values};
+use crate::server::connection::RedactingParser;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct HttpFlags {
     /// Port, or address and port, of the HTTP API [default: none]
     #[arg(long, value_name = "[ADDRESS:]PORT", env = "QUIPU_HTTP", help_heading = NETWORK)]
-    http: Option<Given<Address>>,
+    http: Option<OrEmpty<Address>>,
     /// Origin whose web pages may call the HTTP API (CORS), such as `https://shop.example`; repeatable
     #[arg(
         long,
@@ -23,20 +23,20 @@ pub(super) struct HttpFlags {
         value_delimiter = ',',
         help_heading = NETWORK
     )]
-    http_origin: Vec<Given<Origin>>,
+    http_origin: Vec<OrEmpty<Origin>>,
     /// Secret of at least 32 bytes that signs the tokens of web pages; repeatable, to replace a secret
     #[arg(
         long,
         value_name = "SECRET",
         env = "QUIPU_TOKEN_SECRET",
         hide_env_values = true,
-        value_parser = Unechoed::<Given<TokenSecret>>::new(),
+        value_parser = RedactingParser::<OrEmpty<TokenSecret>>::new(),
         help_heading = SECURITY
     )]
-    token_secret: Vec<Given<TokenSecret>>,
+    token_secret: Vec<OrEmpty<TokenSecret>>,
     /// Port, or address and port, that serves only /metrics for Prometheus, /health and /ready, without a password [default: none]
     #[arg(long, value_name = "[ADDRESS:]PORT", env = "QUIPU_METRICS", help_heading = NETWORK)]
-    metrics: Option<Given<Address>>,
+    metrics: Option<OrEmpty<Address>>,
 }
 
 impl HttpFlags {
@@ -81,7 +81,7 @@ impl FromStr for TokenSecret {
     }
 }
 
-/// An address to listen on. A port alone is one of 127.0.0.1.
+/// An address to listen on. A port without an address means 127.0.0.1.
 #[derive(Clone, Copy, Debug)]
 struct Address(SocketAddr);
 

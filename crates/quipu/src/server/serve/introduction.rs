@@ -13,16 +13,18 @@ pub(super) struct Introduction {
     data: PathBuf,
     fsync: Fsync,
     peers: Vec<String>,
-    /// The flag with which others join.
+    /// The flag with which other sites join.
     join_flag: &'static str,
+    /// The password option of `redis-cli`, or an empty string.
     login: &'static str,
+    /// The command that the message suggests.
     example: &'static str,
     /// The line about encrypted connections, and the options with which `redis-cli` needs them.
     tls: (String, &'static str),
 }
 
 impl Introduction {
-    pub(super) fn of(config: &Config) -> Self {
+    pub(super) fn new(config: &Config) -> Self {
         Self {
             host: config
                 .bind
@@ -58,6 +60,7 @@ impl Introduction {
         }
     }
 
+    /// Returns the message, with the port, name and peers that the server has reported.
     pub(super) fn text(
         &self,
         Ready {

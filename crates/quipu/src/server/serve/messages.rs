@@ -1,4 +1,4 @@
-//! Messages for the operator: as sentences on a terminal, and with time and level elsewhere.
+//! The server's log: plain messages on a terminal, and entries with a timestamp and a level elsewhere.
 
 use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Write};
@@ -46,7 +46,7 @@ pub(super) struct Messages {
 }
 
 impl Messages {
-    /// Chooses the format. On a terminal, people read the messages as they appear, and need no times.
+    /// Creates the log. Without a format, entries are text with timestamps, or plain messages if they go to a terminal.
     pub(super) fn new(format: Option<LogFormat>, file: Option<PathBuf>) -> Self {
         let is_interactive = file.is_none() && io::stderr().is_terminal();
         let default = if is_interactive {
@@ -66,8 +66,8 @@ impl Messages {
         prefix.clone_into(&mut self.prefix);
     }
 
-    /// Checks that the file can be written.
-    pub(super) fn check(&self) -> Result<(), Exit> {
+    /// Checks that the log file can be written, and creates it if it is missing.
+    pub(super) fn check_writable(&self) -> Result<(), Exit> {
         let Some(path) = &self.file else {
             return Ok(());
         };
@@ -79,11 +79,18 @@ impl Messages {
         })
     }
 
-    /// Writes a message. Each of its lines is one entry.
+    /// Writes a message, one entry per line. It does not filter by level.
     pub(super) fn write(&self, level: Level, message: &str) {
         let entries: String = message
             .lines()
-            .map(|line| entry(self.format, now(), level, &(self.prefix.clone() + line)) + "\n")
+            .map(|line| {
+                format_entry(
+                    self.format,
+                    unix_millis(),
+                    level,
+                    &(self.prefix.clone() + line),
+                ) + "\n"
+            })
             .collect();
         // There is no other place to report a full disk or a closed pipe.
         let _ = match &self.file {
@@ -93,7 +100,7 @@ impl Messages {
     }
 }
 
-/// Appends to a file. It is opened each time, so that tools can move it away.
+/// Appends to a file. The file is opened each time, so that log rotation works.
 fn append(path: &Path, text: &str) -> io::Result<()> {
     OpenOptions::new()
         .create(true)
@@ -102,7 +109,7 @@ fn append(path: &Path, text: &str) -> io::Result<()> {
         .write_all(text.as_bytes())
 }
 
-fn entry(format: Option<LogFormat>, millis: u64, level: Level, line: &str) -> String {
+fn format_entry(format: Option<LogFormat>, millis: u64, level: Level, line: &str) -> String {
     match format {
         None => line.to_owned(),
         Some(LogFormat::Text) => format!("{} {level} {line}", timestamp(millis)),
@@ -117,14 +124,14 @@ fn entry(format: Option<LogFormat>, millis: u64, level: Level, line: &str) -> St
     clippy::disallowed_methods,
     reason = "messages have the time at which they are written"
 )]
-fn now() -> u64 {
+fn unix_millis() -> u64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Returns a time in the format of RFC 3339. It is given in milliseconds since 1970.
+/// Formats milliseconds since 1970 as an RFC 3339 time in UTC.
 fn timestamp(millis: u64) -> String {
     let days = millis / DAY;
     let rest = millis % DAY;
@@ -136,17 +143,18 @@ fn timestamp(millis: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hours:02}:{minutes:02}:{seconds:02}.{millis:03}Z")
 }
 
-/// Returns the date of a day, which is given by its number since 1970. Years are counted from March, so that a leap day is the
-/// last day of its year.
+/// Converts days since 1970 to year, month and day.
+///
+/// The calculation counts years from March, so that a leap day is the last day of its year.
 const fn date(days: u64) -> (u64, u64, u64) {
     // Days since 1 March of the year 0, in eras of 400 years.
     let days = days + 719_468;
     let era = days / 146_097;
-    let of_era = days % 146_097;
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
+    let day_of_era = days % 146_097;
+    let year = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
+    let month = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * month + 2) / 5 + 1;
     let is_next_year = month >= 10;
     (
         era * 400 + year + is_next_year as u64,
@@ -171,13 +179,18 @@ mod tests {
             assert_eq!(timestamp(millis), time);
         }
         let line = "link to \"oslo\": in sync";
-        assert_eq!(entry(None, 0, Level::Notice, line), line);
+        assert_eq!(format_entry(None, 0, Level::Notice, line), line);
         assert_eq!(
-            entry(Some(LogFormat::Text), 0, Level::Notice, line),
+            format_entry(Some(LogFormat::Text), 0, Level::Notice, line),
             format!("1970-01-01T00:00:00.000Z notice {line}")
         );
-        let json: serde_json::Value =
-            serde_json::from_str(&entry(Some(LogFormat::Json), 0, Level::Warning, line)).unwrap();
+        let json: serde_json::Value = serde_json::from_str(&format_entry(
+            Some(LogFormat::Json),
+            0,
+            Level::Warning,
+            line,
+        ))
+        .unwrap();
         assert_eq!(
             (&json["level"], &json["message"]),
             (&"warning".into(), &line.into())

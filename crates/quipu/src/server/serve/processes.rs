@@ -1,4 +1,6 @@
-//! The processes over which the keys are spread: this program starts and watches them.
+//! The supervisor for `--cores`: starts one worker process for each share of the ranges, and restarts those that exit.
+//!
+//! A worker is this program with the same arguments, and with its index in [`PROCESS_VARIABLE`].
 
 use std::io::{self, BufRead, BufReader};
 use std::process::{Child, ChildStdout, Command, ExitCode, ExitStatus, Stdio};
@@ -22,7 +24,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The line that a process writes to stdout when it is ready.
 pub(super) const READY: &str = "ready";
 
-/// One of the processes.
+/// A worker process.
 struct Process {
     index: usize,
     child: Child,
@@ -49,7 +51,7 @@ impl Process {
     }
 
     /// Waits until the process serves. Returns false if it has ended instead.
-    fn is_ready(&mut self) -> bool {
+    fn wait_until_ready(&mut self) -> bool {
         let mut line = String::new();
         let Some(output) = &mut self.output else {
             return false;
@@ -57,21 +59,21 @@ impl Process {
         output.read_line(&mut line).is_ok() && line.trim() == READY
     }
 
-    /// Asks the process to end.
+    /// Sends SIGTERM, without waiting for the process.
     fn stop(&self) {
         // It may have ended by itself.
         let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
     }
 }
 
-/// Ends this process with the one that has started it.
+/// Arranges that this process gets SIGTERM when its parent exits.
 #[cfg(target_os = "linux")]
 pub(super) fn end_with_parent() {
     // Without it, the process keeps running if its parent is killed.
     let _ = rustix::process::set_parent_process_death_signal(Some(Signal::TERM));
 }
 
-/// Ends this process with the one that has started it. Only Linux has a signal for that, so a thread polls.
+/// Arranges that this process gets SIGTERM when its parent exits. Only Linux does that by itself, so a thread polls.
 #[cfg(not(target_os = "linux"))]
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn end_with_parent() {
@@ -89,7 +91,9 @@ pub(super) fn end_with_parent() {
     });
 }
 
-/// Starts the processes, and watches them until all have ended.
+/// Starts the workers, and restarts each one that exits. On SIGINT or SIGTERM, stops them and returns their exit code.
+///
+/// If a worker exits before all are ready, the others are stopped too.
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn run(
     config: &Config,
@@ -109,7 +113,7 @@ pub(super) fn run(
         }
     }
 
-    if !processes.iter_mut().all(Process::is_ready) {
+    if !processes.iter_mut().all(Process::wait_until_ready) {
         // The process has logged the reason.
         return Ok(stop_all(processes));
     }
@@ -153,7 +157,7 @@ pub(super) fn run(
     Ok(code)
 }
 
-/// Ends processes, and returns the exit code of the first that has failed.
+/// Stops the processes and waits for them. Returns the exit code of the first that has failed, or success.
 fn stop_all(processes: Vec<Process>) -> ExitCode {
     processes.iter().for_each(Process::stop);
 
@@ -166,6 +170,7 @@ fn stop_all(processes: Vec<Process>) -> ExitCode {
     failure.map_or(ExitCode::SUCCESS, code_of)
 }
 
+/// Returns the exit code of a process, or 255 if a signal has killed it.
 fn code_of(status: ExitStatus) -> ExitCode {
     ExitCode::from(
         status
@@ -175,6 +180,7 @@ fn code_of(status: ExitStatus) -> ExitCode {
     )
 }
 
+/// Returns the supervisor's first message: the ports of the workers, and a command to try.
 fn introduction(config: &Config, plan: &Plan) -> String {
     let host = config
         .bind

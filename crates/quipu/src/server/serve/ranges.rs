@@ -1,4 +1,4 @@
-//! Keys that are spread over several processes: the flags, and the settings of each process.
+//! Sharding: the flags `--cores`, `--ranges` and `--hold`, and the [`Plan`] that assigns ranges to processes.
 
 use std::fs;
 use std::path::Path;
@@ -8,16 +8,16 @@ use clap::Args;
 use quipu_server::{Config, Holding, numbers};
 
 use super::help::SHARDING;
-use super::{Given, InvalidValue, first, value};
+use super::{InvalidValue, OrEmpty, first, value};
 use crate::exit::Exit;
 
-/// The maximum number of ranges. More streams than this are slow in NATS.
+/// The maximum number of ranges. Each has a stream in NATS, which is slow with more.
 pub(super) const MAX_RANGES: u16 = 1000;
 
-/// The variable with the number of a process that this program has started.
+/// The environment variable with the index of a worker process.
 pub(super) const PROCESS_VARIABLE: &str = "QUIPU_PROCESS";
 
-/// Returns true in a process that this program has started.
+/// Returns true in a worker process, which `processes::run` has started.
 pub(super) fn is_child() -> bool {
     std::env::var_os(PROCESS_VARIABLE).is_some()
 }
@@ -27,17 +27,17 @@ pub(super) struct RangeFlags {
     /// Number of server processes on this machine, each with its own port and share of the keys; clients must support
     /// Redis Cluster [default: 1]
     #[arg(long, value_name = "N", env = "QUIPU_CORES", help_heading = SHARDING)]
-    cores: Option<Given<Count>>,
+    cores: Option<OrEmpty<Count>>,
     /// Number of ranges (shards of hash slots), the same on all machines; ranges can move between machines [default:
     /// --cores]
     #[arg(long, value_name = "N", env = "QUIPU_RANGES", help_heading = SHARDING)]
-    ranges: Option<Given<Count>>,
+    ranges: Option<OrEmpty<Count>>,
     /// Ranges that this machine holds, such as 0-3 or 0,2,5 [default: all]
     #[arg(long, value_name = "NUMBERS", env = "QUIPU_HOLD", help_heading = SHARDING)]
-    hold: Option<Given<Numbers>>,
+    hold: Option<OrEmpty<Numbers>>,
 }
 
-/// The number of ranges.
+/// A number of ranges or of processes.
 #[derive(Clone, Copy, Debug)]
 struct Count(u16);
 
@@ -68,7 +68,9 @@ impl FromStr for Numbers {
 /// The ranges of a cluster, and those of each process on this machine.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
+    /// The number of ranges in the whole cluster.
     pub(super) count: u16,
+    /// The ranges of each process.
     pub(super) processes: Vec<Vec<u16>>,
 }
 
@@ -82,7 +84,9 @@ impl RangeFlags {
         }
     }
 
-    /// Returns the plan, or `None` if one process has all keys.
+    /// Divides this machine's ranges evenly among its processes.
+    ///
+    /// Returns `None` without sharding. Fails if the flags conflict with other settings.
     pub(super) fn plan(self, config: &Config) -> Result<Option<Plan>, Exit> {
         let refuse = |message: &str| Err(Exit::usage(message));
         let ranges = value(self.ranges).map(|count| count.0);
@@ -130,9 +134,9 @@ impl RangeFlags {
             return refuse("the processes use consecutive ports: give the first one with --port");
         }
 
-        let share = |process: usize| process * held.len() / usize::from(cores);
+        let first_of = |process: usize| process * held.len() / usize::from(cores);
         let processes = (0..usize::from(cores))
-            .map(|process| held[share(process)..share(process + 1)].to_vec());
+            .map(|process| held[first_of(process)..first_of(process + 1)].to_vec());
         Ok(Some(Plan {
             count,
             processes: processes.collect(),
@@ -155,8 +159,9 @@ impl Plan {
         })
     }
 
-    /// Returns the settings of a process. Each port that is given is that of the first one.
-    pub(super) fn config(self, config: Config, index: usize) -> Config {
+    /// Returns the configuration of one process. Its ports are offset by `index`, and it gets an equal share of
+    /// `maxmemory`.
+    pub(super) fn process_config(self, config: Config, index: usize) -> Config {
         let port = |port: u16| port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX));
         let address = |address: String| {
             let parts = address
@@ -194,7 +199,7 @@ impl Plan {
     }
 }
 
-/// Refuses a data directory that was created with another number of ranges.
+/// Fails if the data directory was created with another number of ranges. A `count` of 0 means no sharding.
 pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
     let Ok(files) = fs::read_dir(data) else {
         return Ok(());
@@ -212,12 +217,12 @@ pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
         return Ok(());
     };
 
-    let held = match other {
+    let mismatch = match other {
         0 => "was created without ranges: omit --cores and --ranges".to_owned(),
         _ => format!("has {other} ranges: start with --ranges {other}"),
     };
     Err(Exit::usage(format!(
-        "`{}` {held}. To change the number of ranges, choose another directory with --data, and move the data with `quipu import`",
+        "`{}` {mismatch}. To change the number of ranges, choose another directory with --data, and move the data with `quipu import`",
         data.display()
     )))
 }

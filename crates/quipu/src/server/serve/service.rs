@@ -14,16 +14,16 @@ use quipu_server::Level;
 
 use super::help::SERVICE;
 use super::messages::Messages;
-use super::values::{Given, InvalidValue, first, resolve, value};
+use super::values::{InvalidValue, OrEmpty, first, resolve, value};
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct ServiceFlags {
     /// File that holds the process id while the server runs [default: none]
     #[arg(long, value_name = "FILE", env = "QUIPU_PIDFILE", help_heading = SERVICE)]
-    pidfile: Option<Given<PathBuf>>,
+    pidfile: Option<OrEmpty<PathBuf>>,
     /// Tell systemd when the server is ready, for units with Type=notify: systemd, auto, no [default: no]
     #[arg(long, value_name = "MANAGER", env = "QUIPU_SUPERVISED", help_heading = SERVICE)]
-    supervised: Option<Given<Supervised>>,
+    supervised: Option<OrEmpty<Supervised>>,
 }
 
 impl ServiceFlags {
@@ -39,11 +39,11 @@ impl ServiceFlags {
         resolve(&mut self.pidfile, dir);
     }
 
-    pub(super) fn service(self) -> Service {
-        let notifies = value(self.supervised).is_some_and(|supervised| supervised.0);
+    pub(super) fn into_service(self) -> Service {
+        let notifies_systemd = value(self.supervised).is_some_and(|supervised| supervised.0);
         Service {
             pidfile: value(self.pidfile),
-            notifies,
+            notifies_systemd,
             has_pidfile: Cell::new(false),
         }
     }
@@ -83,7 +83,7 @@ impl FromStr for Permissions {
 /// The pid file and the notification of systemd. Dropping this removes the pid file.
 pub(super) struct Service {
     pidfile: Option<PathBuf>,
-    notifies: bool,
+    notifies_systemd: bool,
     /// True once this process has written the pid file. A failed start must not remove the pid file of a running
     /// server.
     has_pidfile: Cell<bool>,
@@ -101,7 +101,7 @@ impl Service {
                 ),
             }
         }
-        if self.notifies
+        if self.notifies_systemd
             && let Err(error) = notify_systemd()
         {
             messages.write(Level::Warning, &format!("cannot notify systemd: {error}"));
@@ -114,13 +114,13 @@ impl Drop for Service {
         if let Some(path) = &self.pidfile
             && self.has_pidfile.get()
         {
-            // The next start overwrites a file that stays.
+            // If this fails, the next start overwrites the file.
             let _ = fs::remove_file(path);
         }
     }
 }
 
-/// Sends `READY=1` to the socket that systemd has named, if it has started this process.
+/// Sends `READY=1` to `$NOTIFY_SOCKET`. Does nothing if that is not set.
 fn notify_systemd() -> io::Result<()> {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else {
         return Ok(());

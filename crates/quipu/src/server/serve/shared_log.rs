@@ -1,4 +1,4 @@
-//! The flags for the log that all sites share.
+//! The flags for replication through a shared log in NATS JetStream.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -8,9 +8,9 @@ use quipu_server::{SharedLog, size};
 
 use super::help::REPLICATION;
 use super::values::YesNo;
-use super::{Given, InvalidValue, first, value};
+use super::{InvalidValue, OrEmpty, first, value};
 use crate::exit::Exit;
-use crate::server::connection::Unechoed;
+use crate::server::connection::RedactingParser;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct LogFlags {
@@ -25,10 +25,10 @@ pub(super) struct LogFlags {
         value_name = "nats://HOST:PORT",
         env = "QUIPU_LOG",
         hide_env_values = true,
-        value_parser = Unechoed::<Given<LogAddress>>::new(),
+        value_parser = RedactingParser::<OrEmpty<LogAddress>>::new(),
         help_heading = REPLICATION
     )]
-    log: Option<Given<LogAddress>>,
+    log: Option<OrEmpty<LogAddress>>,
     /// NATS credentials for the shared log: a .creds file, or a file with an nkey seed
     #[arg(
         long,
@@ -37,14 +37,14 @@ pub(super) struct LogFlags {
         env = "QUIPU_LOG_CREDENTIALS",
         help_heading = REPLICATION
     )]
-    log_credentials: Option<Given<PathBuf>>,
+    log_credentials: Option<OrEmpty<PathBuf>>,
     /// JetStream domain of the shared log, if it is not that of the NATS server, such as the hub's behind a leaf node
     #[arg(long, value_name = "NAME", env = "QUIPU_SHARED_LOG_DOMAIN", help_heading = REPLICATION)]
-    shared_log_domain: Option<Given<String>>,
+    shared_log_domain: Option<OrEmpty<String>>,
     /// Size limit of each stream that the server creates in NATS, such as 10gb [default: none, unless the account
     /// requires one]
     #[arg(long, value_name = "SIZE", env = "QUIPU_SHARED_LOG_MAX_BYTES", help_heading = REPLICATION)]
-    shared_log_max_bytes: Option<Given<StreamSize>>,
+    shared_log_max_bytes: Option<OrEmpty<StreamSize>>,
     /// Run as a read-only replica that follows the shared log; it does not join the cluster, and any number can run
     #[arg(
         long,
@@ -55,7 +55,7 @@ pub(super) struct LogFlags {
         default_missing_value = "yes",
         help_heading = REPLICATION
     )]
-    read_only: Option<Given<YesNo>>,
+    read_only: Option<OrEmpty<YesNo>>,
 }
 
 /// The size limit of a stream, in bytes.
@@ -71,7 +71,7 @@ impl FromStr for StreamSize {
     }
 }
 
-/// The address of a log.
+/// The URLs of one or more NATS servers, separated by commas.
 #[derive(Clone, Debug)]
 struct LogAddress(String);
 
@@ -102,6 +102,7 @@ impl FromStr for LogAddress {
 }
 
 impl LogFlags {
+    /// Returns these settings, with the missing ones taken from `other`.
     pub(super) fn or(self, other: Self) -> Self {
         Self {
             log: first(self.log, other.log),
@@ -134,6 +135,7 @@ impl LogFlags {
         )))
     }
 
+    /// Returns the settings of the shared log, or `None` if none is configured.
     pub(super) fn settings(self) -> Option<SharedLog> {
         let address = value(self.log)?.0;
         let only_reads = value(self.read_only) == Some(YesNo(true));

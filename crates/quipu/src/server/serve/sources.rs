@@ -11,67 +11,73 @@ use super::Settings;
 use super::directives::{self, Treatment};
 use super::file::{self, Line};
 use super::redis_flags::RedisFlags;
-use super::values::{Given, Memory, value, values};
+use super::values::{Memory, OrEmpty, value, values};
 use crate::exit::{Exit, clap_message};
 
 /// The settings of all sources.
-pub(super) struct Combined {
+pub(super) struct CombinedSettings {
     pub(super) settings: Settings,
     pub(super) config: Config,
     /// Messages about ambiguous and ignored settings.
     pub(super) warnings: Vec<String>,
 }
 
-/// Combines the flags and the environment with Redis's flags and the file.
+/// Merges all sources of settings. `flags` has the flags and the environment, `path` is the configuration file.
+///
+/// Creates the data directory if the directive `dir` names it. Fails if that directory has only data of Redis.
 pub(super) fn combine(
     mut flags: Settings,
     redis: RedisFlags,
     path: Option<PathBuf>,
-) -> Result<Combined, Exit> {
-    let flag_dir = last(&redis.lines, "dir").map(PathBuf::from);
+) -> Result<CombinedSettings, Exit> {
+    let flag_dir = last_value(&redis.lines, "dir").map(PathBuf::from);
     let mut lines = path
         .as_deref()
         .map(file::read)
         .transpose()?
         .unwrap_or_default();
-    let is_empty = lines.is_empty();
-    lines.extend(file::with_includes(redis.lines)?);
+    let is_file_empty = lines.is_empty();
+    lines.extend(file::expand_includes(redis.lines)?);
 
-    let mut classified = Classified::of(&lines)?;
+    let mut classified = ClassifiedLines::new(&lines)?;
     if let Some(path) = &path
-        && is_empty
+        && is_file_empty
     {
         classified
             .warnings
             .push(format!("`{}` has no settings", path.display()));
     }
 
-    let mut others = classified.settings()?;
-    if let Some(dir) = last(&lines, "dir").map(Path::new) {
-        others.resolve_paths(dir);
+    let mut from_lines = classified.settings()?;
+    if let Some(dir) = last_value(&lines, "dir").map(Path::new) {
+        from_lines.resolve_paths(dir);
         if flag_dir.is_some() {
             flags.resolve_paths(dir);
             // `--dir` takes precedence over `QUIPU_DATA`.
             let variable = env::var_os("QUIPU_DATA").map(PathBuf::from);
             let data = value(flags.data).filter(|data| Some(data) != variable.as_ref());
-            flags.data = Some(Given(data.or(flag_dir)));
+            flags.data = Some(OrEmpty(data.or(flag_dir)));
         }
-        others.data = Some(Given(value(others.data).or_else(|| Some(dir.to_owned()))));
+        from_lines.data = Some(OrEmpty(
+            value(from_lines.data).or_else(|| Some(dir.to_owned())),
+        ));
     }
 
+    // Credentials from the file are also accepted as older releases parsed them.
     let mut legacy = LegacyCredentials::default();
     if value(flags.requirepass.clone()).is_none() {
-        legacy.password = classified.as_written("requirepass");
+        legacy.password = classified.legacy_value("requirepass");
     }
     if value(flags.secret.clone()).is_none() {
-        legacy.secret = classified.as_written("secret");
+        legacy.secret = classified.legacy_value("secret");
     }
 
     let image = image_defaults()?;
-    if let (Some(volume), Some(chosen)) = (value(image.data.clone()), value(others.data.clone()))
+    if let (Some(volume), Some(chosen)) =
+        (value(image.data.clone()), value(from_lines.data.clone()))
         && value(flags.data.clone()).is_none()
-        && has_site(&volume)
-        && !has_site(&chosen)
+        && has_site_data(&volume)
+        && !has_site_data(&chosen)
     {
         // Earlier container images overrode the file's directory setting, so the site's data is in the volume.
         let kept = volume.display();
@@ -79,10 +85,10 @@ pub(super) fn combine(
         classified.warnings.push(format!(
             "the data stays in `{kept}`: to use `{ignored}`, move it there"
         ));
-        others.data = None;
+        from_lines.data = None;
     }
 
-    let mut settings = flags.or(others).or(image);
+    let mut settings = flags.or(from_lines).or(image);
     let peers = values(settings.peer.clone());
     if peers.iter().any(|peer| peer.0.uses_tls) {
         settings.tls.require_for_links()?;
@@ -105,12 +111,12 @@ pub(super) fn combine(
         legacy,
         file,
         users: classified.users,
-        ..settings.clone().config()
+        ..settings.clone().into_config()
     };
-    config.more.append(&mut classified.more);
+    config.more.append(&mut classified.config_set);
     config.renamed_commands = classified.renamed;
 
-    if last(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
+    if last_value(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
         fs::create_dir_all(&config.data).map_err(|error| {
             Exit::usage(format!("cannot use `{}`: {error}", config.data.display()))
         })?;
@@ -131,14 +137,15 @@ pub(super) fn combine(
             classified.ignored.join(", ")
         ));
     }
-    Ok(Combined {
+    Ok(CombinedSettings {
         settings,
         config,
         warnings,
     })
 }
 
-/// Returns the settings of `QUIPU_DEFAULT_BIND` and the like. An image must not override the file of its operator.
+/// Returns the settings of `QUIPU_DEFAULT_BIND`, `QUIPU_DEFAULT_PORT` and `QUIPU_DEFAULT_DATA`. A container image sets
+/// these, because the ordinary variables would override the operator's file.
 fn image_defaults() -> Result<Settings, Exit> {
     let line = |name: &str| {
         let value = env::var(format!("QUIPU_DEFAULT_{}", name.to_uppercase())).ok()?;
@@ -148,11 +155,11 @@ fn image_defaults() -> Result<Settings, Exit> {
         .into_iter()
         .filter_map(line)
         .collect();
-    Classified::of(&lines)?.settings()
+    ClassifiedLines::new(&lines)?.settings()
 }
 
 /// Returns true if a directory has the data of a site.
-fn has_site(dir: &Path) -> bool {
+fn has_site_data(dir: &Path) -> bool {
     let is_ours = |name: &str| name == "site" || name.starts_with("range-");
     fs::read_dir(dir)
         .into_iter()
@@ -162,7 +169,7 @@ fn has_site(dir: &Path) -> bool {
 }
 
 /// Returns the last value of a directive, unless it is empty.
-fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
+fn last_value<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
     lines
         .iter()
         .rfind(|line| line.name == name)
@@ -170,9 +177,9 @@ fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
         .filter(|value| !value.is_empty())
 }
 
-/// Refuses a new data directory with data of Redis: the server would start empty, and `SAVE` overwrite it.
+/// Fails if a new data directory has files of Redis. The server would start empty, and `SAVE` would overwrite them.
 fn reject_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
-    if has_site(dir) {
+    if has_site_data(dir) {
         return Ok(());
     }
 
@@ -183,7 +190,7 @@ fn reject_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
     ];
     let mut paths = defaults
         .iter()
-        .map(|(name, default)| dir.join(last(lines, name).unwrap_or(default)));
+        .map(|(name, default)| dir.join(last_value(lines, name).unwrap_or(default)));
     let Some(data) = paths.find(|path| path.exists()) else {
         return Ok(());
     };
@@ -194,8 +201,8 @@ fn reject_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
     )))
 }
 
-/// Returns the old and the new name in a line of `rename-command`, unless it is empty.
-fn renaming(line: &Line) -> Result<Option<(String, String)>, Exit> {
+/// Parses a `rename-command` line into the old and the new name. Returns `None` if it has no arguments.
+fn parse_rename(line: &Line) -> Result<Option<(String, String)>, Exit> {
     let text = |arg: &Vec<u8>| String::from_utf8_lossy(arg).into_owned();
     match split_args(line.value.as_bytes()).as_deref() {
         Some([]) => Ok(None),
@@ -217,20 +224,22 @@ struct FromFile {
 
 /// Lines, grouped by their treatment.
 #[derive(Default)]
-struct Classified {
-    /// The lines that count for the flags of this server, with the names of the flags.
+struct ClassifiedLines {
+    /// The effective lines for flags of this server, renamed to the flags' long names.
     flags: Vec<Line>,
     /// Names and values for `CONFIG SET`.
-    more: Vec<(String, String)>,
+    config_set: Vec<(String, String)>,
+    /// The `user` lines, as the text of an ACL file.
     users: String,
     /// The old and the new name of each `rename-command`.
     renamed: Vec<(String, String)>,
+    /// The names of the directives that have no effect.
     ignored: Vec<String>,
     warnings: Vec<String>,
 }
 
-impl Classified {
-    fn of(lines: &[Line]) -> Result<Self, Exit> {
+impl ClassifiedLines {
+    fn new(lines: &[Line]) -> Result<Self, Exit> {
         let command = FromFile::command();
         let mut classified = Self::default();
         for (at, line) in lines.iter().enumerate() {
@@ -257,19 +266,21 @@ impl Classified {
         Ok(classified)
     }
 
-    /// Adds a line for a flag. As in Redis, the last line counts. The lines of a list add up.
+    /// Adds a line for a flag. As in Redis, it replaces earlier lines, unless the flag is a list.
     fn add_flag(&mut self, name: &str, line: &Line, is_list: bool) {
         if !is_list || name == "bind" && self.replaces_addresses(line) {
             self.flags.retain(|earlier| earlier.name != name);
         }
         match directives::translate(name, &line.value) {
-            Some(value) => self.flags.push(line.with(name, value)),
+            Some(value) => self.flags.push(line.with_setting(name, value)),
             None => self.ignore(&line.name),
         }
     }
 
-    /// Returns true if a `bind` line replaces the earlier ones, as in Redis. Lines with which earlier releases
-    /// started still add up: those of one file that have only distinct, specific IP addresses.
+    /// Returns true if a `bind` line replaces the earlier ones, as in Redis.
+    ///
+    /// Earlier releases combined the lines. So lines of one file with only distinct, specific IP addresses are still
+    /// combined, and a warning is recorded.
     fn replaces_addresses(&mut self, line: &Line) -> bool {
         let earlier = self
             .flags
@@ -306,14 +317,14 @@ impl Classified {
         match directives::treatment(name, &line.value) {
             _ if name == "dir" => {}
             _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
-            _ if name == "rename-command" => self.renamed.extend(renaming(line)?),
+            _ if name == "rename-command" => self.renamed.extend(parse_rename(line)?),
             None => {
                 return Err(line.error(format!(
                     "there is no setting `{name}`; see `quipu serve --help`"
                 )));
             }
             Some(Treatment::Setting { has_effect }) => {
-                self.more.push((name.to_owned(), line.value.clone()));
+                self.config_set.push((name.to_owned(), line.value.clone()));
                 if !has_effect {
                     self.ignore(name);
                 }
@@ -333,6 +344,7 @@ impl Classified {
         }
     }
 
+    /// Parses the lines for flags with clap. An error names the line with the invalid value.
     fn settings(&self) -> Result<Settings, Exit> {
         let parse = |lines: &[Line]| {
             let flags = lines
@@ -354,10 +366,10 @@ impl Classified {
         Err(Exit::usage(clap_message(&error)))
     }
 
-    /// Returns the raw text after a setting's name, which releases with format 4 took as its value. Returns `None` if
-    /// it equals the parsed value.
-    fn as_written(&self, name: &str) -> Option<String> {
+    /// Returns a setting's raw text with quotes and comment, which releases with storage format 4 used as its value.
+    /// Returns `None` if the setting is missing or empty, or if the parsed value is the same.
+    fn legacy_value(&self, name: &str) -> Option<String> {
         let line = self.flags.iter().find(|line| line.name == name)?;
-        (!line.value.is_empty() && line.value != line.written).then(|| line.written.clone())
+        (!line.value.is_empty() && line.value != line.raw_value).then(|| line.raw_value.clone())
     }
 }

@@ -1,4 +1,4 @@
-//! The spellings of flags that `redis-server` accepts and clap does not.
+//! Rewrites flags that `redis-server` accepts and clap does not, before clap parses them.
 //!
 //! Redis turns its command line into lines of a configuration file, so Compose files and Helm charts have
 //! arguments such as `"--appendonly yes"`, and values that begin with a hyphen, as in `--bind * -::*`.
@@ -38,13 +38,14 @@ pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
         while let Some(value) = rest.next_if(is_value) {
             values.extend(value.into_string());
         }
-        respelled.extend(spell(&name, values).into_iter().map(OsString::from));
+        respelled.extend(to_clap_args(&name, values).into_iter().map(OsString::from));
     }
     respelled.extend(rest);
     respelled
 }
 
-/// Splits an argument such as `--save 60 1` into a name and values. Returns `None` for `--name=value`.
+/// Splits an argument such as `--save 60 1` into a lowercase name and values. Returns `None` for `--name=value`, and
+/// for an argument that does not begin with `--`.
 fn split_flag(argument: &str) -> Option<(String, Vec<String>)> {
     let flag = argument.strip_prefix("--")?;
     let (name, rest) = flag.split_once(char::is_whitespace).unwrap_or((flag, ""));
@@ -60,7 +61,7 @@ fn split_flag(argument: &str) -> Option<(String, Vec<String>)> {
 }
 
 /// Returns the arguments for one flag. After `=`, clap accepts a value that begins with a hyphen.
-fn spell(name: &str, mut values: Vec<String>) -> Vec<String> {
+fn to_clap_args(name: &str, mut values: Vec<String>) -> Vec<String> {
     let flag = match (canonical(name), &values[..]) {
         (_, []) => format!("--{name}"),
         ("bind" | "user", _) => format!("--{name}={}", std::mem::take(&mut values).join(" ")),

@@ -1,4 +1,4 @@
-//! Flags for encrypted connections, with the names of Redis.
+//! The flags for TLS, named as in Redis.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use quipu_server::{Tls, TlsRule};
 
 use super::help::SECURITY;
 use super::values::YesNo;
-use super::{Given, first, resolve, value, values};
+use super::{OrEmpty, first, resolve, value, values};
 use crate::exit::Exit;
 
 #[derive(Args, Clone, Debug)]
@@ -18,37 +18,37 @@ use crate::exit::Exit;
 pub(super) struct TlsFlags {
     /// Port that accepts only TLS; with --port 0, the only port. Without this flag, --port also accepts TLS
     #[arg(long, value_name = "PORT", env = "QUIPU_TLS_PORT", value_parser = values::port, help_heading = SECURITY)]
-    tls_port: Option<Given<u16>>,
+    tls_port: Option<OrEmpty<u16>>,
     /// Server certificate, in PEM format
     #[arg(long, value_name = "FILE", env = "QUIPU_TLS_CERT_FILE", help_heading = SECURITY)]
-    tls_cert_file: Option<Given<PathBuf>>,
+    tls_cert_file: Option<OrEmpty<PathBuf>>,
     /// Private key of the server certificate
     #[arg(long, value_name = "FILE", env = "QUIPU_TLS_KEY_FILE", help_heading = SECURITY)]
-    tls_key_file: Option<Given<PathBuf>>,
+    tls_key_file: Option<OrEmpty<PathBuf>>,
     /// CA certificates for verifying clients, other sites, NATS and Redis
     #[arg(long, value_name = "FILE", env = "QUIPU_TLS_CA_CERT_FILE", help_heading = SECURITY)]
-    tls_ca_cert_file: Option<Given<PathBuf>>,
+    tls_ca_cert_file: Option<OrEmpty<PathBuf>>,
     /// Directory with further CA certificates
     #[arg(long, value_name = "DIR", env = "QUIPU_TLS_CA_CERT_DIR", help_heading = SECURITY)]
-    tls_ca_cert_dir: Option<Given<PathBuf>>,
+    tls_ca_cert_dir: Option<OrEmpty<PathBuf>>,
     /// Certificate for connections to other sites, NATS and Redis [default: --tls-cert-file]
     #[arg(long, value_name = "FILE", env = "QUIPU_TLS_CLIENT_CERT_FILE", help_heading = SECURITY)]
-    tls_client_cert_file: Option<Given<PathBuf>>,
+    tls_client_cert_file: Option<OrEmpty<PathBuf>>,
     /// Private key of that certificate
     #[arg(long, value_name = "FILE", env = "QUIPU_TLS_CLIENT_KEY_FILE", help_heading = SECURITY)]
-    tls_client_key_file: Option<Given<PathBuf>>,
+    tls_client_key_file: Option<OrEmpty<PathBuf>>,
     /// Allowed versions of TLS [default: "TLSv1.2 TLSv1.3"]
     #[arg(long, value_name = "VERSIONS", env = "QUIPU_TLS_PROTOCOLS", help_heading = SECURITY)]
-    tls_protocols: Option<Given<String>>,
+    tls_protocols: Option<OrEmpty<String>>,
     /// Whether REPLICAOF connects to Redis with TLS [default: no]
     #[arg(long, value_name = "yes|no", env = "QUIPU_TLS_REPLICATION", help_heading = SECURITY)]
-    tls_replication: Option<Given<YesNo>>,
+    tls_replication: Option<OrEmpty<YesNo>>,
     /// Whether clients need a certificate: yes, no, optional [default: yes with --tls-ca-cert-file]
     #[arg(long, value_name = "WHEN", env = "QUIPU_TLS_AUTH_CLIENTS", help_heading = SECURITY)]
-    tls_auth_clients: Option<Given<TlsRule>>,
+    tls_auth_clients: Option<OrEmpty<TlsRule>>,
     /// Whether links between sites use TLS: yes, no, optional (if the other site supports it) [default: no]
     #[arg(long, value_name = "WHEN", env = "QUIPU_TLS_CLUSTER", help_heading = SECURITY)]
-    tls_cluster: Option<Given<TlsRule>>,
+    tls_cluster: Option<OrEmpty<TlsRule>>,
 }
 
 impl TlsFlags {
@@ -71,7 +71,7 @@ impl TlsFlags {
 
     /// Makes links use TLS, as a `rediss://` peer demands. Fails if `--tls-cluster` allows plain links.
     pub(super) fn require_for_links(&mut self) -> Result<(), Exit> {
-        match value(self.tls_cluster.replace(Given(Some(TlsRule::Yes)))) {
+        match value(self.tls_cluster.replace(OrEmpty(Some(TlsRule::Yes)))) {
             None | Some(TlsRule::Yes) => Ok(()),
             Some(_) => Err(Exit::usage(
                 "a rediss:// address in --peer needs --tls-cluster yes",

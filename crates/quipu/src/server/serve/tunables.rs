@@ -3,16 +3,16 @@
 use clap::Args;
 
 use super::help::{LIMITS, REPLICATION};
-use super::values::{Given, first, value};
+use super::values::{OrEmpty, first, value};
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct TunableFlags {
     /// Disconnect clients that are idle for this many seconds [default: 0, never]
     #[arg(long, value_name = "SECONDS", env = "QUIPU_TIMEOUT", help_heading = LIMITS)]
-    timeout: Option<Given<String>>,
+    timeout: Option<OrEmpty<String>>,
     /// Classes of keyspace notifications, as in Redis, such as Ex [default: none]
     #[arg(long, value_name = "FLAGS", env = "QUIPU_NOTIFY_KEYSPACE_EVENTS", help_heading = REPLICATION)]
-    notify_keyspace_events: Option<Given<String>>,
+    notify_keyspace_events: Option<OrEmpty<String>>,
     /// Raise keyspace notifications for the writes of other sites too [default: no]
     #[arg(
         long,
@@ -22,7 +22,7 @@ pub(super) struct TunableFlags {
         default_missing_value = "yes",
         help_heading = REPLICATION
     )]
-    notify_remote_writes: Option<Given<String>>,
+    notify_remote_writes: Option<OrEmpty<String>>,
 }
 
 impl TunableFlags {

@@ -1,4 +1,4 @@
-//! The values of settings, and their precedence.
+//! The types and parsers of setting values, and the functions that merge a setting from two sources.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, ToSocketAddrs};
 use std::num::ParseIntError;
@@ -61,12 +61,12 @@ pub(super) enum InvalidValue {
     Permissions,
 }
 
-/// The value of a setting. An empty text counts as not set, because service managers and containers pass variables on even
-/// if they have no value.
+/// A setting's value, or `None` for an empty string. That counts as not set, because service managers and containers
+/// pass on variables even if they have no value.
 #[derive(Clone, Debug)]
-pub(super) struct Given<T>(pub(super) Option<T>);
+pub(super) struct OrEmpty<T>(pub(super) Option<T>);
 
-impl<T: FromStr> FromStr for Given<T> {
+impl<T: FromStr> FromStr for OrEmpty<T> {
     type Err = T::Err;
 
     fn from_str(text: &str) -> Result<Self, T::Err> {
@@ -79,12 +79,12 @@ impl<T: FromStr> FromStr for Given<T> {
 }
 
 /// Returns the first value that is set.
-pub(super) fn first<T>(one: Option<Given<T>>, other: Option<Given<T>>) -> Option<Given<T>> {
+pub(super) fn first<T>(one: Option<OrEmpty<T>>, other: Option<OrEmpty<T>>) -> Option<OrEmpty<T>> {
     one.filter(|given| given.0.is_some()).or(other)
 }
 
-/// Returns the first list that is not empty.
-pub(super) fn first_list<T>(one: Vec<Given<T>>, other: Vec<Given<T>>) -> Vec<Given<T>> {
+/// Returns the first list that has a value that is set.
+pub(super) fn first_list<T>(one: Vec<OrEmpty<T>>, other: Vec<OrEmpty<T>>) -> Vec<OrEmpty<T>> {
     if one.iter().any(|given| given.0.is_some()) {
         one
     } else {
@@ -92,15 +92,17 @@ pub(super) fn first_list<T>(one: Vec<Given<T>>, other: Vec<Given<T>>) -> Vec<Giv
     }
 }
 
-pub(super) fn value<T>(given: Option<Given<T>>) -> Option<T> {
+/// Returns the value of a setting, or `None` if it is missing or empty.
+pub(super) fn value<T>(given: Option<OrEmpty<T>>) -> Option<T> {
     given.and_then(|given| given.0)
 }
 
-pub(super) fn values<T>(given: Vec<Given<T>>) -> Vec<T> {
+/// Returns the values of a list setting, without the empty ones.
+pub(super) fn values<T>(given: Vec<OrEmpty<T>>) -> Vec<T> {
     given.into_iter().filter_map(|given| given.0).collect()
 }
 
-/// The name of a site. Lists of sites have a line for each.
+/// The name of a site. It has no control characters, because lists of sites have one name per line.
 #[derive(Clone, Debug)]
 pub(super) struct SiteName(pub(super) String);
 
@@ -168,19 +170,19 @@ impl FromStr for PrefixMode {
     }
 }
 
-/// Makes a relative path start in `directory`.
-pub(super) fn resolve(path: &mut Option<Given<PathBuf>>, directory: &Path) {
-    if let Some(Given(Some(path))) = path {
+/// Resolves a relative path against `directory`. An absolute path stays unchanged.
+pub(super) fn resolve(path: &mut Option<OrEmpty<PathBuf>>, directory: &Path) {
+    if let Some(OrEmpty(Some(path))) = path {
         *path = directory.join(&*path);
     }
 }
 
 /// Parses a port. For a service `quipu`, Kubernetes sets `QUIPU_PORT=tcp://HOST:PORT`, which counts as unset.
-pub(super) fn port(text: &str) -> Result<Given<u16>, ParseIntError> {
+pub(super) fn port(text: &str) -> Result<OrEmpty<u16>, ParseIntError> {
     let is_injected =
         text.starts_with("tcp://") && std::env::vars_os().any(|(_, value)| value == text);
     if is_injected {
-        Ok(Given(None))
+        Ok(OrEmpty(None))
     } else {
         text.parse()
     }
@@ -215,7 +217,8 @@ impl FromStr for Interfaces {
             let (host, is_optional) = word
                 .strip_prefix('-')
                 .map_or((word, false), |host| (host, true));
-            match interface(host) {
+            match resolve_host(host) {
+                // Binding a free port tests whether this machine has the address.
                 Some(address) if is_optional && TcpListener::bind((address, 0)).is_err() => {}
                 Some(address) => addresses.push(address),
                 None if is_optional => {}
@@ -230,7 +233,8 @@ impl FromStr for Interfaces {
     }
 }
 
-fn interface(host: &str) -> Option<IpAddr> {
+/// Returns the IP address for a wildcard, an address or a host name. Prefers IPv4.
+fn resolve_host(host: &str) -> Option<IpAddr> {
     match host {
         "*" => Some(Ipv4Addr::UNSPECIFIED.into()),
         "::*" => Some(Ipv6Addr::UNSPECIFIED.into()),
@@ -255,7 +259,7 @@ impl Memory {
     /// The smallest number without a unit that is a plausible limit both in bytes and in megabytes.
     const AMBIGUOUS: u64 = 1_000_000;
 
-    /// The smallest number without a unit that counts bytes. As many megabytes are over 10 terabytes.
+    /// The smallest number without a unit that is read as bytes. In megabytes, it would be over 10 terabytes.
     const IN_BYTES: u64 = 10_000_000;
 
     pub(super) const fn bytes(self) -> u64 {

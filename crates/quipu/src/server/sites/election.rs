@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Returns true if two names are equal, or one is long and the other its hash.
+/// Returns true if two names denote the same site. A long name may appear as its hash.
 fn is_same_site(one: &str, other: &str) -> bool {
     NodeName::new(one) == NodeName::new(other)
 }
@@ -41,18 +41,22 @@ impl Election {
                 .split(',')
                 .filter_map(|part| part.split_once('='))
                 .collect();
-            Self::of(Some(range), &parts, "", '|')
+            Self::from_fields(Some(range), &parts, "", '|')
         };
         let ranges: Vec<Self> = fields.iter().filter_map(of_range).collect();
         if ranges.is_empty() {
-            Self::of(None, fields, "home_", ',').into_iter().collect()
+            Self::from_fields(None, fields, "home_", ',')
+                .into_iter()
+                .collect()
         } else {
             ranges
         }
     }
 
     /// Reads the fields whose names begin with `prefix`. `separator` divides lists of sites.
-    fn of(
+    ///
+    /// Returns `None` if the term, the voters or the witnesses are missing.
+    fn from_fields(
         range: Option<u16>,
         fields: &[(&str, &str)],
         prefix: &str,
@@ -140,20 +144,21 @@ impl Election {
 }
 
 /// Returns the fields of `INFO`.
-pub(super) fn fields_of(info: &str) -> Vec<(&str, &str)> {
+pub(super) fn parse_info_fields(info: &str) -> Vec<(&str, &str)> {
     info.lines()
         .filter_map(|line| line.split_once(':'))
         .collect()
 }
 
 /// Returns the elections of the ranges that a server holds.
-pub(super) fn elections(server: &Access) -> Result<Vec<Election>, Exit> {
-    Ok(Election::parse(&fields_of(
+pub(super) fn fetch_elections(server: &Access) -> Result<Vec<Election>, Exit> {
+    Ok(Election::parse(&parse_info_fields(
         &server.execute(&["INFO", "replication"])?.concat(),
     )))
 }
 
-/// Waits until all elections of a server pass a test. After the timeout, `failure` begins the message.
+/// Polls a server until all its elections satisfy `is_done`, and returns them. After [`TIMEOUT`], fails with a message
+/// that begins with `failure`.
 #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
 pub(super) fn wait_for_elections(
     server: &Access,
@@ -162,7 +167,7 @@ pub(super) fn wait_for_elections(
 ) -> Result<Vec<Election>, Exit> {
     let begin = now();
     loop {
-        let all = elections(server)?;
+        let all = fetch_elections(server)?;
         let Some(pending) = all.iter().find(|election| !is_done(election)) else {
             return Ok(all);
         };
@@ -181,7 +186,7 @@ mod tests {
     use super::*;
 
     fn texts(info: &str) -> Vec<String> {
-        Election::parse(&fields_of(&info.replace(' ', "\r\n")))
+        Election::parse(&parse_info_fields(&info.replace(' ', "\r\n")))
             .iter()
             .map(Election::text)
             .collect()

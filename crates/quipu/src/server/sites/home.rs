@@ -1,4 +1,4 @@
-//! `quipu home`: which site is the home, and which commands run there.
+//! `quipu home`: shows and changes the home of each key prefix, and the mode that selects the commands that run there.
 
 use std::io;
 use std::process::ExitCode;
@@ -7,7 +7,7 @@ use clap::Args;
 use quipu_server::{Mode, Preset, RemoteErrorKind, prefix_of, prefix_warning, presets};
 use serde_json::json;
 
-use super::election::{Election, elections, wait_for_elections};
+use super::election::{Election, fetch_elections, wait_for_elections};
 use crate::exit::Exit;
 use crate::server::connection::Access;
 use crate::terminal::{eprint_line, print_line};
@@ -29,7 +29,7 @@ Examples:
 const AUTO: &str = "AUTO";
 
 /// The time for which the command waits until the linked sites have a change, in milliseconds.
-const WAIT: &str = "5000";
+const WAIT_MS: &str = "5000";
 
 /// Show, move or elect the home (the leader), and choose which commands run there.
 ///
@@ -142,7 +142,9 @@ impl HomeCommand {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Applies SITE and `--auto` to a prefix, which `keys` describes. Returns the lines of the report.
+    /// Applies SITE and `--auto` to a prefix, and returns the lines to print. `keys` describes the prefix in them.
+    ///
+    /// The site `none` gives the prefix no home, and `remove` deletes its entry.
     fn change_home(&self, prefix: &str, keys: &str) -> Result<Vec<String>, Exit> {
         let of_keys = if prefix == "*" {
             String::new()
@@ -180,12 +182,12 @@ impl HomeCommand {
         }
 
         let was_elected = self.is_elected(prefix)?;
-        let before = if was_elected {
-            elections(&self.access)?
+        let old_elections = if was_elected {
+            fetch_elections(&self.access)?
         } else {
             Vec::new()
         };
-        if before
+        if old_elections
             .iter()
             .any(|election| election.role_of(site) == "witness")
         {
@@ -210,7 +212,9 @@ impl HomeCommand {
             self.move_home(prefix, site)?;
         }
         if self.force
-            && let Some(leader) = before.first().and_then(|election| election.leader.as_ref())
+            && let Some(leader) = old_elections
+                .first()
+                .and_then(|election| election.leader.as_ref())
         {
             eprint_line(format!(
                 "{leader} was leading, so --force may not have been needed: `quipu home --auto` restores the failover"
@@ -237,8 +241,8 @@ impl HomeCommand {
             .as_chunks::<2>()
             .0
             .iter()
-            .any(|[of, home]| of == prefix && home == AUTO);
-        Ok(is_listed && !elections(&self.access)?.is_empty())
+            .any(|[listed, home]| listed == prefix && home == AUTO);
+        Ok(is_listed && !fetch_elections(&self.access)?.is_empty())
     }
 
     /// Gives a prefix the elected home in every range, and waits until each has a leader.
@@ -271,6 +275,7 @@ impl HomeCommand {
         wait_for_elections(server, &format!("{site} has not taken over"), &leads)
     }
 
+    /// Makes a site the fixed home of a prefix. If the old home does not answer the server, asks that home directly.
     fn move_home(&self, prefix: &str, site: &str) -> Result<(), Exit> {
         let args = ["QUIPU.HOME", prefix, site, "FORCE"];
         let args = &args[..if self.force { 4 } else { 3 }];
@@ -287,7 +292,10 @@ impl HomeCommand {
         }
 
         // A home with a full disk does not read its links, but still serves clients.
-        if self.at_home()?.is_none_or(|home| home.call(args).is_err()) {
+        if self
+            .home_access()?
+            .is_none_or(|home| home.call(args).is_err())
+        {
             return Err(Exit::usage(format!(
                 "the home does not answer {}: if it is lost, add --force; its latest decisions may then be made twice",
                 self.access.address()
@@ -297,7 +305,7 @@ impl HomeCommand {
     }
 
     /// Returns the access to the home of all keys, if that is another site and has a link to the server.
-    fn at_home(&self) -> Result<Option<Access>, Exit> {
+    fn home_access(&self) -> Result<Option<Access>, Exit> {
         let homes = self.access.execute(&["QUIPU.HOME"])?;
         let members = self.access.execute(&["QUIPU.MEMBERS"])?;
         let [prefix, home, ..] = &homes[..] else {
@@ -306,10 +314,11 @@ impl HomeCommand {
         let mut members = members.as_chunks::<3>().0.iter();
         let member =
             members.find(|[name, _, state]| prefix == "*" && name == home && state == "linked");
-        Ok(member.map(|[_, address, _]| self.access.at(address)))
+        Ok(member.map(|[_, address, _]| self.access.with_address(address)))
     }
 
-    /// Sets the modes of prefixes in every range, and waits until the linked sites use them.
+    /// Sets the mode of each `(prefix, mode)` in every range. Then waits up to [`WAIT_MS`] for each linked site to have
+    /// the change, and warns about sites without a link.
     fn set_modes(&self, modes: &[(&str, &str)]) -> Result<(), Exit> {
         if modes.is_empty() {
             return Ok(());
@@ -338,10 +347,11 @@ impl HomeCommand {
                     "{name} has no link now, and uses the old modes until it is back"
                 ));
             } else if state == "linked" {
-                let _ = self
-                    .access
-                    .at(address)
-                    .call(&["QUIPU.READ-AFTER", &token.concat(), WAIT]);
+                let _ = self.access.with_address(address).call(&[
+                    "QUIPU.READ-AFTER",
+                    &token.concat(),
+                    WAIT_MS,
+                ]);
             }
         }
         Ok(())
@@ -361,19 +371,20 @@ impl HomeCommand {
                     [_, address, "master", ..] => address
                         .split('@')
                         .next()
-                        .map(|address| self.access.at(address)),
+                        .map(|address| self.access.with_address(address)),
                     _ => None,
                 });
         std::iter::once(self.access.clone()).chain(others).collect()
     }
 
+    /// Prints each prefix with its mode, its home and its packages, and then the elections.
     fn show(&self) -> Result<(), Exit> {
         let homes = self.access.execute(&["QUIPU.HOME"])?;
         let modes = self.access.execute(&["QUIPU.CONSISTENCY"])?;
         let home_of = |prefix: &str| {
             let mut homes = homes.as_chunks::<2>().0.iter();
             homes
-                .rfind(|[of, _]| of == "*" || prefix.starts_with(of))
+                .rfind(|[listed, _]| listed == "*" || prefix.starts_with(listed))
                 .map(|[_, site]| &site[..])
                 .filter(|site| *site != "NONE")
         };
@@ -389,7 +400,7 @@ impl HomeCommand {
             .iter()
             .any(|[_, home]| home == AUTO);
         let elections = if has_elected {
-            elections(&self.access)?
+            fetch_elections(&self.access)?
         } else {
             Vec::new()
         };
@@ -431,7 +442,15 @@ impl HomeCommand {
 
     fn list_presets(&self) {
         if self.json {
-            let entry = |preset: Preset| json!({ "package": preset.package, "prefix": preset.prefix, "mode": preset.mode.name(), "default": preset.is_default, "reason": preset.reason });
+            let entry = |preset: Preset| {
+                json!({
+                    "package": preset.package,
+                    "prefix": preset.prefix,
+                    "mode": preset.mode.name(),
+                    "default": preset.is_default,
+                    "reason": preset.reason,
+                })
+            };
             return print_line(json!(presets().map(entry).collect::<Vec<_>>()).to_string());
         }
 
@@ -478,7 +497,7 @@ fn explain_rejection(server: &Access, error: &io::Error, site: &str) -> Exit {
     })
 }
 
-/// Returns the entries of the packages with these names. Fails if one is unknown.
+/// Returns the presets of the named packages, one per prefix. Fails if a package is unknown.
 fn chosen_presets(packages: &[String]) -> Result<Vec<Preset>, Exit> {
     let mut chosen: Vec<Preset> = Vec::new();
     for name in packages
@@ -500,6 +519,7 @@ fn chosen_presets(packages: &[String]) -> Result<Vec<Preset>, Exit> {
     Ok(chosen)
 }
 
+/// Returns the packages that have a preset for exactly this prefix.
 fn packages_of(prefix: &str) -> Vec<&'static str> {
     presets()
         .filter(|preset| preset.prefix == prefix)

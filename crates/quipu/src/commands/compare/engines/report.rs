@@ -1,4 +1,6 @@
-//! The page about real engines. All sentences with numbers are computed from the rows.
+//! The report of `quipu compare --engine --out`: a Markdown page, a CSV file and a heat map.
+//!
+//! All sentences with numbers are computed from the rows. *Goodput* is the rate of adds that were acknowledged in time.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -8,13 +10,13 @@ use quipu_study::plot;
 
 use super::row::{Row, Setting, csv, millis, ratio_to_swap};
 
-/// The page.
+/// The path of the page in the report's directory.
 pub(super) const PAGE: &str = "engines.md";
 const CSV: &str = "csv/engines.csv";
 const SVG: &str = "svg/engines.svg";
 
-/// The columns of the heat map. The lock is the one that the engine offers.
-const SHOWN: [&[Mechanism]; 6] = [
+/// The columns of the heat map. A column with several mechanisms shows the one that the engine offers.
+const COLUMNS: [&[Mechanism]; 6] = [
     &[Mechanism::ReadModifyWrite],
     &[Mechanism::Swap],
     &[Mechanism::Own(Own::Optimistic)],
@@ -22,7 +24,7 @@ const SHOWN: [&[Mechanism]; 6] = [
     &[Mechanism::Own(Own::AtomicAdd)],
     &[Mechanism::KeyPerWriter],
 ];
-const TITLES: [&str; 6] = [
+const COLUMN_TITLES: [&str; 6] = [
     "read-mod.-write",
     "swap",
     "optimistic",
@@ -129,7 +131,7 @@ fn findings(rows: &[Row]) -> Vec<String> {
             .iter()
             .filter(lossy)
             .filter(|row| row.clients == clients);
-        range(rows.map(|row| row.run().share_lost() * 100.0), 0)
+        format_range(rows.map(|row| row.median_run().share_lost() * 100.0), 0)
     };
     let smallest = rows.iter().map(|row| row.clients).min().unwrap_or(0);
     if let (Some(few), Some(many)) = (lost(smallest), lost(largest)) {
@@ -156,7 +158,7 @@ fn findings(rows: &[Row]) -> Vec<String> {
         let matching = rows
             .iter()
             .filter(|row| row.mechanism == mechanism && row.clients == largest);
-        range(matching.filter_map(|row| ratio_to_swap(rows, row)), 1)
+        format_range(matching.filter_map(|row| ratio_to_swap(rows, row)), 1)
     };
     if let Some(range) = ratios(Mechanism::KeyPerWriter) {
         sentences.push(format!(
@@ -171,13 +173,13 @@ fn findings(rows: &[Row]) -> Vec<String> {
         ));
     }
 
-    sentences.extend(growth(rows, smallest, largest));
+    sentences.extend(scaling_findings(rows, smallest, largest));
     sentences.extend(fsync_cost(rows, largest));
     sentences
 }
 
-/// The effect of more clients on each mechanism.
-fn growth(rows: &[Row], smallest: u16, largest: u16) -> Vec<String> {
+/// Returns sentences on how goodput changes from the fewest to the most clients, and on contention in PostgreSQL.
+fn scaling_findings(rows: &[Row], smallest: u16, largest: u16) -> Vec<String> {
     let growth_of = |mechanism: Mechanism| {
         let grown = rows
             .iter()
@@ -188,9 +190,9 @@ fn growth(rows: &[Row], smallest: u16, largest: u16) -> Vec<String> {
                     && other.mechanism == mechanism
                     && other.setting == row.setting
             };
-            Some(row.run().goodput() / rows.iter().find(same)?.run().goodput())
+            Some(row.median_run().goodput() / rows.iter().find(same)?.median_run().goodput())
         });
-        range(ratios, 2)
+        format_range(ratios, 2)
     };
 
     let mut sentences = Vec::new();
@@ -213,7 +215,9 @@ fn growth(rows: &[Row], smallest: u16, largest: u16) -> Vec<String> {
                 && row.mechanism == mechanism
                 && row.clients == largest
         };
-        rows.iter().find(is_match).map(|row| row.run().goodput())
+        rows.iter()
+            .find(is_match)
+            .map(|row| row.median_run().goodput())
     };
     if let (Some(add), Some(own)) = (
         postgres(Mechanism::Own(Own::AtomicAdd)),
@@ -242,7 +246,8 @@ fn fsync_cost(rows: &[Row], clients: u16) -> Option<String> {
                     && other.mechanism == row.mechanism
                     && other.clients == clients
             };
-            let gain = rows.iter().find(without)?.run().goodput() / row.run().goodput();
+            let gain =
+                rows.iter().find(without)?.median_run().goodput() / row.median_run().goodput();
             Some(format!("{} {gain:.1}", row.setting.name))
         });
     let gains: Vec<_> = gains.collect();
@@ -257,7 +262,7 @@ fn fsync_cost(rows: &[Row], clients: u16) -> Option<String> {
     ))
 }
 
-/// One setting as a table.
+/// Returns the rows of one setting as a Markdown table with a heading.
 fn setting_table(rows: &[Row], setting: &Setting) -> String {
     let mut text = format!("### {setting}\n\n");
     text.push_str(
@@ -266,7 +271,7 @@ fn setting_table(rows: &[Row], setting: &Setting) -> String {
     text.push_str("| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |\n");
 
     for row in rows.iter().filter(|row| row.setting == *setting) {
-        let run = row.run();
+        let run = row.median_run();
         let ratio = ratio_to_swap(rows, row).map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
         let _ = writeln!(
             text,
@@ -284,6 +289,7 @@ fn setting_table(rows: &[Row], setting: &Setting) -> String {
     text
 }
 
+/// Returns an SVG of the goodput with the most clients, for each engine in its first setting.
 fn heat_map(rows: &[Row]) -> String {
     let largest = max_clients(rows);
     let settings: Vec<&Setting> = EngineKind::REAL
@@ -297,7 +303,7 @@ fn heat_map(rows: &[Row]) -> String {
     let cells: Vec<Vec<(String, usize)>> = settings
         .iter()
         .map(|setting| {
-            SHOWN
+            COLUMNS
                 .iter()
                 .map(|mechanisms| cell(rows, setting, mechanisms, largest))
                 .collect()
@@ -311,7 +317,7 @@ fn heat_map(rows: &[Row]) -> String {
     let title = format!(
         "Goodput with {largest} clients on one counter: adds a second, and times compare-and-swap"
     );
-    let columns = TITLES.map(str::to_owned);
+    let columns = COLUMN_TITLES.map(str::to_owned);
     plot::map(
         "engines",
         "",
@@ -322,15 +328,23 @@ fn heat_map(rows: &[Row]) -> String {
     .svg
 }
 
-/// The text and colour of a cell. Green: at least four times compare-and-swap; blue: at least as much; orange: less; red: a
-/// wrong count.
+/// Returns the text and the colour number of a cell.
+///
+/// Green is at least four times the goodput of compare-and-swap, blue at least as much, orange less. Red is a wrong
+/// count.
 fn cell(
     rows: &[Row],
     setting: &Setting,
     mechanisms: &[Mechanism],
     clients: u16,
 ) -> (String, usize) {
+    // Colour numbers of the style sheet of `quipu_study::plot`.
+    const BLUE: usize = 1;
+    const ORANGE: usize = 3;
+    const RED: usize = 4;
+    const GREEN: usize = 6;
     const NONE: usize = 8;
+
     let is_match = |row: &&Row| {
         row.setting == *setting && row.clients == clients && mechanisms.contains(&row.mechanism)
     };
@@ -340,14 +354,14 @@ fn cell(
 
     let ratio = ratio_to_swap(rows, row).unwrap_or(0.0);
     let colour = match ratio {
-        _ if !row.is_right() => 4,
-        4.0.. => 6,
-        0.995.. => 1,
-        _ => 3,
+        _ if !row.is_right() => RED,
+        4.0.. => GREEN,
+        0.995.. => BLUE,
+        _ => ORANGE,
     };
 
     let wrong = if row.is_right() { "" } else { ", wrong" };
-    let goodput = row.run().goodput();
+    let goodput = row.median_run().goodput();
     let short = if goodput >= 1000.0 {
         format!("{:.1} k", goodput / 1000.0)
     } else {
@@ -360,8 +374,8 @@ fn max_clients(rows: &[Row]) -> u16 {
     rows.iter().map(|row| row.clients).max().unwrap_or(0)
 }
 
-/// A range such as `2.1 to 9.3`, or one number if both ends are equal.
-fn range(values: impl Iterator<Item = f64>, decimals: usize) -> Option<String> {
+/// Formats the minimum and the maximum as `2.1 to 9.3`, or as one number if they look equal. `None` without values.
+fn format_range(values: impl Iterator<Item = f64>, decimals: usize) -> Option<String> {
     let mut min = f64::INFINITY;
     let mut max = f64::NEG_INFINITY;
     for value in values {

@@ -24,7 +24,7 @@ pub(super) struct Row {
     pub(super) setting: Setting,
     pub(super) mechanism: Mechanism,
     pub(super) clients: u16,
-    /// One run per round, finally sorted by goodput.
+    /// One run per round. They are sorted by goodput after the last round.
     pub(super) runs: Vec<Measured>,
 }
 
@@ -43,18 +43,18 @@ impl fmt::Display for Setting {
 }
 
 impl Row {
-    /// The reported run: the median by goodput.
-    pub(super) fn run(&self) -> &Measured {
+    /// Returns the run with the median goodput. `runs` must be sorted.
+    pub(super) fn median_run(&self) -> &Measured {
         &self.runs[self.runs.len() / 2]
     }
 
-    /// The verdict on the final count.
+    /// Describes the final count: `right`, or the error of the first run in which it was wrong.
     pub(super) fn verdict(&self) -> String {
         let wrong = self
             .runs
             .iter()
             .find(|run| run.verdict() != Verdict::Right)
-            .unwrap_or(self.run());
+            .unwrap_or(self.median_run());
         match wrong.verdict() {
             Verdict::Right => "right".to_owned(),
             Verdict::Lost(lost) => format!("LOST {lost} of {}", wrong.acknowledged),
@@ -68,15 +68,16 @@ impl Row {
     }
 }
 
-/// Goodput in relation to compare-and-swap without pauses, in the same setting with as many clients.
+/// Returns a row's goodput divided by that of compare-and-swap without backoff, with the same setting and clients.
+/// Returns `None` if that baseline is missing or zero.
 pub(super) fn ratio_to_swap(rows: &[Row], row: &Row) -> Option<f64> {
     let is_base = |base: &&Row| {
         base.mechanism == Mechanism::Swap
             && base.clients == row.clients
             && base.setting == row.setting
     };
-    let base = rows.iter().find(is_base)?.run().goodput();
-    (base > 0.0).then(|| row.run().goodput() / base)
+    let base = rows.iter().find(is_base)?.median_run().goodput();
+    (base > 0.0).then(|| row.median_run().goodput() / base)
 }
 
 pub(super) fn millis(span: std::time::Duration) -> f64 {
@@ -99,7 +100,7 @@ pub(super) fn table(rows: &[Row]) -> String {
             last = Some(&row.setting);
         }
 
-        let run = row.run();
+        let run = row.median_run();
         let ratio = ratio_to_swap(rows, row).map_or("-".to_owned(), |ratio| format!("{ratio:.2}"));
         let _ = writeln!(
             text,
@@ -135,7 +136,7 @@ pub(super) fn csv(rows: &[Row]) -> String {
             .to_owned();
 
     for row in rows {
-        let run = row.run();
+        let run = row.median_run();
         let goodput = |run: Option<&Measured>| run.map_or(0.0, Measured::goodput);
         let fsync = row
             .setting
@@ -168,7 +169,7 @@ pub(super) fn json(rows: &[Row]) -> String {
     let rows: Vec<_> = rows
         .iter()
         .map(|row| {
-            let run = row.run();
+            let run = row.median_run();
             json!({
                 "engine": row.setting.name,
                 "fsync": row.setting.fsync,
