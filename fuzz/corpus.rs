@@ -1,4 +1,4 @@
-//! The inputs that the fuzz targets have found, for the tests that replay them.
+//! Reads the corpus of a fuzz target, for the tests that replay it. Those tests include this file with `#[path]`.
 
 use std::fs::File;
 use std::io::Read;

@@ -3,7 +3,7 @@
 #[path = "../../crates/quipu-crdt/tests/laws/decoding/check.rs"]
 mod check;
 
-/// JSON as `check.rs` needs it.
+/// The JSON functions that `check.rs` imports from the crate that includes it.
 mod json {
     use serde::Serialize;
     use serde::de::DeserializeOwned;

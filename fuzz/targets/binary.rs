@@ -1,4 +1,4 @@
-//! All binary decoders. The first byte of the input selects the type.
+//! Fuzzes the binary decoders of all CRDTs. The first byte of the input selects the type.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! All JSON decoders. The first byte of the input selects the type.
+//! Fuzzes the JSON decoders of all CRDTs. The first byte of the input selects the type.
 
 #![no_main]
 

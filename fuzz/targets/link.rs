@@ -1,4 +1,4 @@
-//! Messages of other sites.
+//! Fuzzes the decoder of messages between sites.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Files of the log, and the frames in them.
+//! Fuzzes the decoder of WAL files, and of the frames in them.
 
 #![no_main]
 

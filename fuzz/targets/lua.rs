@@ -1,12 +1,11 @@
-//! Lua programs. Those that compile also run for a while, because wrong instructions only show then.
+//! Fuzzes the Lua compiler. A program that compiles also runs for a while, because only that reveals wrong bytecode.
 
 #![no_main]
 
 use quipu_lua::{Call, Error, Host, Machine};
 
-/// The limits of a program.
-const STEPS: u64 = 20_000;
-const BYTES: usize = 1 << 20;
+const MAX_STEPS: u64 = 20_000;
+const MAX_MEMORY_BYTES: usize = 1 << 20;
 
 struct NoHost;
 
@@ -19,8 +18,8 @@ impl Host for NoHost {
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let mut machine = Machine::new(7);
     if let Ok(program) = machine.compile(input, "fuzz") {
-        machine.begin(&program, BYTES, 7);
+        machine.begin(&program, MAX_MEMORY_BYTES, 7);
         // The program may fail, but nothing may panic.
-        let _ = machine.run(&mut NoHost, STEPS);
+        let _ = machine.run(&mut NoHost, MAX_STEPS);
     }
 });

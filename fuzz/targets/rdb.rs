@@ -1,4 +1,4 @@
-//! Files of Redis.
+//! Fuzzes the decoder of Redis's data files.
 
 #![no_main]
 

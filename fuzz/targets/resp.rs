@@ -1,4 +1,4 @@
-//! Requests of clients.
+//! Fuzzes the decoder of client requests (RESP).
 
 #![no_main]
 

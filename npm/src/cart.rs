@@ -69,7 +69,7 @@ impl Cart {
         self.0.change(Causal::<quipu_crdt::Cart<String>>::checkout)
     }
 
-    /// Removes an order that was fulfilled or withdrawn, and returns the delta.
+    /// Removes an order that was fulfilled or withdrawn, and returns the delta. Throws if there is no such order.
     pub fn close(&mut self, order: &str) -> Change {
         let dot = self
             .0
@@ -85,12 +85,12 @@ impl Cart {
         self.0.quantity(product) as f64
     }
 
-    /// The products in the cart, in order.
+    /// The lines of the cart, sorted by product.
     #[wasm_bindgen(getter, unchecked_return_type = "CartLine[]")]
     pub fn value(&self) -> Array {
         self.0
             .lines()
-            .map(|(product, quantity)| line(product, quantity, self.0.notes(product)))
+            .map(|(product, quantity)| line_to_js(product, quantity, self.0.notes(product)))
             .collect()
     }
 
@@ -99,15 +99,16 @@ impl Cart {
     pub fn orders(&self) -> Array {
         self.0
             .orders()
-            .map(|(dot, order)| self.order(dot, order))
+            .map(|(dot, order)| self.order_to_js(dot, order))
             .collect()
     }
 
-    fn order(&self, dot: Dot, order: &Order<String>) -> JsValue {
+    /// Converts an order to a `CartOrder`.
+    fn order_to_js(&self, dot: Dot, order: &Order<String>) -> JsValue {
         let lines = order.lines().iter();
         let lines: Array = lines
             .map(|each| {
-                line(
+                line_to_js(
                     &each.product,
                     each.quantity,
                     each.notes.iter().map(String::as_str).collect(),
@@ -129,7 +130,8 @@ impl Cart {
     }
 }
 
-fn line(product: &str, quantity: u128, notes: Vec<&str>) -> JsValue {
+/// Creates a `CartLine`.
+fn line_to_js(product: &str, quantity: u128, notes: Vec<&str>) -> JsValue {
     let notes: Array = notes.into_iter().map(JsValue::from).collect();
     object([
         ("product", product.into()),

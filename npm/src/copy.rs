@@ -1,8 +1,8 @@
-//! Writes of a changed copy over the value that it was copied from.
+//! Splits a write to a document into smaller ones that preserve its counters.
 //!
 //! JavaScript reads a counter as a number. A write of `{ ...post, title }` over `post` must not replace the
-//! counter by that number: a concurrent increment would then count from 0. So the write is split into smaller
-//! ones that leave the counters alone.
+//! counter by that number: a concurrent increment would then count from 0. So the new value is compared with the
+//! old one, and the unchanged counters are not written.
 
 use quipu_crdt::{Json, Step};
 
@@ -20,9 +20,10 @@ pub(crate) enum Write<'a> {
 /// Removals come last: a container that another replica has removed exists only while something is in it.
 pub(crate) type Plan<'a> = Vec<(Vec<Step<'a>>, Write<'a>)>;
 
-/// Plans the write of `new` at a place that holds `old`.
+/// Plans the write of `new` at `path`, whose current value is `old`.
 ///
-/// Fails if a number in `new` may stand for a counter that it does not match.
+/// Fails if `new` has a different number in place of a nested counter, or if list items with counters cannot be
+/// matched.
 pub(crate) fn plan<'a>(
     path: &[Step<'a>],
     old: Option<&'a Json>,
@@ -33,8 +34,8 @@ pub(crate) fn plan<'a>(
         plan: Plan::new(),
     };
     match old {
-        // Any other scalar that is written to the counter's own place replaces it.
-        Some(old) if matches!(new, Json::Object(_) | Json::List(_)) || same(old, new) => {
+        // Only containers and unchanged values are compared. Any other scalar replaces the old value, even a counter.
+        Some(old) if matches!(new, Json::Object(_) | Json::List(_)) || is_unchanged(old, new) => {
             planner.write(old, new)?;
         }
         _ => planner.push(None, Write::Set(new)),
@@ -43,17 +44,19 @@ pub(crate) fn plan<'a>(
 }
 
 struct Planner<'a> {
+    /// The path of the values that are being compared.
     path: Vec<Step<'a>>,
     plan: Plan<'a>,
 }
 
 impl<'a> Planner<'a> {
+    /// Plans the writes that turn `old` into `new`, at the current path.
     fn write(&mut self, old: &'a Json, new: &'a Json) -> Result<(), Failure> {
-        match (shown(old), new) {
-            (old, new) if !holds(old, is_counter) || !holds(new, is_number) => {
+        match (visible_value(old), new) {
+            (old, new) if !contains_scalar(old, is_counter) || !contains_scalar(new, is_number) => {
                 self.push(None, Write::Set(new));
             }
-            (Json::Counter(_), _) if same(shown(old), new) => {}
+            (Json::Counter(_), _) if is_unchanged(visible_value(old), new) => {}
             (Json::Counter(_), new) if is_number(new) => {
                 return Err(
                     self.error("is a counter with another value: use increment() or setCounter()")
@@ -77,7 +80,7 @@ impl<'a> Planner<'a> {
     }
 
     fn write_child(&mut self, step: Step<'a>, old: &'a Json, new: &'a Json) -> Result<(), Failure> {
-        if !same(old, new) {
+        if !is_unchanged(old, new) {
             self.path.push(step);
             self.write(old, new)?;
             self.path.pop();
@@ -85,9 +88,11 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Items have no names, so a list must be the old one with items removed, added or edited in place.
+    /// Plans the writes for a list. Items have no ids, so counters survive only if items were either removed, or added,
+    /// or edited in place.
     fn write_list(&mut self, old: &'a [Json], new: &'a [Json]) -> Result<(), Failure> {
-        let equal = |(old, new): &(&Json, &Json)| same(old, new);
+        // Skip the common prefix and suffix.
+        let equal = |(old, new): &(&Json, &Json)| is_unchanged(old, new);
         let head = old.iter().zip(new).take_while(equal).count();
         let tail = old[head..]
             .iter()
@@ -97,19 +102,19 @@ impl<'a> Planner<'a> {
             .count();
         let (old, new) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
         let has_moved = |(index, item): (usize, &Json)| {
-            !same(&old[index], item) && old.iter().any(|old| same(old, item))
+            !is_unchanged(&old[index], item) && old.iter().any(|old| is_unchanged(old, item))
         };
 
-        let (removed, added) = if let Some(removed) = surplus(old, new, same) {
+        let (removed, added) = if let Some(removed) = surplus(old, new, is_unchanged) {
             (removed, Vec::new())
-        } else if let Some(added) = surplus(new, old, |new, old| same(old, new)) {
+        } else if let Some(added) = surplus(new, old, |new, old| is_unchanged(old, new)) {
             (Vec::new(), added)
         } else if old.len() == new.len() && !new.iter().enumerate().any(has_moved) {
             let mut pairs = (head..).zip(old.iter().zip(new));
             return pairs
                 .try_for_each(|(index, (old, new))| self.write_child(Step::At(index), old, new));
-        } else if old.iter().any(|item| holds(item, is_counter))
-            && new.iter().any(|item| holds(item, is_number))
+        } else if old.iter().any(|item| contains_scalar(item, is_counter))
+            && new.iter().any(|item| contains_scalar(item, is_number))
         {
             return Err(self.error(
                 "has items with counters that cannot be matched: use insert() and delete()",
@@ -117,6 +122,7 @@ impl<'a> Planner<'a> {
         } else {
             ((0..old.len()).collect(), (0..new.len()).collect())
         };
+
         for index in &added {
             self.push(Some(Step::At(head + index)), Write::Insert(&new[*index]));
         }
@@ -126,6 +132,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
+    /// Adds a write at the current path, or at its child `step`.
     fn push(&mut self, step: Option<Step<'a>>, write: Write<'a>) {
         self.plan
             .push((self.path.iter().copied().chain(step).collect(), write));
@@ -144,7 +151,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// The indexes of the items that `long` has beyond `short`, if it has all of those in order.
+/// Returns the indexes to remove from `long` to get `short`, or `None` if `short` is not a subsequence of it.
 fn surplus(long: &[Json], short: &[Json], equal: fn(&Json, &Json) -> bool) -> Option<Vec<usize>> {
     let mut rest = short.iter().peekable();
     let surplus =
@@ -153,36 +160,39 @@ fn surplus(long: &[Json], short: &[Json], equal: fn(&Json, &Json) -> bool) -> Op
     rest.peek().is_none().then_some(surplus)
 }
 
-/// True if `new` is an unchanged copy of `old`. A conflict of scalars is never copied, so a write resolves it.
-fn same(old: &Json, new: &Json) -> bool {
+/// Returns true if `new` is an unchanged copy of `old`. A conflict equals no plain value, so a write resolves it.
+fn is_unchanged(old: &Json, new: &Json) -> bool {
     match (old, new) {
         (Json::Counter(count), Json::Int(number)) => *count == i128::from(*number),
         (Json::List(old), Json::List(new)) => {
-            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| same(old, new))
+            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_unchanged(old, new))
         }
         (Json::Object(old), Json::Object(new)) => {
             old.keys().eq(new.keys())
                 && old
                     .values()
                     .zip(new.values())
-                    .all(|(old, new)| same(old, new))
+                    .all(|(old, new)| is_unchanged(old, new))
         }
         _ => old == new,
     }
 }
 
-/// The value that a reader sees of a conflict.
-fn shown(value: &Json) -> &Json {
+/// Returns the value that a reader sees: the first one of a conflict, and otherwise the value itself.
+fn visible_value(value: &Json) -> &Json {
     match value {
         Json::Conflict(values) => values.first().unwrap_or(value),
         _ => value,
     }
 }
 
-fn holds(value: &Json, is_sought: fn(&Json) -> bool) -> bool {
-    match shown(value) {
-        Json::List(items) => items.iter().any(|item| holds(item, is_sought)),
-        Json::Object(fields) => fields.values().any(|field| holds(field, is_sought)),
+/// Returns true if the value, or any value nested in it, is a scalar that satisfies `is_sought`.
+fn contains_scalar(value: &Json, is_sought: fn(&Json) -> bool) -> bool {
+    match visible_value(value) {
+        Json::List(items) => items.iter().any(|item| contains_scalar(item, is_sought)),
+        Json::Object(fields) => fields
+            .values()
+            .any(|field| contains_scalar(field, is_sought)),
         scalar => is_sought(scalar),
     }
 }

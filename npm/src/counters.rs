@@ -1,4 +1,4 @@
-//! Counters without a causal context.
+//! The classes without a causal context: counters, `HyperLogLog` and `VersionVector`.
 
 use js_sys::Date;
 use quipu_crdt::wire::{self, Kind};
@@ -78,7 +78,8 @@ impl BoundedCounter {
 
     /// Gives rights to another replica, named by its `id`, and returns the delta.
     pub fn transfer(&mut self, to: &str, amount: f64) -> Change {
-        let (to, amount) = (replica_id("to", to)?, unsigned("amount", amount)?);
+        let to = replica_id("to", to)?;
+        let amount = unsigned("amount", amount)?;
         self.0.change(|stock, id| stock.transfer(id, to, amount))
     }
 
@@ -116,12 +117,14 @@ impl BoundedCounter {
     }
 }
 
-/// A sum of money, as a [`quipu_crdt::PnCounter`] of minor units. `AmountCounter` has its unit in the type;
-/// here it is only known when the program runs. The encoding of the unit stands in front of that of the
-/// counter.
+/// A sum of money, as a [`quipu_crdt::PnCounter`] of minor units. It has the methods that `synchronised!` needs.
+///
+/// The library's `AmountCounter` has its unit in its type, but here the unit is known only at run time. So this type
+/// adds the unit to the counter's bytes, and removes it again.
 struct Amounts {
     minor: Replica<quipu_crdt::PnCounter>,
     id: ReplicaId,
+    /// The name of the unit, such as `EUR`.
     code: String,
     decimals: u8,
 }
@@ -133,10 +136,12 @@ impl Amounts {
         postcard::to_extend(&(self.code.as_str(), self.decimals), head).unwrap_or_default()
     }
 
+    /// Converts an encoded `PnCounter` to an encoded `AmountCounter`. The header replaces its version and kind.
     fn with_unit(&self, counter: &[u8]) -> Vec<u8> {
         [&self.head(), &counter[2..]].concat()
     }
 
+    /// The inverse of [`Self::with_unit`]. Fails if the bytes have another type or unit.
     fn without_unit(&self, bytes: &[u8]) -> Change {
         let rest = bytes.strip_prefix(self.head().as_slice()).ok_or_else(|| {
             let expected = format!(
@@ -237,10 +242,8 @@ impl AmountCounter {
         let (sum, decimals) = (minor.value(), usize::from(*decimals));
         let digits = format!("{:0>width$}", sum.unsigned_abs(), width = decimals + 1);
         let (whole, fraction) = digits.split_at(digits.len() - decimals);
-        let (sign, point) = (
-            if sum < 0 { "-" } else { "" },
-            if decimals > 0 { "." } else { "" },
-        );
+        let sign = if sum < 0 { "-" } else { "" };
+        let point = if decimals > 0 { "." } else { "" };
         format!("{sign}{whole}{point}{fraction} {code}")
     }
 }
@@ -259,10 +262,8 @@ macro_rules! windowed {
             /// Throws if `time` is in the future by more than the lateness: one such event would close all
             /// windows.
             pub fn add(&mut self, amount: Option<f64>, time: Option<f64>) -> Change {
-                let (amount, now) = (
-                    unsigned("amount", amount.unwrap_or(1.0))?,
-                    unsigned::<u64>("time", Date::now())?,
-                );
+                let amount = unsigned("amount", amount.unwrap_or(1.0))?;
+                let now = unsigned::<u64>("time", Date::now())?;
                 let time = time.map_or(Ok(now), |time| unsigned("time", time))?;
                 self.0.change(|counter, id| {
                     Ok::<_, AddError>(counter.add(id, time, amount, now + $lateness)?.into_delta())
@@ -318,7 +319,7 @@ pub struct DayCounter(Replica<WindowedCounter<3_600_000, 24, 1>>);
 
 windowed!(DayCounter, 3_600_000);
 
-/// The number of different elements, within 2.3 %, in 1.5 KB.
+/// An estimate of the number of distinct elements. It has a standard error of 2.3 %, and takes 1.5 KB.
 #[wasm_bindgen]
 pub struct HyperLogLog(Replica<quipu_crdt::HyperLogLog>);
 

@@ -1,14 +1,14 @@
 //! The difference between two strings: by lines, then by words, then by characters.
 //!
-//! What a difference keeps matters to a replicated text. Kept characters keep their ids, so concurrent deletions
-//! still apply to them. Replaced characters are inserted anew, once by each replica that replaces them.
+//! The choice of the diff affects how a replicated text merges. Unchanged characters keep their ids, so concurrent
+//! deletions still apply to them. Replaced characters are inserted anew, once by each replica that replaces them.
 
 use std::convert::Infallible;
 use std::ops::Range;
 
 use similar::algorithms::{DiffHook, myers};
 
-/// A replacement of part of a text. Places are UTF-16 units of the old text.
+/// A replacement of part of a text. `from` and `to` are offsets in the old text, in UTF-16 units.
 pub(crate) struct Replacement<'a> {
     pub(crate) from: usize,
     pub(crate) to: usize,
@@ -30,11 +30,12 @@ pub(crate) fn difference<'a>(
     new: &'a str,
     caret: Option<usize>,
 ) -> Vec<Replacement<'a>> {
-    let (mut byte, mut place) = (0, 0);
+    let mut byte = 0;
+    let mut utf16_offset = 0;
     let mut advance = |to: usize| {
-        place += utf16_len(&old[byte..to]);
+        utf16_offset += utf16_len(&old[byte..to]);
         byte = to;
-        place
+        utf16_offset
     };
     let hunks = Pair { old, new }.hunks(caret).into_iter();
     hunks
@@ -55,13 +56,14 @@ pub(crate) fn utf16_len(text: &str) -> usize {
     }
 }
 
-/// Bytes of the old string, and those of the new string that replace them.
+/// A byte range of the old string, and the byte range of the new string that replaces it.
 #[derive(Clone)]
 struct Hunk {
     old: Range<usize>,
     new: Range<usize>,
 }
 
+/// The two strings that are compared.
 #[derive(Clone, Copy)]
 struct Pair<'a> {
     old: &'a str,
@@ -69,12 +71,14 @@ struct Pair<'a> {
 }
 
 impl Pair<'_> {
+    /// Returns the differences, ascending.
     fn hunks(self, caret: Option<usize>) -> Vec<Hunk> {
         let whole = Hunk {
             old: 0..self.old.len(),
             new: 0..self.new.len(),
         };
-        // A keystroke inserts or deletes in one place.
+
+        // Fast path for a keystroke: a single insertion or deletion, preferably one that ends at the caret.
         let before_caret = caret.and_then(|caret| {
             Some(Hunk {
                 old: 0..self.old.strip_suffix(&self.new[caret..])?.len(),
@@ -88,8 +92,9 @@ impl Pair<'_> {
         if let Some(hunk) = single.find(|hunk| hunk.old.is_empty() || hunk.new.is_empty()) {
             return vec![hunk];
         }
+
         let mut lines = self.compare(&whole, line_len);
-        // Blank lines are all alike, so their matches may pair the wrong paragraphs.
+        // Merge hunks that no word separates. Blank lines are all equal, so they may match the wrong paragraphs.
         lines.dedup_by(|next, last| {
             let merges = !has_word(&self.old[last.old.end..next.old.start]);
             if merges {
@@ -99,14 +104,16 @@ impl Pair<'_> {
         });
         lines
             .iter()
-            .flat_map(|hunk| self.words(hunk))
-            .flat_map(|hunk| self.characters(&hunk))
+            .flat_map(|hunk| self.compare_words(hunk))
+            .flat_map(|hunk| self.compare_characters(&hunk))
             .collect()
     }
 
-    /// Compares by words. A passage that keeps no word is replaced as a whole, so that two concurrent rewrites
-    /// do not interleave at its spaces. So is a long one that keeps less than a third, which unrelated prose does.
-    fn words(self, passage: &Hunk) -> Vec<Hunk> {
+    /// Refines a hunk by comparing words.
+    ///
+    /// The hunk stays whole if no word is unchanged, so that two concurrent rewrites do not interleave at its spaces.
+    /// It also stays whole if it has many differences and less than a third is unchanged, as with unrelated prose.
+    fn compare_words(self, passage: &Hunk) -> Vec<Hunk> {
         let hunks = self.compare(passage, word_len);
         let starts = [passage.old.start]
             .into_iter()
@@ -115,30 +122,29 @@ impl Pair<'_> {
             .iter()
             .map(|hunk| hunk.old.start)
             .chain([passage.old.end]);
-        let kept = starts.zip(ends).map(|(start, end)| &self.old[start..end]);
-        let kept: usize = kept.filter(|text| has_word(text)).map(str::len).sum();
+        let unchanged = starts.zip(ends).map(|(start, end)| &self.old[start..end]);
+        let kept_bytes: usize = unchanged.filter(|text| has_word(text)).map(str::len).sum();
         let is_coincidence =
-            hunks.len() > FEW_HUNKS && kept * 3 < passage.old.len().min(passage.new.len());
-        if kept == 0 || is_coincidence {
+            hunks.len() > FEW_HUNKS && kept_bytes * 3 < passage.old.len().min(passage.new.len());
+        if kept_bytes == 0 || is_coincidence {
             vec![passage.clone()]
         } else {
             hunks
         }
     }
 
-    /// Compares by characters, if that keeps two thirds of the passage. Fewer matches are a coincidence.
-    fn characters(self, passage: &Hunk) -> Vec<Hunk> {
+    /// Refines a hunk by comparing characters, if it is short and two thirds of it are unchanged. Fewer matches are
+    /// likely a coincidence.
+    fn compare_characters(self, passage: &Hunk) -> Vec<Hunk> {
         let passage = self.trimmed(passage);
         let size = passage.old.len() + passage.new.len();
         if size <= MAX_CHARACTERS_BYTES {
             let hunks = self.compare(&passage, char_len);
-            if hunks
+            let changed_bytes: usize = hunks
                 .iter()
                 .map(|hunk| hunk.old.len() + hunk.new.len())
-                .sum::<usize>()
-                * 3
-                <= size
-            {
+                .sum();
+            if changed_bytes * 3 <= size {
                 return hunks;
             }
         }
@@ -179,14 +185,15 @@ impl Pair<'_> {
         let mut matches = Matches(Vec::new());
         let Ok(()) = myers::diff(&mut matches, &old, 0..old.len(), &new, 0..new.len());
 
-        let (mut hunks, mut next) = (Vec::new(), (0, 0));
+        // The hunks are the gaps between matches. `next` has the old and the new token index after the last match.
+        let mut hunks = Vec::new();
+        let mut next = (0, 0);
         for (old_at, new_at, count) in matches.0.into_iter().chain([(old.len(), new.len(), 0)]) {
             if next != (old_at, new_at) {
-                let (old, new) = (
-                    old_starts[next.0]..old_starts[old_at],
-                    new_starts[next.1]..new_starts[new_at],
-                );
-                hunks.push(Hunk { old, new });
+                hunks.push(Hunk {
+                    old: old_starts[next.0]..old_starts[old_at],
+                    new: new_starts[next.1]..new_starts[new_at],
+                });
             }
             next = (old_at + count, new_at + count);
         }
@@ -212,7 +219,9 @@ fn tokens<'a>(
     range: &Range<usize>,
     token_len: fn(&str) -> usize,
 ) -> (Vec<&'a str>, Vec<usize>) {
-    let (mut tokens, mut starts, mut rest) = (Vec::new(), vec![range.start], &text[range.clone()]);
+    let mut tokens = Vec::new();
+    let mut starts = vec![range.start];
+    let mut rest = &text[range.clone()];
     while !rest.is_empty() {
         let token;
         (token, rest) = rest.split_at(token_len(rest));
@@ -226,8 +235,8 @@ fn line_len(text: &str) -> usize {
     text.find('\n').map_or(text.len(), |end| end + 1)
 }
 
-/// A word, or one other character. Scripts from Thai on are mostly written without spaces, so each of their
-/// characters is a token.
+/// Returns the length in bytes of the first word, or else of the first character. Scripts from Thai (U+0E00) on are
+/// mostly written without spaces, so each of their characters is a token.
 fn word_len(text: &str) -> usize {
     let is_letter =
         |char: char| char.is_ascii_alphanumeric() || ('\u{c0}'..'\u{e00}').contains(&char);
@@ -240,6 +249,7 @@ fn char_len(text: &str) -> usize {
     text.chars().next().map_or(0, char::len_utf8)
 }
 
+/// Returns true if the text has an ASCII letter or digit, or any character that is not ASCII.
 fn has_word(text: &str) -> bool {
     text.bytes()
         .any(|byte| byte.is_ascii_alphanumeric() || !byte.is_ascii())

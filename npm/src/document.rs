@@ -20,7 +20,7 @@ export type Json = null | boolean | number | string | Json[] | { [key: string]: 
 
 /// A JSON-like document of objects, lists, counters and scalars, which several replicas edit at once.
 ///
-/// The root is an object. Changes of different places are merged. If one place is set to two values at the
+/// The root is an object. Changes at different paths are merged. If one path is set to two values at the
 /// same time, `get` returns the same one at all replicas, and `conflicts` returns both.
 #[wasm_bindgen]
 pub struct Document(Replica<Causal<quipu_crdt::Document>>);
@@ -29,7 +29,7 @@ causal!(Document);
 
 #[wasm_bindgen]
 impl Document {
-    /// Sets a place to a plain value and returns the delta. The objects and lists around it must exist.
+    /// Sets a path to a plain value and returns the delta. The objects and lists around it must exist.
     ///
     /// Counters survive a write of a changed copy, as in `set(path, { ...get(path), title })`. If the copy has
     /// another number in place of a counter, or reorders items with counters, this throws a `TypeError`.
@@ -71,7 +71,7 @@ impl Document {
         #[wasm_bindgen(unchecked_param_type = "Json")] value: &JsValue,
     ) -> Change {
         let value = from_js(value, path.len())?;
-        self.at(&path, |document, id, path| document.insert(id, path, value))
+        self.change_at(&path, |document, id, path| document.insert(id, path, value))
     }
 
     /// Removes a field or an item and returns the delta. Concurrent changes inside it stay.
@@ -79,10 +79,10 @@ impl Document {
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
     ) -> Change {
-        self.at(&path, Causal::<quipu_crdt::Document>::remove)
+        self.change_at(&path, Causal::<quipu_crdt::Document>::remove)
     }
 
-    /// Sets a place to a counter, by default at 0, and returns the delta. Concurrent increments add up.
+    /// Sets a path to a counter, by default at 0, and returns the delta. Concurrent increments add up.
     #[wasm_bindgen(js_name = setCounter)]
     pub fn set_counter(
         &mut self,
@@ -90,7 +90,7 @@ impl Document {
         first: Option<f64>,
     ) -> Change {
         let first = Json::Counter(signed("first", first.unwrap_or(0.0))?.into());
-        self.at(&path, |document, id, path| document.set(id, path, first))
+        self.change_at(&path, |document, id, path| document.set(id, path, first))
     }
 
     /// Adds `change`, by default 1, to a counter, and returns the delta.
@@ -100,12 +100,12 @@ impl Document {
         change: Option<f64>,
     ) -> Change {
         let change = signed("change", change.unwrap_or(1.0))?;
-        self.at(&path, |document, id, path| {
+        self.change_at(&path, |document, id, path| {
             document.increment(id, path, change)
         })
     }
 
-    /// The plain value of a place, or `undefined` if the place does not exist.
+    /// The plain value at a path, or `undefined` if there is none.
     #[wasm_bindgen(unchecked_return_type = "Json | undefined")]
     pub fn get(
         &self,
@@ -115,8 +115,8 @@ impl Document {
         Ok(found.map_or(JsValue::UNDEFINED, to_js))
     }
 
-    /// All values to which a place was set at the same time, the one that `get` returns first. There is one
-    /// if nobody disagrees, and none if the place does not exist.
+    /// All values that were written to a path concurrently. The first is the one that `get` returns. The list has
+    /// one value without a conflict, and is empty if the path does not exist.
     #[wasm_bindgen(unchecked_return_type = "Json[]")]
     pub fn conflicts(
         &self,
@@ -134,7 +134,8 @@ impl Document {
         to_js(quipu_crdt::Document::value(&self.0))
     }
 
-    fn at(
+    /// Applies a change at a path from JavaScript, and returns the encoded delta.
+    fn change_at(
         &mut self,
         path: &[JsValue],
         change: impl FnOnce(
@@ -149,7 +150,7 @@ impl Document {
     }
 }
 
-/// Calls `read` with the steps of a path.
+/// Converts a path from JavaScript to [`Step`]s, and calls `read` with them. The steps borrow keys that live only here.
 fn with_steps<R>(path: &[JsValue], read: impl FnOnce(&[Step<'_>]) -> R) -> Result<R, Failure> {
     let keys: Vec<Option<String>> = path.iter().map(JsValue::as_string).collect();
     let step = |(key, step): (&'_ Option<String>, &JsValue)| match key {

@@ -19,12 +19,12 @@ impl Failure {
         Self(JsError::new(message).into())
     }
 
-    /// A `TypeError` for an argument that no state accepts.
+    /// A `TypeError`, for an argument that is invalid in any state.
     pub(crate) fn argument(name: &str, problem: &str) -> Self {
         Self(TypeError::new(&format!("{name}: {problem}")).into())
     }
 
-    /// A `RangeError` for an argument that this state does not accept.
+    /// A `RangeError`, for an argument that is invalid in the current state.
     pub(crate) fn range(name: &str, problem: &str) -> Self {
         Self(RangeError::new(&format!("{name}: {problem}")).into())
     }
@@ -48,12 +48,12 @@ pub(crate) fn exact(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() <= MAX_SAFE_INTEGER).then_some(number as i64)
 }
 
-/// The argument `name` as an integer.
+/// Converts an argument to an integer, or fails with a `TypeError`. `name` is the argument's name, for the message.
 pub(crate) fn signed(name: &str, number: f64) -> Result<i64, Failure> {
     exact(number).ok_or_else(|| Failure::argument(name, "not a whole number"))
 }
 
-/// The argument `name` as an integer of an unsigned type.
+/// Like [`signed`], but also fails if the number is negative or too large for `T`.
 pub(crate) fn unsigned<T: TryFrom<i64>>(name: &str, number: f64) -> Result<T, Failure> {
     let number = signed(name, number)?;
     let problem = if number < 0 { "negative" } else { "too large" };

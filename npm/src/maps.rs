@@ -9,8 +9,8 @@ use crate::replica::{Change, Replica, record};
 
 type Map<T> = Replica<Causal<OrMap<String, T>>>;
 
-/// Implements the methods of a map that do not depend on the type of its values. `$plain` turns a value into
-/// that of JavaScript, whose type is `$typescript`.
+/// Implements the methods of a map that do not depend on the type of its values. `$plain` converts a value to
+/// JavaScript. `$typescript` is the TypeScript type of the whole map.
 macro_rules! map {
     ($class:ident, $value:ty, $typescript:literal, $plain:expr) => {
         causal!($class);
@@ -59,7 +59,7 @@ macro_rules! map {
 pub struct SetMap(Map<OrSet<String>>);
 
 map!(SetMap, OrSet<String>, "Record<string, string[]>", |set| {
-    texts(set.value())
+    string_array(set.value())
 });
 
 #[wasm_bindgen]
@@ -79,7 +79,7 @@ impl SetMap {
         })
     }
 
-    /// The elements of the set of a key, in order.
+    /// The elements of the set of a key, sorted.
     pub fn get(&self, key: &str) -> Vec<String> {
         self.0
             .get(key)
@@ -129,7 +129,7 @@ map!(
     RegisterMap,
     quipu_crdt::MvRegister<String>,
     "Record<string, string[]>",
-    |register| texts(register.value())
+    |register| string_array(register.value())
 );
 
 #[wasm_bindgen]
@@ -140,7 +140,7 @@ impl RegisterMap {
             .change(|map, id| map.update(id, key, |register, writer| register.write(writer, value)))
     }
 
-    /// The present values of a key in order: one, none, or several that were written at the same time.
+    /// The current values of a key, sorted: one, none, or several that were written at the same time.
     pub fn get(&self, key: &str) -> Vec<String> {
         self.0
             .get(key)
@@ -149,8 +149,8 @@ impl RegisterMap {
     }
 }
 
-fn texts(texts: Vec<&String>) -> JsValue {
-    texts
+fn string_array(strings: Vec<&String>) -> JsValue {
+    strings
         .into_iter()
         .map(JsValue::from)
         .collect::<Array>()

@@ -33,13 +33,13 @@ impl MvRegister {
             .apply(Causal::<quipu_crdt::MvRegister<String>>::clear)
     }
 
-    /// The present values in order: one, none, or several that were written at the same time.
+    /// The current values, sorted: one, none, or several that were written at the same time.
     #[wasm_bindgen(getter)]
     pub fn value(&self) -> Vec<String> {
         self.0.value().into_iter().cloned().collect()
     }
 
-    /// The writes that the present `value` shows, for a later `set`.
+    /// The causal context of the current `value`. Pass it to a later `set` to replace only these values.
     #[wasm_bindgen(getter)]
     pub fn context(&self) -> Result<Vec<u8>, Failure> {
         Ok(postcard::to_allocvec(&self.0.read_context())?)
@@ -59,14 +59,14 @@ impl LwwRegister {
     /// Replaces the value and returns the delta. `time` is in milliseconds, by default now.
     pub fn set(&mut self, value: String, time: Option<f64>) -> Change {
         let now = unsigned("time", time.unwrap_or_else(Date::now))?;
-        // The register remembers the latest timestamp, so the clock has nothing to remember. Without a bound
-        // for its drift, a write from a clock that is ahead can still be overwritten.
+        // The register stores the latest timestamp, so a new clock suffices for each write. Its drift is
+        // unbounded, so that it can overwrite a value from a clock that is far ahead.
         let mut clock = HybridClock::new(u64::MAX);
         self.0
             .change(|register, id| register.set(id, &mut clock, now, value))
     }
 
-    /// The present value, or `undefined` before the first write.
+    /// The current value, or `undefined` before the first write.
     #[wasm_bindgen(getter)]
     pub fn value(&self) -> Option<String> {
         self.0.value().cloned()

@@ -30,11 +30,11 @@ export interface Writer {
 }
 ";
 
-/// A state, and the id under which this copy changes it.
+/// A CRDT state, and the replica id of its local changes.
 pub(crate) struct Replica<T> {
     pub(crate) id: ReplicaId,
     pub(crate) state: T,
-    /// True if the state has changed since JavaScript last asked.
+    /// True if the state has changed since the last call of `take_changed`.
     changed: bool,
 }
 
@@ -42,7 +42,7 @@ impl<T> Replica<T>
 where
     T: Versioned<Version: Encoded> + Encoded,
 {
-    /// Creates an empty copy. Without an incarnation, it gets a random one.
+    /// Creates an empty replica. Without an incarnation, it gets a random one. An incarnation needs a name.
     pub(crate) fn new(name: Option<&str>, incarnation: Option<f64>) -> Result<Self, Failure> {
         let incarnation = match incarnation {
             None => ReplicaId::from_random(random()?).incarnation,
@@ -57,7 +57,7 @@ where
         })
     }
 
-    /// Makes a change that may be refused.
+    /// Runs a fallible mutator, which returns a delta. Returns the encoded delta.
     pub(crate) fn change<E: Error>(
         &mut self,
         change: impl FnOnce(&mut T, ReplicaId) -> Result<T, E>,
@@ -66,23 +66,24 @@ where
         Ok(self.apply(|_, _| delta))
     }
 
-    /// Makes a change that cannot fail.
+    /// Runs an infallible mutator, which returns a delta. Returns the encoded delta.
     pub(crate) fn apply(&mut self, change: impl FnOnce(&mut T, ReplicaId) -> T) -> Vec<u8> {
         let delta = change(&mut self.state, self.id);
         self.changed |= !delta.is_bottom();
         wire::encode(&delta)
     }
 
+    /// Decodes a delta or a state, and merges it. Returns true if that has changed the state.
     pub(crate) fn join(&mut self, bytes: &[u8]) -> Result<bool, Failure> {
         let other = wire::decode(bytes)?;
-        let has_news = !self.state.includes(&other);
-        if has_news {
+        let is_new = !self.state.includes(&other);
+        if is_new {
             self.state_mut().join(&other);
         }
-        Ok(has_news)
+        Ok(is_new)
     }
 
-    /// The state, for a change that is certain to have an effect.
+    /// Marks the state as changed, and returns it. Use it only for a change that is certain to have an effect.
     pub(crate) fn state_mut(&mut self) -> &mut T {
         self.changed = true;
         &mut self.state
@@ -92,7 +93,11 @@ where
         std::mem::take(&mut self.changed)
     }
 
-    #[expect(clippy::unused_self, reason = "a sum needs its unit to check bytes")]
+    /// Checks that the bytes decode as this type, without merging them.
+    #[expect(
+        clippy::unused_self,
+        reason = "`Amounts::check` has the same signature, and needs its unit"
+    )]
     pub(crate) fn check(&self, bytes: &[u8]) -> Result<(), Failure> {
         Ok(wire::decode::<T>(bytes).map(drop)?)
     }
@@ -117,11 +122,12 @@ where
 impl<S: DotStore> Replica<Causal<S>> {
     /// The replicas that changed the state, as list of `Writer`.
     pub(crate) fn writers(&self) -> Array {
-        let (seen, alive) = (self.state.context(), self.state.store().dots());
-        let mut ids: Vec<ReplicaId> = seen.ranges().map(|(id, ..)| id).collect();
+        let context = self.state.context();
+        let live_dots = self.state.store().dots();
+        let mut ids: Vec<ReplicaId> = context.ranges().map(|(id, ..)| id).collect();
         ids.dedup();
         let writer = |id: ReplicaId| {
-            let needed = alive.largest(id) > 0;
+            let needed = live_dots.largest(id) > 0;
             object([("id", id.to_string().into()), ("needed", needed.into())])
         };
         ids.into_iter().map(writer).collect()
@@ -175,7 +181,7 @@ pub(crate) fn object<const N: usize>(fields: [(&str, JsValue); N]) -> JsValue {
     record(fields.map(|(name, value)| (name.to_owned(), value)))
 }
 
-/// An object with these fields, whatever their names.
+/// Creates an object from entries whose names are known only at run time.
 pub(crate) fn record(fields: impl IntoIterator<Item = (String, JsValue)>) -> JsValue {
     let entries: Array = fields
         .into_iter()
@@ -184,7 +190,8 @@ pub(crate) fn record(fields: impl IntoIterator<Item = (String, JsValue)>) -> JsV
     Object::from_entries(&entries).map_or(JsValue::UNDEFINED, JsValue::from)
 }
 
-/// Implements what synchronises a class. Its field is a [`Replica`], or a type with the same methods.
+/// Implements the methods with which the replicas of a class synchronise.
+/// The class's first field is a [`Replica`], or a type with the same methods.
 macro_rules! synchronised {
     ($class:ident) => {
         #[wasm_bindgen]
@@ -195,10 +202,10 @@ macro_rules! synchronised {
                 self.0.id.to_string()
             }
 
-            /// Merges a delta or a whole state, and returns whether it had news. Deltas may arrive late, twice
-            /// and in any order. Listeners get `origin` with the change.
+            /// Merges a delta or a whole state, and returns whether the state has changed. Deltas may arrive late,
+            /// twice and in any order. Listeners get `origin` with the change.
             ///
-            /// Throws if the bytes are damaged or belong to another type; then nothing is changed.
+            /// Throws if the bytes are corrupt or belong to another type; then nothing is changed.
             pub fn join(&mut self, bytes: &[u8]) -> Result<bool, Failure> {
                 self.0.join(bytes)
             }
@@ -241,7 +248,7 @@ macro_rules! synchronised {
     };
 }
 
-/// Implements the constructor of a class around a [`Replica`], and what synchronises it.
+/// Implements the constructor of a class around a [`Replica`], and the methods of `synchronised!`.
 macro_rules! replica {
     ($class:ident) => {
         synchronised!($class);
@@ -251,8 +258,8 @@ macro_rules! replica {
             /// Creates an empty replica. To restore a saved one, `join` its bytes.
             ///
             /// The name helps people to recognise the device or process in `id`; up to 16 bytes are kept as
-            /// they are. Without a name, changes take fewer bytes. The incarnation is the number of its start.
-            /// It is random unless given. **Give one only if nothing can be lost**: a replica that continues
+            /// they are. Without a name, changes take fewer bytes. The incarnation identifies one run of it,
+            /// and is random unless given. **Give one only if nothing can be lost**: a replica that continues
             /// under an old number without its newest changes corrupts the state of all.
             #[wasm_bindgen(constructor)]
             pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {

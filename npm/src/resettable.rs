@@ -1,5 +1,7 @@
-//! The counter that can be reset. It is in the module of the maps, which have its code already: its causal
-//! context would double the size of the other counters' module.
+//! The counter that can be reset.
+//!
+//! It is part of the WebAssembly module `maps`, which already contains its code. Its causal context would double the
+//! size of the module `counters`.
 
 use quipu_crdt::Causal;
 use wasm_bindgen::prelude::*;

@@ -24,7 +24,7 @@ impl GSet {
         self.0.contains(element)
     }
 
-    /// The elements in order.
+    /// The elements, sorted.
     #[wasm_bindgen(getter)]
     pub fn value(&self) -> Vec<String> {
         self.0.iter().cloned().collect()
@@ -65,7 +65,7 @@ impl OrSet {
         self.0.len()
     }
 
-    /// The elements in order.
+    /// The elements, sorted.
     #[wasm_bindgen(getter)]
     pub fn value(&self) -> Vec<String> {
         self.0.value().into_iter().cloned().collect()
@@ -101,7 +101,7 @@ impl RwSet {
         self.0.len()
     }
 
-    /// The elements in order.
+    /// The elements, sorted.
     #[wasm_bindgen(getter)]
     pub fn value(&self) -> Vec<String> {
         self.0.value().into_iter().cloned().collect()

@@ -27,8 +27,8 @@ export interface Edit {
 /// The longest string that can be inserted at once, in bytes.
 const MAX_INSERTED_BYTES: usize = 1 << 28;
 
-/// A text that several people edit at once. What one person types in one place is never mixed with what
-/// another types there. Places are UTF-16 units, as in JavaScript's strings.
+/// A text that several people edit at once. Concurrent insertions at one position do not interleave.
+/// Positions count UTF-16 units, as in JavaScript's strings.
 #[wasm_bindgen]
 pub struct Text(Replica<quipu_crdt::Text>, Editing);
 
@@ -48,8 +48,8 @@ synchronised!(Text);
 impl Text {
     /// Creates an empty replica. To restore a saved one, `join` its bytes.
     ///
-    /// The name helps people to recognise the device or process in `id`. The incarnation is the number of its
-    /// start, and is random unless given. **Give one only if nothing can be lost**: a replica that continues
+    /// The name helps people to recognise the device or process in `id`. The incarnation identifies one run of
+    /// it, and is random unless given. **Give one only if nothing can be lost**: a replica that continues
     /// under an old number without its newest changes corrupts the state of all.
     #[wasm_bindgen(constructor)]
     pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
@@ -67,7 +67,7 @@ impl Text {
         ))
     }
 
-    /// Inserts `text` at a place and returns the delta.
+    /// Inserts `text` at a position and returns the delta.
     pub fn insert(&mut self, at: f64, text: &str) -> Change {
         let at = self.offset("at", at)?;
         self.replace(
@@ -96,15 +96,16 @@ impl Text {
     /// Changes the text into `text` and returns the delta. It compares by lines, then by words, and replaces
     /// only what differs, so concurrent edits of the rest are kept.
     ///
-    /// `caret` is the place in `text` at which the edit ended. It tells which of several equal characters was
+    /// `caret` is the position in `text` at which the edit ended. It tells which of several equal characters was
     /// typed or deleted. For a text field, use `bind` instead.
     pub fn set(&mut self, text: &str, caret: Option<f64>) -> Change {
-        let caret = caret.map(|caret| byte_of(text, caret)).transpose()?;
+        let caret = caret
+            .map(|caret| caret_byte_offset(text, caret))
+            .transpose()?;
         self.replace(&difference(&self.0.to_string(), text, caret), None)
     }
 
-    /// Joins a delta, like `join`, and returns the edits that show it in an editor. Apply them in their
-    /// order.
+    /// Merges a delta, like `join`, and returns the edits that bring an editor up to date. Apply them in order.
     #[wasm_bindgen(unchecked_return_type = "Edit[]")]
     pub fn apply(&mut self, delta: &[u8]) -> Result<Array, Failure> {
         let delta = wire::decode(delta)?;
@@ -112,13 +113,13 @@ impl Text {
             return Ok(Array::new());
         }
         let edits = self.0.state_mut().apply(&delta, Unit::Utf16);
-        let list = edits.iter().map(edit).collect();
-        self.1.log(edits);
+        let list = edits.iter().map(edit_to_js).collect();
+        self.1.queue_edits(edits);
         Ok(list)
     }
 
-    /// A place that moves with the text, such as a cursor, as bytes for all replicas. Text that is inserted
-    /// at the place goes before the anchor, or behind it if `stays` is true.
+    /// A position that moves with the text, such as a cursor, as bytes for all replicas. Text that is inserted
+    /// at the position goes before the anchor, or behind it if `stays` is true.
     pub fn anchor(&self, at: f64, stays: Option<bool>) -> Result<Vec<u8>, Failure> {
         let bias = if stays.unwrap_or(false) {
             Bias::Left
@@ -130,7 +131,7 @@ impl Text {
         )?)
     }
 
-    /// The present place of an anchor, or `undefined` if the text next to it has not arrived yet.
+    /// The current position of an anchor, or `undefined` if the text next to it has not arrived yet.
     pub fn resolve(&self, anchor: &[u8]) -> Result<Option<usize>, Failure> {
         let anchor: Anchor = postcard::from_bytes(anchor)?;
         Ok(self.0.resolve(anchor, Unit::Utf16))
@@ -145,7 +146,7 @@ impl Text {
     /// Creates a replica from bytes that `save` or `encode` returned. The history is read at the first change,
     /// so opening a text only to show it costs little. For name and incarnation see the constructor.
     ///
-    /// Throws if the bytes are damaged. Use it for your own bytes, and `join` for those of others.
+    /// Throws if the bytes are corrupt. Use it for your own bytes, and `join` for those of others.
     pub fn load(
         bytes: &[u8],
         name: Option<String>,
@@ -156,8 +157,8 @@ impl Text {
         Ok(text)
     }
 
-    /// Writes a delta in some 5 bytes less. `join` and `apply` read it, but not those of earlier releases of this
-    /// package.
+    /// Re-encodes a delta in about 5 bytes less. `join` and `apply` read the result, except in earlier releases of
+    /// this package.
     pub fn shorten(delta: &[u8]) -> Change {
         Ok(wire::decode::<quipu_crdt::Text>(delta)?.encode_short())
     }
@@ -185,8 +186,8 @@ impl Text {
 /// The methods on which `lib/text.js` builds. Users do not see them.
 #[wasm_bindgen]
 impl Text {
-    /// Makes several replacements as one change. `places` has the start and the end of each. `selection` is empty,
-    /// or has the anchor and the head of the selection before the change.
+    /// Makes several replacements as one change. `places` has the start and end offset of each. `selection` is
+    /// empty, or has the anchor and the head of the selection before the change.
     #[wasm_bindgen(skip_typescript)]
     pub fn edit(&mut self, places: &[f64], inserts: Vec<String>, selection: &[f64]) -> Change {
         let mut replacements = Vec::new();
@@ -216,7 +217,7 @@ impl Text {
                 ("insert", insert.into()),
             ])
         };
-        difference(old, new, byte_of(new, caret).ok())
+        difference(old, new, caret_byte_offset(new, caret).ok())
             .into_iter()
             .map(replacement)
             .collect()
@@ -237,7 +238,7 @@ impl Text {
             .map(std::mem::take)
             .iter()
             .flatten()
-            .map(edit)
+            .map(edit_to_js)
             .collect()
     }
 
@@ -245,7 +246,9 @@ impl Text {
     /// so this text takes the other's id.
     #[wasm_bindgen(skip_typescript, js_name = shareHistory)]
     pub fn share_history(&mut self, other: &Self, key: u32) {
-        (self.0.id, self.1.history, self.1.key) = (other.0.id, Rc::clone(&other.1.history), key);
+        self.0.id = other.0.id;
+        self.1.history = Rc::clone(&other.1.history);
+        self.1.key = key;
     }
 
     /// Ends the current step of the history.
@@ -273,7 +276,7 @@ impl Text {
             return Ok(JsValue::UNDEFINED);
         };
         let delta = Uint8Array::from(self.0.apply(|_, _| reverted.delta).as_slice());
-        self.1.log(reverted.edits);
+        self.1.queue_edits(reverted.edits);
         let (anchor, head) = reverted.selection;
         Ok(object([
             ("delta", delta.into()),
@@ -307,7 +310,8 @@ impl Text {
         replacements: &[Replacement<'_>],
         selection: Option<Selection>,
     ) -> Change {
-        let (id, text) = (self.0.id, &mut self.0.state);
+        let id = self.0.id;
+        let text = &mut self.0.state;
         let mut delta = quipu_crdt::Text::default();
         let mut add = |part| {
             if delta.is_bottom() {
@@ -316,31 +320,37 @@ impl Text {
                 delta.join(&part);
             }
         };
-        // A single operation checks its own arguments. Of several, none may fail after another has been made.
+
+        // A single insertion or deletion checks its own arguments. Several are checked first, so that none fails
+        // after another has been applied.
         if !matches!(replacements, [one] if one.insert.is_empty() || one.from == one.to) {
-            check(&text.to_string(), replacements)?;
+            check_replacements(&text.to_string(), replacements)?;
         }
-        // From the start: an offset in a long run that is not ASCII is found by scanning the run up to it.
-        let (mut inserted, mut removed) = (0, 0);
+
+        // Apply them in ascending order, because finding an offset in a long non-ASCII run scans it from its start.
+        let mut inserted = 0;
+        let mut removed = 0;
         for &Replacement { from, to, insert } in replacements {
             let (from, to) = (from + inserted - removed, to + inserted - removed);
             if !insert.is_empty() || from == to {
                 add(text.insert(id, Offset::Utf16(to), insert)?);
-                self.1.log((!insert.is_empty()).then(|| Edit::Insert {
-                    at: to,
-                    text: insert.into(),
-                }));
+                self.1
+                    .queue_edits((!insert.is_empty()).then(|| Edit::Insert {
+                        at: to,
+                        text: insert.into(),
+                    }));
                 inserted += utf16_len(insert);
             }
             if from != to {
                 add(text.delete(id, Offset::Utf16(from)..Offset::Utf16(to))?);
-                self.1.log([Edit::Delete {
+                self.1.queue_edits([Edit::Delete {
                     at: from,
                     len: to - from,
                 }]);
                 removed += to - from;
             }
         }
+
         self.1
             .history
             .borrow_mut()
@@ -350,7 +360,8 @@ impl Text {
 }
 
 impl Editing {
-    fn log(&mut self, edits: impl IntoIterator<Item = Edit>) {
+    /// Keeps edits for `takeEdits`, if `collectEdits` was called.
+    fn queue_edits(&mut self, edits: impl IntoIterator<Item = Edit>) {
         if let Some(log) = &mut self.edits {
             log.extend(edits);
         }
@@ -358,8 +369,9 @@ impl Editing {
 }
 
 /// Checks that ascending replacements within `text` split no character and are not too long.
-fn check(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> {
-    let (mut chars, mut offset) = (text.chars(), 0);
+fn check_replacements(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> {
+    let mut chars = text.chars();
+    let mut offset = 0;
     for replacement in replacements {
         if replacement.insert.len() > MAX_INSERTED_BYTES {
             return Err(TextError::TooLong {
@@ -380,9 +392,10 @@ fn check(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> 
     Ok(())
 }
 
-/// The byte of `text` at which the caret is.
-fn byte_of(text: &str, caret: f64) -> Result<usize, Failure> {
-    let (caret, mut offset) = (unsigned::<u64>("caret", caret)?, 0);
+/// Converts a caret from UTF-16 units to a byte offset in `text`. Inside a character, it moves to that character's end.
+fn caret_byte_offset(text: &str, caret: f64) -> Result<usize, Failure> {
+    let caret = unsigned::<u64>("caret", caret)?;
+    let mut offset = 0;
     for (byte, char) in text.char_indices().chain([(text.len(), '\0')]) {
         if offset >= caret {
             return Ok(byte);
@@ -403,7 +416,8 @@ fn direction(redo: bool) -> Direction {
     }
 }
 
-fn edit(edit: &Edit) -> JsValue {
+/// Converts an edit to the TypeScript type `Edit`.
+fn edit_to_js(edit: &Edit) -> JsValue {
     let (at, remove, insert) = match edit {
         Edit::Insert { at, text } => (*at, 0, text.as_str()),
         Edit::Delete { at, len } => (*at, *len, ""),

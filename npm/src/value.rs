@@ -15,7 +15,7 @@ thread_local! {
     static COUNTERS: Symbol = Symbol::for_("quipu-crdt.counters");
 }
 
-/// The JavaScript value. Of each conflict, it holds the value that [`Json::resolved`] prefers.
+/// Converts a document's value to JavaScript. A conflict becomes the value that [`Json::resolved`] prefers.
 pub(crate) fn to_js(value: Json) -> JsValue {
     match value {
         Json::Null => JsValue::NULL,
@@ -30,7 +30,7 @@ pub(crate) fn to_js(value: Json) -> JsValue {
                 .enumerate()
                 .filter(|(_, item)| is_counter(item));
             let counters = counters.map(|(index, _)| index.into()).collect();
-            marked(
+            mark_counters(
                 items.into_iter().map(to_js).collect::<Array>().into(),
                 counters,
             )
@@ -41,7 +41,7 @@ pub(crate) fn to_js(value: Json) -> JsValue {
                 .filter(|(_, field)| is_counter(field))
                 .map(|(key, _)| key.into());
             let counters = counters.collect();
-            marked(
+            mark_counters(
                 record(fields.into_iter().map(|(key, value)| (key, to_js(value)))),
                 counters,
             )
@@ -50,7 +50,7 @@ pub(crate) fn to_js(value: Json) -> JsValue {
     }
 }
 
-/// The value for a document. `depth` is the number of containers around it, which bounds the recursion.
+/// Converts a JavaScript value for a document. `depth` is the number of containers around it, and bounds the recursion.
 pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, Failure> {
     if depth > Document::MAX_DEPTH {
         return Err(DocumentError::TooDeep.into());
@@ -60,21 +60,22 @@ pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, Failure> {
     } else if let Some(value) = value.as_bool() {
         Ok(Json::Bool(value))
     } else if let Some(number) = value.as_f64() {
+        // -0 stays a float, because an integer would lose its sign.
         let whole = exact(number).filter(|_| number != 0.0 || number.is_sign_positive());
         whole
             .map(Json::Int)
             .or_else(|| Float::new(number).map(Json::Float))
-            .ok_or_else(|| refused(value))
+            .ok_or_else(|| unsupported_value(value))
     } else if let Some(text) = value.as_string() {
         Ok(Json::Text(text))
     } else if let Some(items) = value.dyn_ref::<Array>() {
-        let child = children(value, depth);
+        let child = child_converter(value, depth);
         let items = (0u32..)
             .zip(items.iter())
             .map(|(index, item)| child(&index.into(), &item));
         Ok(Json::List(items.collect::<Result<_, _>>()?))
-    } else if is_plain(value) {
-        let child = children(value, depth);
+    } else if is_plain_object(value) {
+        let child = child_converter(value, depth);
         let field = |entry: JsValue| {
             let entry: Array = entry.unchecked_into();
             let key = entry.get(0);
@@ -88,7 +89,7 @@ pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, Failure> {
             entries.iter().map(field).collect::<Result<_, Failure>>()?,
         ))
     } else {
-        Err(refused(value))
+        Err(unsupported_value(value))
     }
 }
 
@@ -100,7 +101,7 @@ fn is_counter(value: &Json) -> bool {
 }
 
 /// Adds the hidden property to a container, if it has counters.
-fn marked(container: JsValue, counters: Vec<JsValue>) -> JsValue {
+fn mark_counters(container: JsValue, counters: Vec<JsValue>) -> JsValue {
     if !counters.is_empty() {
         let property = object([("value", counters.into_iter().collect::<Array>().into())]);
         let target: &Object = container.unchecked_ref();
@@ -110,7 +111,7 @@ fn marked(container: JsValue, counters: Vec<JsValue>) -> JsValue {
 }
 
 /// Returns the function that converts a child of this container, given its key or index.
-fn children(
+fn child_converter(
     container: &JsValue,
     depth: usize,
 ) -> impl Fn(&JsValue, &JsValue) -> Result<Json, Failure> {
@@ -128,12 +129,12 @@ fn children(
 }
 
 /// True for `{}` and the like, but not for dates, maps and instances of classes, whose content would be lost.
-fn is_plain(value: &JsValue) -> bool {
-    let root = |value: &JsValue| Object::get_prototype_of(value);
-    value.is_object() && (root(value).is_null() || root(&root(value)).is_null())
+fn is_plain_object(value: &JsValue) -> bool {
+    let prototype = |value: &JsValue| Object::get_prototype_of(value);
+    value.is_object() && (prototype(value).is_null() || prototype(&prototype(value)).is_null())
 }
 
-fn refused(value: &JsValue) -> Failure {
+fn unsupported_value(value: &JsValue) -> Failure {
     let hint = "use null, booleans, numbers, text, lists and plain objects";
     Failure::argument(
         "value",

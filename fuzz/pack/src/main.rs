@@ -12,7 +12,7 @@ use flate2::write::GzEncoder;
 
 fn main() -> io::Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let change = match arguments.next().as_deref() {
+    let action = match arguments.next().as_deref() {
         Some("pack") => pack,
         Some("unpack") => unpack,
         _ => {
@@ -23,15 +23,15 @@ fn main() -> io::Result<()> {
     };
 
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus");
-    arguments.try_for_each(|target| change(&corpus.join(&target), &corpus.join(target + ".tar.gz")))
+    arguments.try_for_each(|target| action(&corpus.join(&target), &corpus.join(target + ".tar.gz")))
 }
 
-/// Replaces an archive by the files of a directory, which it then removes.
+/// Writes the distinct files of a directory to the archive, replacing its content, and then removes the directory.
 fn pack(dir: &Path, archive: &Path) -> io::Result<()> {
     let files = fs::read_dir(dir)?.map(|entry| fs::read(entry?.path()));
     let mut inputs = files.collect::<io::Result<Vec<_>>>()?;
 
-    // Similar neighbours compress well. Names that depend on the content would take most of the archive.
+    // Sorted inputs compress well. They are numbered, because hashes as names would take most of the archive.
     inputs.sort_unstable();
     inputs.dedup();
 
