@@ -1,4 +1,4 @@
-//! The bounds of an exhaustive search, and its size.
+//! The input and the output of [`exhaust`](crate::exhaust): the bounds of an exhaustive search, and its statistics.
 
 use std::fmt;
 
@@ -7,11 +7,12 @@ use std::fmt;
 pub struct Bounds {
     /// The number of replicas, 2 or 3.
     pub replicas: u8,
-    /// The number of operations, at any of the replicas.
+    /// The maximum number of operations in an execution, over all replicas.
     pub operations: u8,
-    /// The number of joins with another replica's state or a delta. The final joins of all replicas do not count.
+    /// The maximum number of joins with another replica's state or with a delta. The joins that only check a global
+    /// state do not count.
     pub deliveries: u8,
-    /// The number of times that a replica loses everything and restarts as a new one.
+    /// The maximum number of restarts. In a restart, a node loses its state and becomes a new replica.
     pub restarts: u8,
     /// The number of distinct operations to try. They are taken from the start of
     /// [`Subject::alphabet`](crate::Subject::alphabet).
@@ -47,14 +48,15 @@ impl fmt::Display for Bounds {
     }
 }
 
-/// The size of a completed search.
+/// The statistics of an exhaustive search that found no failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Census {
     /// The bounds of the search.
     pub bounds: Bounds,
     /// The number of operations that each edit could choose from.
     pub alphabet: usize,
-    /// The number of global states. A global state is the set of operations made, and what each replica knows of them.
+    /// The number of global states. A global state is the set of operations made so far, and the subset of them that
+    /// each replica knows.
     pub states: u64,
     /// The number of transitions between global states.
     pub transitions: u64,

@@ -1,15 +1,15 @@
-//! Random executions.
+//! Random executions: [`check`] draws scripts of steps, runs them, and shrinks the first one that breaks a law.
 
 use std::cell::Cell;
 use std::fmt;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
-use crate::erased::{Start, start};
+use crate::erased::{NewState, new_state};
 use crate::execution::{Execution, Tally};
 use crate::law::{Broken, Law};
 use crate::shrink::shrink;
-use crate::step::{Step, script};
+use crate::step::{Step, draw_script};
 use crate::{Failure, Random, Replica, Subject, Weights};
 
 /// The settings of random executions.
@@ -28,10 +28,10 @@ pub struct Settings {
     /// If true, the algebraic laws are checked on single states, pairs and triples of the reached states. This is most
     /// of the work. If false, only each step and the final exchange are checked.
     pub laws_on_states: bool,
-    /// If true, a node that lost everything, or returns to an older state, keeps its id. This is the mistake that new
-    /// incarnations prevent.
+    /// If true, a node keeps its replica id when it restarts with an empty or an older state. Most types break then:
+    /// they require a new incarnation after data loss.
     pub amnesia: bool,
-    /// Further arguments that `cargo test` needs to repeat these tests, such as `--features serde`.
+    /// Extra arguments for the `cargo test` command that a [`Failure`] prints, such as `--features serde`.
     pub arguments: &'static str,
 }
 
@@ -62,7 +62,8 @@ impl Settings {
         .or_from_environment()
     }
 
-    /// These settings, with `QUIPU_LAWS_SEED` and `QUIPU_LAWS_EXECUTIONS` from the environment.
+    /// Overrides the seed and the number of executions with the environment variables `QUIPU_LAWS_SEED` and
+    /// `QUIPU_LAWS_EXECUTIONS`. A variable that is unset or not a number is ignored.
     #[must_use]
     pub fn or_from_environment(self) -> Self {
         let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
@@ -105,64 +106,68 @@ impl fmt::Display for Report {
     }
 }
 
-/// Runs executions and checks each against all laws.
+/// Runs random executions and checks each against all laws. A panic of the type breaks [`Law::NoPanic`].
 ///
 /// # Errors
 /// The first [`Failure`], shrunk.
 pub fn check<S: Subject>(settings: &Settings) -> Result<Report, Failure> {
-    check_type(start::<S>, settings)
+    check_type(new_state::<S>, settings)
 }
 
-fn check_type(start: Start, settings: &Settings) -> Result<Report, Failure> {
+/// The body of [`check`], which is compiled once for all types.
+fn check_type(new_state: NewState, settings: &Settings) -> Result<Report, Failure> {
     let mut report = Report {
         seed: settings.seed,
         ..Report::default()
     };
-    let bottom = start(Replica::first(settings.replicas));
+    let bottom = new_state(Replica::first(settings.replicas));
 
     for index in 0..settings.executions {
         let seed = settings.seed.wrapping_add(index);
         let mut random = Random::new(seed);
-        let steps = script(
+        let steps = draw_script(
             &bottom,
             &mut random,
             settings.replicas,
             settings.steps,
             &settings.weights,
         );
-        match attempt(start, &steps, settings, seed) {
+        match try_run(new_state, &steps, settings, seed) {
             Ok(tally) => {
                 report.executions += 1;
                 report.steps += steps.len() as u64;
                 report.edits += tally.edits;
                 report.states += tally.states;
             }
-            Err(_) => return Err(explain(start, steps, settings, Some(seed), index + 1)),
+            Err(_) => return Err(explain(new_state, steps, settings, Some(seed), index + 1)),
         }
     }
     Ok(report)
 }
 
-/// Shrinks a failing script, and describes its failure step by step.
+/// Shrinks a failing script, and describes its failure step by step. `seed` is `None` for a script from the exhaustive
+/// search.
+///
+/// If the script does not fail when it is run again, the result has the law [`Law::NoPanic`].
 pub(crate) fn explain(
-    start: Start,
+    new_state: NewState,
     steps: Vec<Step>,
     settings: &Settings,
     seed: Option<u64>,
     found_after: u64,
 ) -> Failure {
     let steps_when_found = steps.len();
-    let finish = seed.unwrap_or_default();
-    let law_of = |steps: &[_]| {
-        attempt(start, steps, settings, finish)
+    let final_seed = seed.unwrap_or_default();
+    let broken_law = |steps: &[_]| {
+        try_run(new_state, steps, settings, final_seed)
             .err()
             .map(|broken| broken.law)
     };
-    let law = law_of(&steps);
+    let law = broken_law(&steps);
 
     // A shrunk script must break the same law, or shrinking may end at a different bug.
-    let mut fails = |steps: &[Step]| law_of(steps) == law;
-    let alphabet = start(Replica::first(0)).alphabet();
+    let mut fails = |steps: &[Step]| broken_law(steps) == law;
+    let alphabet = new_state(Replica::first(0)).alphabet();
     let steps = if law.is_some() {
         shrink(steps, &alphabet, &mut fails)
     } else {
@@ -171,7 +176,7 @@ pub(crate) fn explain(
 
     // Run the shrunk script once more, to record the state after each step.
     let mut story = Vec::new();
-    let outcome = quietly(|| run(start, &steps, settings, finish, Some(&mut story)));
+    let outcome = catch_panic(|| run(new_state, &steps, settings, final_seed, Some(&mut story)));
     let Broken { law, detail } = outcome.err().unwrap_or_else(|| Broken {
         law: Law::NoPanic,
         detail: "the same steps fail or not: the type is not deterministic".into(),
@@ -189,20 +194,26 @@ pub(crate) fn explain(
     }
 }
 
-/// Runs a script to the end.
-fn attempt(start: Start, steps: &[Step], settings: &Settings, seed: u64) -> Result<Tally, Broken> {
-    quietly(|| run(start, steps, settings, seed, None))
+/// Runs a script and the final checks. A panic counts as a broken law.
+fn try_run(
+    new_state: NewState,
+    steps: &[Step],
+    settings: &Settings,
+    seed: u64,
+) -> Result<Tally, Broken> {
+    catch_panic(|| run(new_state, steps, settings, seed, None))
 }
 
-/// Runs a script and the final checks. Appends a line to `story` for each step.
+/// Runs a script and the final checks, and appends a line to `story` for each step. `seed` determines the order in
+/// which the final checks deliver deltas.
 fn run(
-    start: Start,
+    new_state: NewState,
     steps: &[Step],
     settings: &Settings,
     seed: u64,
     mut story: Option<&mut Vec<String>>,
 ) -> Result<Tally, Broken> {
-    let mut execution = Execution::new(start, settings);
+    let mut execution = Execution::new(new_state, settings);
     for step in steps {
         if let Some(story) = &mut story {
             story.push(step.to_string());
@@ -218,25 +229,26 @@ fn run(
     }
 
     if settings.laws_on_states {
-        execution.laws_on_reached()?;
+        execution.check_reached_states()?;
     }
     execution.finish(&mut Random::new(seed))?;
     Ok(execution.tally())
 }
 
 thread_local! {
+    /// True while this thread is inside [`catch_panic`].
     static QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs an action that may panic. A panic counts as a broken law and is not printed.
-fn quietly<T>(action: impl FnOnce() -> Result<T, Broken>) -> Result<T, Broken> {
+fn catch_panic<T>(action: impl FnOnce() -> Result<T, Broken>) -> Result<T, Broken> {
     // The panic hook is global. It is replaced once, and stays silent only on threads that are inside this call.
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        let loud = panic::take_hook();
+        let previous_hook = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             if !QUIET.get() {
-                loud(info);
+                previous_hook(info);
             }
         }));
     });

@@ -1,7 +1,7 @@
-//! States, deltas and operations of any type, behind pointers.
+//! Type-erased states, deltas and operations.
 //!
-//! The rest of this crate knows a type under test only by these traits. It is therefore compiled once, and not for each
-//! type. Values are shared and never change: a step makes a new state.
+//! The rest of this crate uses a type under test only through trait objects. It is therefore compiled once, and not for
+//! each type. Values are shared and immutable: a step creates a new state.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -19,11 +19,11 @@ trait AnyOperation: Any + Debug {}
 impl<O: Any + Debug> AnyOperation for O {}
 
 impl Operation {
-    fn of<O: Any + Debug>(operation: O) -> Self {
+    fn new<O: Any + Debug>(operation: O) -> Self {
         Self(Rc::new(operation))
     }
 
-    fn get<O: Any>(&self) -> &O {
+    fn downcast<O: Any>(&self) -> &O {
         let any: &dyn Any = &*self.0;
         any.downcast_ref()
             .expect("an operation of the type under test")
@@ -43,22 +43,26 @@ pub(crate) type Delta = Rc<dyn Any>;
 pub(crate) type State = Rc<dyn AnyState>;
 
 /// Creates an empty replica, like [`Subject::new`].
-pub(crate) type Start = fn(Replica) -> State;
+pub(crate) type NewState = fn(Replica) -> State;
 
 /// Creates an empty replica of the type `S`.
-pub(crate) fn start<S: Subject>(replica: Replica) -> State {
+pub(crate) fn new_state<S: Subject>(replica: Replica) -> State {
     Rc::new(S::new(replica))
 }
 
-/// The properties of a type that decide what may be done with its states.
+/// The associated constants of a [`Subject`].
 #[derive(Clone, Copy)]
 pub(crate) struct Rules {
+    /// See [`Subject::DELIVERY`].
     pub(crate) delivery: Delivery,
+    /// See [`Subject::PULLS`].
     pub(crate) pulls: bool,
+    /// See [`Subject::ALWAYS_JOINS`].
     pub(crate) always_joins: bool,
 }
 
-/// The methods of [`Subject`], for a state of unknown type.
+/// The methods of [`Subject`], for a state of unknown type. Methods that correspond to an associated function, such as
+/// `alphabet`, ignore the value of `self`.
 pub(crate) trait AnyState: Any {
     fn rules(&self) -> Rules;
 
@@ -66,11 +70,11 @@ pub(crate) trait AnyState: Any {
 
     fn draw(&self, random: &mut Random) -> Operation;
 
-    /// The state after an operation, and the delta.
+    /// Applies an operation to a copy of this state. Returns the copy, and the delta if there is one.
     fn edited(&self, operation: &Operation) -> (State, Option<Delta>);
 
-    /// The state after joining these states, and then these deltas, in order.
-    fn with(&self, states: &[&State], deltas: &[&Delta]) -> State;
+    /// Returns a copy of this state that has joined `states` and then received `deltas`, each in order.
+    fn joined_with(&self, states: &[&State], deltas: &[&Delta]) -> State;
 
     /// Checks the state against the oracle, and the visible value against the specification.
     fn check_against(&self, past: Past<'_, Operation>) -> Result<(), Broken>;
@@ -111,27 +115,27 @@ impl<S: Subject> AnyState for S {
     fn alphabet(&self) -> Vec<Operation> {
         <S as Subject>::alphabet()
             .into_iter()
-            .map(Operation::of)
+            .map(Operation::new)
             .collect()
     }
 
     fn draw(&self, random: &mut Random) -> Operation {
-        Operation::of(<S as Subject>::draw(random))
+        Operation::new(<S as Subject>::draw(random))
     }
 
     fn edited(&self, operation: &Operation) -> (State, Option<Delta>) {
         let mut after = self.clone();
-        let delta = after.edit(operation.get());
+        let delta = after.edit(operation.downcast());
         (Rc::new(after), delta.map(|delta| Rc::new(delta) as Delta))
     }
 
-    fn with(&self, states: &[&State], deltas: &[&Delta]) -> State {
+    fn joined_with(&self, states: &[&State], deltas: &[&Delta]) -> State {
         let mut after = self.clone();
         for state in states {
-            after.pull(of_type(state));
+            after.pull(downcast_state(state));
         }
         for delta in deltas {
-            after.receive(delta_of::<S>(delta));
+            after.receive(downcast_delta::<S>(delta));
         }
         Rc::new(after)
     }
@@ -142,7 +146,7 @@ impl<S: Subject> AnyState for S {
             detail,
         })?;
 
-        let history = typed::<S>(past.history());
+        let history = downcast_history::<S>(past.history());
         let view = self.view();
         let expected = S::specification(history.past(past.operations()));
         ensure(Law::Specification, view == expected, || {
@@ -156,7 +160,7 @@ impl<S: Subject> AnyState for S {
     }
 
     fn same(&self, other: &State) -> bool {
-        Subject::same(self, of_type(other))
+        Subject::same(self, downcast_state(other))
     }
 
     fn covered_operations(
@@ -165,7 +169,11 @@ impl<S: Subject> AnyState for S {
         id: OperationId,
         delta: &Delta,
     ) -> Operations {
-        <S as Subject>::covered_operations(&typed::<S>(history), id, delta_of::<S>(delta))
+        <S as Subject>::covered_operations(
+            &downcast_history::<S>(history),
+            id,
+            downcast_delta::<S>(delta),
+        )
     }
 
     fn recoded(&self) -> Result<State, String> {
@@ -173,19 +181,19 @@ impl<S: Subject> AnyState for S {
     }
 
     fn recoded_delta(&self, delta: &Delta) -> Result<Delta, String> {
-        Ok(Rc::new(S::recode_delta(delta_of::<S>(delta))?))
+        Ok(Rc::new(S::recode_delta(downcast_delta::<S>(delta))?))
     }
 
     fn delta_for(&self, other: &State) -> Option<Delta> {
-        Subject::delta_for(self, of_type(other)).map(|delta| Rc::new(delta) as Delta)
+        Subject::delta_for(self, downcast_state(other)).map(|delta| Rc::new(delta) as Delta)
     }
 
     fn includes(&self, other: &State) -> Option<bool> {
-        Subject::includes(self, of_type(other))
+        Subject::includes(self, downcast_state(other))
     }
 
     fn own_laws(&self, other: &State) -> Result<(), String> {
-        Subject::own_laws(self, of_type(other))
+        Subject::own_laws(self, downcast_state(other))
     }
 
     fn describe(&self) -> String {
@@ -193,22 +201,22 @@ impl<S: Subject> AnyState for S {
     }
 }
 
-fn of_type<S: Subject>(state: &State) -> &S {
+fn downcast_state<S: Subject>(state: &State) -> &S {
     let any: &dyn Any = &**state;
     any.downcast_ref().expect("a state of the type under test")
 }
 
-fn delta_of<S: Subject>(delta: &Delta) -> &S::Delta {
+fn downcast_delta<S: Subject>(delta: &Delta) -> &S::Delta {
     delta
         .downcast_ref()
         .expect("a delta of the type under test")
 }
 
-/// The history that the specification of a type reads.
-fn typed<S: Subject>(history: &History<Operation>) -> History<S::Operation> {
+/// Copies a history with its operations downcast to those of `S`, for the methods of [`Subject`].
+fn downcast_history<S: Subject>(history: &History<Operation>) -> History<S::Operation> {
     let mut typed = History::new();
     for (_, record) in history.iter() {
-        let operation = record.operation.get::<S::Operation>().clone();
+        let operation = record.operation.downcast::<S::Operation>().clone();
         typed.push(Record {
             operation,
             replica: record.replica,

@@ -1,8 +1,11 @@
 //! Runs a script, records which replica knows which operations, and checks every step against the laws.
+//!
+//! A *script* is a list of [`Step`]s. A replica *knows* the operations that it made or received; they are its *visible*
+//! operations. *Bottom* is the empty state, the least element of the lattice.
 
 use std::collections::BTreeMap;
 
-use crate::erased::{Delta, Operation, Start, State};
+use crate::erased::{Delta, NewState, Operation, State};
 use crate::law::{Broken, Law, ensure};
 use crate::laws::{self, Reached, received};
 use crate::step::Step;
@@ -10,7 +13,7 @@ use crate::{Delivery, History, OperationId, Operations, Random, Record, Replica,
 
 /// A state with the operations that it knows.
 #[derive(Clone)]
-struct Known {
+struct TrackedState {
     state: State,
     visible: Operations,
 }
@@ -18,8 +21,8 @@ struct Known {
 /// A node: its current replica and all its states so far, the newest last.
 struct Host {
     replica: Replica,
-    now: Known,
-    past: Vec<Known>,
+    now: TrackedState,
+    states: Vec<TrackedState>,
 }
 
 /// A delta in transit. It can be delivered any number of times.
@@ -27,12 +30,13 @@ struct Message {
     delta: Delta,
     /// The node that made it.
     from: u8,
+    /// The operation that produced the delta.
     id: OperationId,
     /// The operations that a receiver of the delta then knows.
     covered: Operations,
 }
 
-/// The numbers of checks so far, for the report.
+/// The numbers of operations made and of states checked, for the report.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) edits: u64,
@@ -41,42 +45,44 @@ pub(crate) struct Tally {
 
 /// One run of a script.
 pub(crate) struct Execution {
-    start: Start,
+    new_state: NewState,
+    /// The empty state of an extra replica that never edits. The checks join other states into it.
     bottom: State,
     history: History<Operation>,
     hosts: Vec<Host>,
+    /// The deltas so far, by the tag of their edit.
     messages: BTreeMap<u32, Message>,
     /// One state for each distinct set of known operations, including the states formed by single deltas. If replicas
     /// share ids, all states are kept.
-    reached: Vec<Known>,
+    reached: Vec<TrackedState>,
     /// The number of states checked.
     states: u64,
     /// The nodes on one side of the partition, one bit each, if there is a partition.
     partition: Option<u8>,
-    /// True if replicas may share ids. Then only [`Law::ReadBack`] is checked on states, unless the type obeys all laws
-    /// even so.
+    /// True if replicas may share ids, so that most laws are not checked. See
+    /// [`Weights::shared_ids`](crate::Weights::shared_ids).
     shares_ids: bool,
     /// See [`Settings::amnesia`].
     amnesia: bool,
 }
 
 impl Execution {
-    pub(crate) fn new(start: Start, settings: &Settings) -> Self {
+    pub(crate) fn new(new_state: NewState, settings: &Settings) -> Self {
         let host = |node| {
             let replica = Replica::first(node);
-            let now = Known {
-                state: start(replica),
+            let now = TrackedState {
+                state: new_state(replica),
                 visible: Operations::NONE,
             };
             Host {
                 replica,
-                past: vec![now.clone()],
+                states: vec![now.clone()],
                 now,
             }
         };
         Self {
-            start,
-            bottom: start(Replica::first(settings.replicas)),
+            new_state,
+            bottom: new_state(Replica::first(settings.replicas)),
             history: History::new(),
             hosts: (0..settings.replicas).map(host).collect(),
             messages: BTreeMap::new(),
@@ -100,7 +106,7 @@ impl Execution {
         self.hosts[usize::from(node)].now.state.describe()
     }
 
-    /// Takes one step. Does nothing if the step does not apply.
+    /// Runs one step and checks its result. Does nothing if the step does not apply, for example across a partition.
     pub(crate) fn step(&mut self, step: &Step) -> Result<(), Broken> {
         match step {
             Step::Edit { .. } if self.history.is_full() => Ok(()),
@@ -111,12 +117,16 @@ impl Execution {
             } => self.edit(*node, operation, *tag),
             Step::Pull { node, from } => self.pull(*node, *from),
             Step::Deliver { node, tag } => self.deliver(*node, *tag),
-            Step::Group { node, tags } => self.group(*node, *tags),
-            Step::Difference { node, from } => self.difference(*node, *from),
+            Step::Group { node, tags } => self.deliver_group(*node, *tags),
+            Step::Difference { node, from } => self.deliver_difference(*node, *from),
             Step::Recode { node } => self.recode(*node),
             Step::Restart { node } => self.restart(*node, None),
-            Step::Restore { node, back } => self.restart(*node, Some(self.saved(*node, *back))),
-            Step::Rewind { node, back } => self.become_copy(*node, self.saved(*node, *back)),
+            Step::Restore { node, back } => {
+                self.restart(*node, Some(self.earlier_state(*node, *back)))
+            }
+            Step::Rewind { node, back } => {
+                self.become_copy(*node, self.earlier_state(*node, *back))
+            }
             Step::Copy { node, from } => {
                 self.become_copy(*node, self.hosts[usize::from(*from)].now.clone())
             }
@@ -131,7 +141,8 @@ impl Execution {
         }
     }
 
-    /// Applies an operation at a node, checks its delta, and puts the delta in transit under `tag`.
+    /// Applies an operation at a node and checks the new state. If there is a delta, checks it and puts it in transit
+    /// under `tag`.
     fn edit(&mut self, node: u8, operation: &Operation, tag: u32) -> Result<(), Broken> {
         let host = &mut self.hosts[usize::from(node)];
         let before = host.now.clone();
@@ -147,20 +158,20 @@ impl Execution {
         host.now.visible.insert(id);
 
         match delta {
-            None => laws::equal(Law::NoDeltaNoChange, &after, &before.state)?,
+            None => laws::check_equal(Law::NoDeltaNoChange, &after, &before.state)?,
             Some(delta) => {
                 let delta = self.recoded_delta(&delta)?;
                 let delivery = self.bottom.rules().delivery;
                 if delivery != Delivery::Never && !self.shares_ids {
                     let received = received(&self.bottom, &before.state, &delta);
-                    laws::equal(Law::DeltaIsTheChange, &after, &received)?;
+                    laws::check_equal(Law::DeltaIsTheChange, &after, &received)?;
                 }
 
                 let covered = self.bottom.covered_operations(&self.history, id, &delta);
                 // If deltas may arrive in any order, a delta alone is a valid state.
                 if delivery == Delivery::Any {
                     let state = received(&self.bottom, &self.bottom, &delta);
-                    self.check(&Known {
+                    self.check_and_keep(&TrackedState {
                         state,
                         visible: covered,
                     })?;
@@ -181,26 +192,29 @@ impl Execution {
         self.record_state_after(node, &before)
     }
 
+    /// Joins the whole state of `from` into `node`, unless a partition separates them.
     fn pull(&mut self, node: u8, from: u8) -> Result<(), Broken> {
-        if !self.connected(node, from) {
+        if !self.are_connected(node, from) {
             return Ok(());
         }
         let source = self.hosts[usize::from(from)].now.clone();
         self.join(node, &source)
     }
 
+    /// Delivers the delta with this tag. Does nothing if it does not exist, or if a partition or the type's
+    /// [`Delivery`] forbids it.
     fn deliver(&mut self, node: u8, tag: u32) -> Result<(), Broken> {
         let Some(message) = self.messages.get(&tag) else {
             return Ok(());
         };
         let now = &mut self.hosts[usize::from(node)].now;
         let before = now.clone();
-        if !self.connected(node, message.from) || !self.may_receive(before.visible, message) {
+        if !self.are_connected(node, message.from) || !self.may_receive(before.visible, message) {
             return Ok(());
         }
 
-        let after = Known {
-            state: before.state.with(&[], &[&message.delta]),
+        let after = TrackedState {
+            state: before.state.joined_with(&[], &[&message.delta]),
             visible: before.visible.union(message.covered),
         };
         self.hosts[usize::from(node)].now = after;
@@ -209,12 +223,12 @@ impl Execution {
 
     /// Joins the deltas with these tags, skipping any that do not exist or may not arrive yet, and delivers them as one
     /// state.
-    fn group(&mut self, node: u8, tags: [u32; 3]) -> Result<(), Broken> {
+    fn deliver_group(&mut self, node: u8, tags: [u32; 3]) -> Result<(), Broken> {
         let visible = self.hosts[usize::from(node)].now.visible;
-        let named = tags.iter().filter_map(|tag| self.messages.get(tag));
-        let messages: Vec<_> = named
+        let existing = tags.iter().filter_map(|tag| self.messages.get(tag));
+        let messages: Vec<_> = existing
             .filter(|message| {
-                self.connected(node, message.from) && self.may_receive(visible, message)
+                self.are_connected(node, message.from) && self.may_receive(visible, message)
             })
             .collect();
         if !self.bottom.rules().pulls || messages.is_empty() {
@@ -222,60 +236,64 @@ impl Execution {
         }
 
         let deltas: Vec<&Delta> = messages.iter().map(|message| &message.delta).collect();
-        let group = Known {
-            state: self.bottom.with(&[], &deltas),
+        let group = TrackedState {
+            state: self.bottom.joined_with(&[], &deltas),
             visible: messages
                 .iter()
                 .fold(Operations::NONE, |all, message| all.union(message.covered)),
         };
-        self.check(&group)?;
+        self.check_and_keep(&group)?;
         self.join(node, &group)
     }
 
-    /// A node joins a whole state.
-    fn join(&mut self, node: u8, source: &Known) -> Result<(), Broken> {
+    /// Joins `source` into the state of a node, and checks the result.
+    fn join(&mut self, node: u8, source: &TrackedState) -> Result<(), Broken> {
         let now = &mut self.hosts[usize::from(node)].now;
         let before = now.clone();
-        now.state = before.state.with(&[&source.state], &[]);
+        now.state = before.state.joined_with(&[&source.state], &[]);
         now.visible = before.visible.union(source.visible);
         self.record_state_after(node, &before)
     }
 
-    /// A node receives the difference between another node's state and its own.
-    fn difference(&mut self, node: u8, from: u8) -> Result<(), Broken> {
+    /// Delivers to `node` the delta of the changes that it lacks and `from` has. Does nothing if the type computes no
+    /// such delta, or if a partition separates the nodes.
+    fn deliver_difference(&mut self, node: u8, from: u8) -> Result<(), Broken> {
         let source = self.hosts[usize::from(from)].now.clone();
         let now = &self.hosts[usize::from(node)].now;
         let delta = source.state.delta_for(&now.state);
         let Some(delta) = delta else {
             return Ok(());
         };
-        if !self.connected(node, from) {
+        if !self.are_connected(node, from) {
             return Ok(());
         }
 
         let delta = self.recoded_delta(&delta)?;
         let now = &mut self.hosts[usize::from(node)].now;
-        now.state = now.state.with(&[], &[&delta]);
+        now.state = now.state.joined_with(&[], &[&delta]);
         now.visible = now.visible.union(source.visible);
         self.record_state(node)
     }
 
+    /// Replaces the state of a node by its encoded and decoded copy, which must be equal.
     fn recode(&mut self, node: u8) -> Result<(), Broken> {
-        let law = self.law_of_encoding();
+        let law = self.encoding_law();
         let state = &mut self.hosts[usize::from(node)].now.state;
-        *state = laws::recoded(law, state)?;
+        *state = laws::check_round_trip(law, state)?;
         Ok(())
     }
 
+    /// Encodes and decodes a delta, as a network would.
     fn recoded_delta(&self, delta: &Delta) -> Result<Delta, Broken> {
         let recoded = self.bottom.recoded_delta(delta);
         recoded.map_err(|detail| Broken {
-            law: self.law_of_encoding(),
+            law: self.encoding_law(),
             detail,
         })
     }
 
-    fn law_of_encoding(&self) -> Law {
+    /// The law that a failure to encode or decode breaks.
+    fn encoding_law(&self) -> Law {
         if self.shares_ids {
             Law::ReadBack
         } else {
@@ -283,34 +301,34 @@ impl Execution {
         }
     }
 
-    /// The state and knowledge of a node `back` states ago.
-    fn saved(&self, node: u8, back: u8) -> Known {
-        let past = &self.hosts[usize::from(node)].past;
-        past[past.len().saturating_sub(usize::from(back) + 1)].clone()
+    /// The state of a node `back` states ago, or its first state if it has had fewer.
+    fn earlier_state(&self, node: u8, back: u8) -> TrackedState {
+        let states = &self.hosts[usize::from(node)].states;
+        states[states.len().saturating_sub(usize::from(back) + 1)].clone()
     }
 
     /// Replaces a node's state by `original`, including the replica id in it.
-    fn become_copy(&mut self, node: u8, original: Known) -> Result<(), Broken> {
+    fn become_copy(&mut self, node: u8, original: TrackedState) -> Result<(), Broken> {
         self.hosts[usize::from(node)].now = original;
         self.record_state(node)
     }
 
     /// Starts a new replica on the same node, with or without a saved state. Does nothing if the node has used all
     /// its incarnations.
-    fn restart(&mut self, node: u8, saved: Option<Known>) -> Result<(), Broken> {
+    fn restart(&mut self, node: u8, saved: Option<TrackedState>) -> Result<(), Broken> {
         let host = &mut self.hosts[usize::from(node)];
         let Some(replica) = host.replica.next_incarnation() else {
             return Ok(());
         };
 
         host.replica = replica;
-        let fresh = (self.start)(replica.with_id(self.amnesia));
+        let fresh = (self.new_state)(replica.id_after_restart(self.amnesia));
         host.now = match saved {
-            Some(saved) => Known {
-                state: fresh.with(&[&saved.state], &[]),
+            Some(saved) => TrackedState {
+                state: fresh.joined_with(&[&saved.state], &[]),
                 visible: saved.visible,
             },
-            None => Known {
+            None => TrackedState {
                 state: fresh,
                 visible: Operations::NONE,
             },
@@ -319,7 +337,7 @@ impl Execution {
     }
 
     /// True unless a partition separates the two nodes.
-    fn connected(&self, one: u8, other: u8) -> bool {
+    fn are_connected(&self, one: u8, other: u8) -> bool {
         self.partition
             .is_none_or(|side| side >> one & 1 == side >> other & 1)
     }
@@ -327,7 +345,7 @@ impl Execution {
     /// True if the type's [`Delivery`] allows a replica that knows `visible` to receive the message.
     fn may_receive(&self, visible: Operations, message: &Message) -> bool {
         let has_delta = |id: &OperationId| self.history.record(*id).has_delta();
-        let past: Operations = self
+        let dependencies: Operations = self
             .history
             .record(message.id)
             .seen
@@ -336,18 +354,21 @@ impl Execution {
             .collect();
         match self.bottom.rules().delivery {
             Delivery::Any => true,
-            Delivery::Causal => past.is_subset(visible),
-            Delivery::CausalOnce => past.is_subset(visible) && !visible.contains(message.id),
+            Delivery::Causal => dependencies.is_subset(visible),
+            Delivery::CausalOnce => {
+                dependencies.is_subset(visible) && !visible.contains(message.id)
+            }
             Delivery::Never => false,
         }
     }
 
-    /// Records a new state of a node, and checks that it includes the previous state.
-    fn record_state_after(&mut self, node: u8, before: &Known) -> Result<(), Broken> {
+    /// Like [`Self::record_state`], but first checks that the new state includes `before`. That check is skipped if the
+    /// type cannot join whole states, or if replicas share ids.
+    fn record_state_after(&mut self, node: u8, before: &TrackedState) -> Result<(), Broken> {
         let after = &self.hosts[usize::from(node)].now.state;
         if after.rules().pulls && !self.shares_ids {
-            let both = self.bottom.with(&[after, &before.state], &[]);
-            laws::equal(Law::Inflationary, &both, after)?;
+            let both = self.bottom.joined_with(&[after, &before.state], &[]);
+            laws::check_equal(Law::Inflationary, &both, after)?;
             ensure(
                 Law::Inflationary,
                 after.includes(&before.state) != Some(false),
@@ -363,23 +384,26 @@ impl Execution {
         self.record_state(node)
     }
 
-    /// Records a new state of a node.
+    /// Appends the current state of a node to its earlier states, and checks it.
     fn record_state(&mut self, node: u8) -> Result<(), Broken> {
         let host = &mut self.hosts[usize::from(node)];
-        host.past.push(host.now.clone());
+        host.states.push(host.now.clone());
         let now = host.now.clone();
-        self.check(&now)
+        self.check_and_keep(&now)
     }
 
-    /// Checks a state against its history, and against an earlier state that knows the same operations.
-    fn check(&mut self, known: &Known) -> Result<(), Broken> {
+    /// Checks a state against the specification, and against an earlier state that knows the same operations. Adds it
+    /// to `reached` if there is no such state.
+    ///
+    /// If replicas share ids, checks only the oracle and the encoding, and always adds the state.
+    fn check_and_keep(&mut self, known: &TrackedState) -> Result<(), Broken> {
         self.states += 1;
         if self.shares_ids {
             known.state.check_oracle().map_err(|detail| Broken {
                 law: Law::Oracle,
                 detail,
             })?;
-            laws::recoded(Law::ReadBack, &known.state)?;
+            laws::check_round_trip(Law::ReadBack, &known.state)?;
             self.reached.push(known.clone());
             return Ok(());
         }
@@ -392,7 +416,7 @@ impl Execution {
             .iter()
             .find(|other| other.visible == known.visible)
         {
-            return laws::equal(Law::EqualKnowledge, &known.state, &other.state);
+            return laws::check_equal(Law::EqualKnowledge, &known.state, &other.state);
         }
         self.reached.push(known.clone());
         Ok(())
@@ -400,7 +424,7 @@ impl Execution {
 
     /// Checks the join of all deltas, and a final exchange between all replicas.
     pub(crate) fn finish(&mut self, random: &mut Random) -> Result<(), Broken> {
-        self.all_deltas(random)?;
+        self.check_all_deltas(random)?;
         self.partition = None;
         if self.bottom.rules().pulls {
             self.exchange_states()
@@ -409,16 +433,16 @@ impl Execution {
         }
     }
 
-    /// Checks the laws on all states reached.
-    pub(crate) fn laws_on_reached(&self) -> Result<(), Broken> {
+    /// Checks the laws on each reached state, together with two other reached states.
+    pub(crate) fn check_reached_states(&self) -> Result<(), Broken> {
         let states = &self.reached;
         let rules = self.bottom.rules();
 
-        for (first, Known { state: a, visible }) in states.iter().enumerate() {
+        for (first, TrackedState { state: a, visible }) in states.iter().enumerate() {
             // Sample triples with fixed strides, because forty steps would give half a million triples.
             let other = &states[(first * 7 + 3) % states.len()];
             let c = &states[(first * 5 + 1) % states.len()].state;
-            let three = Reached {
+            let triple = Reached {
                 a,
                 b: &other.state,
                 c,
@@ -426,15 +450,15 @@ impl Execution {
             };
 
             if self.shares_ids {
-                three.check_read_back()?;
+                triple.check_read_back()?;
             } else {
-                three.check_own_laws()?;
+                triple.check_own_laws()?;
             }
             if !self.shares_ids || rules.always_joins {
-                three.check_join_laws()?;
+                triple.check_join_laws()?;
             }
             if rules.pulls && !self.shares_ids {
-                let join = self.bottom.with(&[a, &other.state], &[]);
+                let join = self.bottom.joined_with(&[a, &other.state], &[]);
                 join.check_against(self.history.past(visible.union(other.visible)))?;
             }
         }
@@ -442,42 +466,42 @@ impl Execution {
     }
 
     /// Checks that all deltas, in any order and grouping and some repeated, give the join of all states.
-    fn all_deltas(&self, random: &mut Random) -> Result<(), Broken> {
+    fn check_all_deltas(&self, random: &mut Random) -> Result<(), Broken> {
         let rules = self.bottom.rules();
         if !rules.pulls || rules.delivery != Delivery::Any || self.shares_ids {
             return Ok(());
         }
 
-        let mut left: Vec<&Delta> = self
+        let mut undelivered: Vec<&Delta> = self
             .messages
             .values()
             .map(|message| &message.delta)
             .collect();
         let mut whole = self.bottom.clone();
         let mut group = Vec::new();
-        while !left.is_empty() {
-            let choice = random.below(left.len());
+        while !undelivered.is_empty() {
+            let choice = random.below(undelivered.len());
             // One time in five the delta stays in the list, so that it arrives again.
             group.push(if random.one_in(5) {
-                left[choice]
+                undelivered[choice]
             } else {
-                left.swap_remove(choice)
+                undelivered.swap_remove(choice)
             });
-            if random.one_in(3) || left.is_empty() {
-                whole = whole.with(&[&self.bottom.with(&[], &group)], &[]);
+            if random.one_in(3) || undelivered.is_empty() {
+                whole = whole.joined_with(&[&self.bottom.joined_with(&[], &group)], &[]);
                 group.clear();
             }
         }
 
         let reached: Vec<&State> = self.reached.iter().map(|known| &known.state).collect();
-        laws::equal(
+        laws::check_equal(
             Law::DeltasMakeTheState,
             &whole,
-            &self.bottom.with(&reached, &[]),
+            &self.bottom.joined_with(&reached, &[]),
         )
     }
 
-    /// Every replica pulls from every other, twice. Afterwards all are equal.
+    /// Lets every replica pull from every other, twice, and checks that they have converged.
     fn exchange_states(&mut self) -> Result<(), Broken> {
         let count = self.hosts.len();
         for _ in 0..2 {
@@ -485,47 +509,49 @@ impl Execution {
                 for from in (0..count).filter(|from| *from != node) {
                     let source = self.hosts[from].now.clone();
                     let now = &mut self.hosts[node].now;
-                    now.state = now.state.with(&[&source.state], &[]);
+                    now.state = now.state.joined_with(&[&source.state], &[]);
                     now.visible = now.visible.union(source.visible);
                 }
             }
         }
-        self.all_equal()
+        self.check_convergence()
     }
 
-    /// Every replica receives every delta that it may receive, until none is left.
+    /// Delivers to every replica all deltas that it lacks, in a random permitted order, and checks that the replicas
+    /// have converged.
     fn exchange_deltas(&mut self, random: &mut Random) -> Result<(), Broken> {
         for node in 0..self.hosts.len() {
             loop {
                 let visible = self.hosts[node].now.visible;
-                let new = |message: &&Message| {
+                let is_deliverable = |message: &&Message| {
                     !message.covered.is_subset(visible) && self.may_receive(visible, message)
                 };
-                let next: Vec<_> = self.messages.values().filter(new).collect();
+                let next: Vec<_> = self.messages.values().filter(is_deliverable).collect();
                 if next.is_empty() {
                     break;
                 }
 
                 let message = next[random.below(next.len())];
                 let now = &mut self.hosts[node].now;
-                now.state = now.state.with(&[], &[&message.delta]);
+                now.state = now.state.joined_with(&[], &[&message.delta]);
                 now.visible = visible.union(message.covered);
             }
         }
-        self.all_equal()
+        self.check_convergence()
     }
 
-    /// Checks that all nodes have the same state, unless they share ids, and that it matches their history.
-    fn all_equal(&mut self) -> Result<(), Broken> {
+    /// Checks that all nodes have the same state, unless they share ids. Then checks each state like any other new
+    /// state.
+    fn check_convergence(&mut self) -> Result<(), Broken> {
         if !self.shares_ids {
             for host in &self.hosts[1..] {
-                laws::equal(Law::Convergence, &host.now.state, &self.hosts[0].now.state)?;
+                laws::check_equal(Law::Convergence, &host.now.state, &self.hosts[0].now.state)?;
             }
         }
 
         for node in 0..self.hosts.len() {
             let now = self.hosts[node].now.clone();
-            self.check(&now)?;
+            self.check_and_keep(&now)?;
         }
         Ok(())
     }

@@ -4,22 +4,22 @@ use std::fmt;
 
 use crate::Law;
 
-/// An execution that breaks a law, shrunk as far as possible.
+/// An execution that breaks a law, after shrinking.
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// The law that does not hold.
     pub law: Law,
-    /// The visible effect.
+    /// A description of the violation, such as the two states that should be equal.
     pub detail: String,
-    /// The steps, each with its resulting state.
+    /// One line for each step, usually with the resulting state of its node.
     pub story: Vec<String>,
     /// The seed, if the execution was random.
     pub seed: Option<u64>,
-    /// The number of executions, or of states of the search, before this one was found.
+    /// The number of executions run, or of global states visited, up to and including the failing one.
     pub found_after: u64,
     /// The number of steps before shrinking.
     pub steps_when_found: usize,
-    /// As in [`Settings`](crate::Settings).
+    /// The extra arguments of the printed command; see [`Settings::arguments`](crate::Settings::arguments).
     pub arguments: &'static str,
 }
 
@@ -54,7 +54,8 @@ impl fmt::Display for Failure {
 impl std::error::Error for Failure {}
 
 impl Failure {
-    /// The command that repeats this execution.
+    /// The shell command that repeats this execution. It takes the test's name from the current thread, which the test
+    /// runner names after the test.
     fn replay_command(&self, seed: u64) -> String {
         let package = std::env::var("CARGO_PKG_NAME")
             .map(|name| format!("-p {name}"))

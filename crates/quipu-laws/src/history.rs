@@ -18,13 +18,13 @@ pub struct OperationId(u8);
 pub struct Operations(u128);
 
 impl Operations {
-    /// No operation.
+    /// The empty set.
     pub const NONE: Self = Self(0);
 
     /// The largest number of operations in one execution.
     pub const MAX: usize = 128;
 
-    /// One operation alone.
+    /// Creates a set that contains only `id`.
     pub fn one(id: OperationId) -> Self {
         Self(1 << id.0)
     }
@@ -76,12 +76,12 @@ impl Operations {
 
     /// The operations, in the order of their numbers.
     pub fn iter(self) -> impl Iterator<Item = OperationId> {
-        let mut left = self.0;
+        let mut remaining_bits = self.0;
         std::iter::from_fn(move || {
-            let next = u8::try_from(left.trailing_zeros())
+            let next = u8::try_from(remaining_bits.trailing_zeros())
                 .ok()
                 .filter(|bit| *bit < 128)?;
-            left &= left - 1;
+            remaining_bits &= remaining_bits - 1;
             Some(OperationId(next))
         })
     }
@@ -103,7 +103,7 @@ impl fmt::Debug for Operations {
     }
 }
 
-/// One operation.
+/// An operation in a [`History`], with its author and its causal past.
 #[derive(Clone, Debug)]
 pub struct Record<O> {
     /// The replica that made it.
@@ -176,7 +176,7 @@ impl<O> History<O> {
     }
 }
 
-/// A history as far as one observer knows it. A specification computes a view from it.
+/// The part of a history that one replica, the *observer*, knows. A specification computes a view from it.
 #[derive(Debug)]
 pub struct Past<'a, O> {
     history: &'a History<O>,
@@ -234,8 +234,10 @@ impl<'a, O> Past<'a, O> {
             .any(|(_, later)| later.seen.contains(id) && matches(&later.operation))
     }
 
-    /// True if the past is causally closed: everything that these operations had seen is known too, and was known
-    /// where each of them was made. This holds if deltas arrive in causal order, or if whole states are joined.
+    /// True if this past is causally closed, and so is the past of each of its operations. A set of operations is
+    /// causally closed if it contains every operation with a delta that one of its members had seen.
+    ///
+    /// This holds if deltas arrive in causal order, or if whole states are joined.
     pub fn is_causal(self) -> bool {
         let with_delta: Operations = self
             .history
@@ -244,17 +246,18 @@ impl<'a, O> Past<'a, O> {
             .map(|(id, _)| id)
             .collect();
 
-        let closed = |known: Operations| {
+        let is_closed = |known: Operations| {
             known
                 .iter()
                 .all(|id| with_delta.and(self.record(id).seen).is_subset(known))
         };
-        closed(self.visible) && self.iter().all(|(_, record)| closed(record.seen))
+        is_closed(self.visible) && self.iter().all(|(_, record)| is_closed(record.seen))
     }
 
-    /// The operations that no other operation has undone. A later operation undoes an earlier operation if the earlier
-    /// was still in effect at the later's replica, and `undoes(later, earlier)` is true. An operation without a delta
-    /// undoes nothing.
+    /// The known operations that are still in effect, because no known operation has undone them.
+    ///
+    /// An operation `later` undoes `earlier` if `earlier` was in effect at the replica that made `later`, and
+    /// `undoes(later, earlier)` is true. An operation without a delta undoes nothing.
     ///
     /// In a causal past, these are the operations that no undoing operation had seen. With gaps there may be more. For
     /// example, if each of three writes overwrites the previous write, an observer who lacks the second write sees both
@@ -263,17 +266,17 @@ impl<'a, O> Past<'a, O> {
         // For each operation, the operations that it undoes.
         let mut undone: Vec<Operations> = Vec::new();
         for (_, later) in self.history.iter() {
-            let before = later.seen.without(all_of(&undone, later.seen));
+            let in_effect = later.seen.without(undone_by(&undone, later.seen));
             let matches = |earlier: &OperationId| {
                 later.has_delta() && undoes(&later.operation, &self.record(*earlier).operation)
             };
-            undone.push(before.iter().filter(matches).collect());
+            undone.push(in_effect.iter().filter(matches).collect());
         }
 
-        self.visible.without(all_of(&undone, self.visible))
+        self.visible.without(undone_by(&undone, self.visible))
     }
 
-    /// The operations that operation `id` had seen.
+    /// The past of the replica that made operation `id`, just before it made that operation.
     #[must_use]
     pub fn before(self, id: OperationId) -> Self {
         Self {
@@ -282,7 +285,7 @@ impl<'a, O> Past<'a, O> {
         }
     }
 
-    /// The part of this past whose operations pass a test.
+    /// Restricts this past to the operations for which `passes` returns true.
     #[must_use]
     pub fn filter(self, passes: impl Fn(&Record<O>) -> bool) -> Self {
         let visible = self
@@ -295,7 +298,7 @@ impl<'a, O> Past<'a, O> {
 }
 
 /// The union of the operations that each of `operations` has undone.
-fn all_of(undone: &[Operations], operations: Operations) -> Operations {
+fn undone_by(undone: &[Operations], operations: Operations) -> Operations {
     let each = operations.iter().map(|id| undone[usize::from(id.0)]);
     each.fold(Operations::NONE, Operations::union)
 }

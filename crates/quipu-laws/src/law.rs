@@ -1,4 +1,4 @@
-//! The laws, by name.
+//! The names and descriptions of the laws. The checks are in `laws.rs` and `execution.rs`.
 
 use std::fmt;
 
@@ -25,23 +25,24 @@ pub enum Law {
     Idempotent,
     /// Joining an empty replica changes nothing.
     BottomIsNeutral,
-    /// The difference between a replica and itself is empty, and receiving it changes nothing.
+    /// Receiving the delta that a replica computes for itself, which should be empty, changes nothing.
     #[doc(alias = "EmptyDelta")]
     NoNews,
-    /// Receiving the difference to another replica has the same effect as joining its whole state.
+    /// Receiving the delta that another replica computes with [`Subject::delta_for`](crate::Subject::delta_for) has the
+    /// same effect as joining its whole state.
     Difference,
     /// `a.includes(b)` is true exactly if `a ⊔ b = a`.
     Includes,
     /// A state or delta is unchanged after encoding and decoding.
     Recode,
     /// Decoding accepts every state that a join can produce, even if two replicas share an id and have made different
-    /// changes under the same names. The decoded state equals the encoded one and joins like it.
+    /// changes under the same dots. The decoded state equals the encoded one and joins like it.
     ReadBack,
     /// All deltas, in any order, in groups and repeated, give the join of all states.
     DeltasMakeTheState,
     /// Replicas that have exchanged everything are equal.
     Convergence,
-    /// An additional law of the type.
+    /// A law of this type alone: see [`Subject::own_laws`](crate::Subject::own_laws).
     #[doc(alias = "Custom")]
     OfItsOwn,
     /// Nothing panics.
@@ -81,7 +82,7 @@ impl fmt::Display for Law {
     }
 }
 
-/// A broken law, with its visible effect.
+/// A broken law, with a description of the violation.
 #[derive(Clone, Debug)]
 pub(crate) struct Broken {
     pub(crate) law: Law,

@@ -1,29 +1,30 @@
-//! The laws on reached states: of one, two and three states.
+//! The checks of the algebraic laws, on one, two or three states that an execution has reached.
 
 use crate::Delivery;
 use crate::erased::{Delta, State};
 use crate::law::{Broken, Law, ensure};
 
 /// Checks that two states are equal.
-pub(crate) fn equal(law: Law, a: &State, b: &State) -> Result<(), Broken> {
+pub(crate) fn check_equal(law: Law, a: &State, b: &State) -> Result<(), Broken> {
     ensure(law, a.same(b), || {
         format!("{} is not {}", a.describe(), b.describe())
     })
 }
 
-/// Checks that the state is equal after encoding and decoding, and returns it.
-pub(crate) fn recoded(law: Law, a: &State) -> Result<State, Broken> {
+/// Checks that the state is equal after encoding and decoding, and returns the decoded copy.
+pub(crate) fn check_round_trip(law: Law, a: &State) -> Result<State, Broken> {
     let recoded = a.recoded().map_err(|detail| Broken { law, detail })?;
-    equal(law, &recoded, a)?;
+    check_equal(law, &recoded, a)?;
     Ok(recoded)
 }
 
-/// The state of an observer after receiving a state and then a delta.
+/// Returns `state` after it has received `delta`. If the type can join whole states, both are joined into `bottom`, for
+/// the reason given at [`Reached`].
 pub(crate) fn received(bottom: &State, state: &State, delta: &Delta) -> State {
     if bottom.rules().pulls {
-        bottom.with(&[state], &[delta])
+        bottom.joined_with(&[state], &[delta])
     } else {
-        state.with(&[], &[delta])
+        state.joined_with(&[], &[delta])
     }
 }
 
@@ -42,30 +43,30 @@ pub(crate) struct Reached<'a> {
 impl Reached<'_> {
     /// The state of an observer who has joined these states in this order.
     fn joined(&self, states: &[&State]) -> State {
-        self.bottom.with(states, &[])
+        self.bottom.joined_with(states, &[])
     }
 
     /// Checks states that may share ids: all their joins can be encoded and decoded, and a decoded state joins like the
     /// encoded one.
     pub(crate) fn check_read_back(&self) -> Result<(), Broken> {
         let Self { a, b, c, .. } = *self;
-        let decoded = recoded(Law::ReadBack, a)?;
+        let decoded = check_round_trip(Law::ReadBack, a)?;
         if !a.rules().pulls {
             return Ok(());
         }
 
-        let join = a.with(&[b], &[]);
-        equal(Law::ReadBack, &decoded.with(&[b], &[]), &join)?;
-        recoded(Law::ReadBack, &join)?;
-        recoded(Law::ReadBack, &self.joined(&[a, b, c]))?;
+        let join = a.joined_with(&[b], &[]);
+        check_equal(Law::ReadBack, &decoded.joined_with(&[b], &[]), &join)?;
+        check_round_trip(Law::ReadBack, &join)?;
+        check_round_trip(Law::ReadBack, &self.joined(&[a, b, c]))?;
         Ok(())
     }
 
-    /// Checks the laws of the join. The type's own laws are not among them.
+    /// Checks the laws of one, two and three states. The type's own laws are not among them.
     pub(crate) fn check_join_laws(&self) -> Result<(), Broken> {
-        self.one()?;
-        self.two()?;
-        self.three()
+        self.check_single()?;
+        self.check_pair()?;
+        self.check_associativity()
     }
 
     /// Checks the type's own laws.
@@ -76,59 +77,61 @@ impl Reached<'_> {
         })
     }
 
-    /// Checks the laws of `a` alone.
-    pub(crate) fn one(&self) -> Result<(), Broken> {
+    /// Checks the laws of `a` alone: encoding, the empty delta, the neutral element and idempotence.
+    pub(crate) fn check_single(&self) -> Result<(), Broken> {
         let Self { a, bottom, .. } = *self;
-        recoded(Law::Recode, a)?;
+        check_round_trip(Law::Recode, a)?;
         if let Some(delta) = a.delta_for(a) {
-            equal(Law::NoNews, &received(bottom, a, &delta), a)?;
+            check_equal(Law::NoNews, &received(bottom, a, &delta), a)?;
         }
 
         if a.rules().pulls {
-            equal(Law::BottomIsNeutral, &self.joined(&[a]), a)?;
-            equal(Law::BottomIsNeutral, &self.joined(&[a, bottom]), a)?;
-            equal(Law::Idempotent, &self.joined(&[a, a]), a)?;
-            equal(Law::Idempotent, &a.with(&[a], &[]), a)?;
+            check_equal(Law::BottomIsNeutral, &self.joined(&[a]), a)?;
+            check_equal(Law::BottomIsNeutral, &self.joined(&[a, bottom]), a)?;
+            check_equal(Law::Idempotent, &self.joined(&[a, a]), a)?;
+            check_equal(Law::Idempotent, &a.joined_with(&[a], &[]), a)?;
         }
         Ok(())
     }
 
-    /// Checks the laws of `a` and `b`.
-    pub(crate) fn two(&self) -> Result<(), Broken> {
+    /// Checks the laws of `a` and `b`: commutativity, inflation, `includes` and the difference. Does nothing if the
+    /// type cannot join whole states.
+    pub(crate) fn check_pair(&self) -> Result<(), Broken> {
         let Self { a, b, bottom, .. } = *self;
         if !a.rules().pulls {
             return Ok(());
         }
 
         let join = self.joined(&[a, b]);
-        equal(Law::Commutative, &join, &self.joined(&[b, a]))?;
-        equal(Law::Inflationary, &join.with(&[b], &[]), &join)?;
-        equal(Law::Inflationary, &join.with(&[a], &[]), &join)?;
+        check_equal(Law::Commutative, &join, &self.joined(&[b, a]))?;
+        check_equal(Law::Inflationary, &join.joined_with(&[b], &[]), &join)?;
+        check_equal(Law::Inflationary, &join.joined_with(&[a], &[]), &join)?;
 
-        let no_more = join.same(a);
+        let lacks_nothing = join.same(a);
         if let Some(included) = a.includes(b) {
-            ensure(Law::Includes, included == no_more, || {
+            ensure(Law::Includes, included == lacks_nothing, || {
                 format!("{} includes {}: {included}", a.describe(), b.describe())
             })?;
-            let above = join.includes(a) != Some(false) && join.includes(b) != Some(false);
-            ensure(Law::Includes, above, || {
+            let is_upper_bound = join.includes(a) != Some(false) && join.includes(b) != Some(false);
+            ensure(Law::Includes, is_upper_bound, || {
                 format!("a join of {} and {}", a.describe(), b.describe())
             })?;
         }
 
         if let Some(delta) = b.delta_for(a) {
-            equal(Law::Difference, &bottom.with(&[a], &[&delta]), &join)?;
+            check_equal(Law::Difference, &bottom.joined_with(&[a], &[&delta]), &join)?;
             if a.rules().delivery == Delivery::Any {
-                self.difference_is_small(&bottom.with(&[], &[&delta]), no_more)?;
+                self.check_difference_size(&bottom.joined_with(&[], &[&delta]), lacks_nothing)?;
             }
         }
         Ok(())
     }
 
-    /// Checks that the difference is empty exactly if `a` lacks nothing, and never more than `b`.
-    fn difference_is_small(&self, delta: &State, lacks_nothing: bool) -> Result<(), Broken> {
+    /// Checks that `delta`, the difference from `a` to `b` as a state, is empty if and only if `a` lacks nothing of
+    /// `b`, and that `b` includes it.
+    fn check_difference_size(&self, delta: &State, lacks_nothing: bool) -> Result<(), Broken> {
         let Self { a, b, bottom, .. } = *self;
-        // If the type cannot tell, equality compares views and says nothing about empty differences.
+        // A type without `includes` may compare only its views, which do not show whether a delta is empty.
         if b.includes(delta).is_none() {
             return Ok(());
         }
@@ -151,13 +154,13 @@ impl Reached<'_> {
     }
 
     /// Checks that the join of `a`, `b` and `c` is associative.
-    fn three(&self) -> Result<(), Broken> {
+    fn check_associativity(&self) -> Result<(), Broken> {
         let Self { a, b, c, .. } = *self;
         if !a.rules().pulls {
             return Ok(());
         }
         let right = self.joined(&[b, c]);
-        equal(
+        check_equal(
             Law::Associative,
             &self.joined(&[a, b, c]),
             &self.joined(&[a, &right]),

@@ -38,8 +38,8 @@
 //! # Ok::<(), quipu_laws::Failure>(())
 //! ```
 //!
-//! A [`Failure`] shows the fewest steps that still fail, the state after each step, the broken law, and the command
-//! that repeats it.
+//! A [`Failure`] shows the steps that remain after shrinking, the state after each step, the broken law, and the
+//! command that repeats it.
 //!
 //! # Code map
 //! - `subject.rs`: the interface of a type under test. `history.rs`: the input of a specification. `law.rs`, `laws.rs`:
@@ -47,7 +47,7 @@
 //! - `erased.rs`: states of any type, so that the rest is compiled once.
 //! - `step.rs`, `execution.rs`: scripts of steps, run and checked. `check.rs`: random executions. `bounds.rs`,
 //!   `search.rs`: all executions up to a bound.
-//! - `shrink.rs`, `failure.rs`: the shortest failing script, and its description.
+//! - `shrink.rs`, `failure.rs`: shrinks a failing script, and describes it.
 //! - `tests/broken`: types with one mistake each, which must be found.
 //!
 //! # Limits
@@ -82,7 +82,7 @@ pub use search::exhaust;
 pub use step::Weights;
 pub use subject::{Delivery, Replica, Subject};
 
-/// Runs random executions, and prints their number to stderr.
+/// Runs [`check()`], and prints its report to stderr after `name`.
 ///
 /// # Panics
 /// If a law is broken. The message lists the steps that lead to the failure.
@@ -93,7 +93,7 @@ pub fn assert_checked<S: Subject>(name: &str, settings: &Settings) {
     }
 }
 
-/// Runs all executions within the bounds, and prints the number of their states to stderr.
+/// Runs [`exhaust`], and prints its statistics to stderr after `name`.
 ///
 /// # Panics
 /// If a law is broken. The message lists the steps that lead to the failure.

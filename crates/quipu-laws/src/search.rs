@@ -1,19 +1,19 @@
 //! Exhaustive search: all executions up to a bound.
 //!
-//! A replica's state is identified by the replica and the operations that it knows, and an operation by the state in
-//! which it was made. States with the same identity must be equal; this law is checked on every new path to an
-//! identity. Each join, edit and delivery between two identities therefore runs only once. The search proceeds by the
-//! number of deliveries.
+//! A replica's state, or *local* state, is identified by the replica and its *knowledge*: the operations that it knows.
+//! An operation is identified by the local state in which it was made and its entry in the alphabet. States with the
+//! same identity must be equal; this law is checked on every new path to an identity. Each join, edit and delivery
+//! between two identities therefore runs only once. The search is breadth-first in the number of deliveries.
 //!
 //! Every pair of replicas that can exist at the same time is checked against the laws of two states. Every global
 //! state is joined in all orders, and each result is checked against the specification.
 //!
-//! *Left out:* symmetry between replicas. Their ids are ordered, and a type may break ties by that order.
+//! The search does not use symmetry reduction: replica ids are ordered, and a type may break ties by that order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::check::explain;
-use crate::erased::{Delta, Operation, Start, State, start};
+use crate::erased::{Delta, NewState, Operation, State, new_state};
 use crate::law::{Broken, Law};
 use crate::laws::{self, Reached, received};
 use crate::step::Step;
@@ -21,16 +21,19 @@ use crate::{
     Bounds, Census, Delivery, Failure, History, Operations, Record, Replica, Settings, Subject,
 };
 
-/// Runs all executions within the bounds.
+/// Runs all executions within the bounds, and checks each against the laws.
+///
+/// Unlike [`check`](crate::check()), the search does not catch a panic of the type.
 ///
 /// # Errors
 /// The first [`Failure`], shrunk.
 pub fn exhaust<S: Subject>(bounds: Bounds) -> Result<Census, Failure> {
-    exhaust_type(start::<S>, bounds)
+    exhaust_type(new_state::<S>, bounds)
 }
 
-fn exhaust_type(start: Start, bounds: Bounds) -> Result<Census, Failure> {
-    let mut search = Search::new(start, bounds);
+/// The body of [`exhaust`], which is compiled once for all types.
+fn exhaust_type(new_state: NewState, bounds: Bounds) -> Result<Census, Failure> {
+    let mut search = Search::new(new_state, bounds);
     search
         .run()
         .map_err(|(path, broken)| search.failure(&path, broken))?;
@@ -43,12 +46,12 @@ fn exhaust_type(start: Start, bounds: Bounds) -> Result<Census, Failure> {
     })
 }
 
-/// The number of a replica's state in [`Search::locals`].
+/// The index of a local state in [`Search::locals`].
 type LocalId = u32;
 /// The index of an operation in [`Search::operations`]. An operation has a larger index than every operation that it
 /// had seen.
 type OperationIndex = u32;
-/// A set of operations, in order.
+/// A set of operations, as a sorted list.
 type Knowledge = Vec<OperationIndex>;
 
 /// A replica in one of its states.
@@ -60,8 +63,11 @@ struct Local {
 
 /// An operation made in one state of one replica.
 struct RecordedOperation {
+    /// The local state in which the operation was made.
     author: LocalId,
+    /// The local state after the operation.
     after: LocalId,
+    /// The operation's index in the alphabet.
     choice: usize,
     delta: Option<Delta>,
     /// The operations that a receiver of the delta then knows.
@@ -73,19 +79,31 @@ const MAX_REPLICAS: usize = 3;
 /// A global state: the index of the set of operations made so far, and the state of each replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Global {
-    done: u32,
+    operation_set: u32,
     locals: [LocalId; MAX_REPLICAS],
 }
 
+/// A transition between two global states.
 #[derive(Clone, Copy)]
 enum Action {
-    Edit { node: usize, made: OperationIndex },
-    Pull { node: usize, from: usize },
-    Deliver { node: usize, made: OperationIndex },
-    Restart { node: usize },
+    Edit {
+        node: usize,
+        operation_index: OperationIndex,
+    },
+    Pull {
+        node: usize,
+        from: usize,
+    },
+    Deliver {
+        node: usize,
+        operation_index: OperationIndex,
+    },
+    Restart {
+        node: usize,
+    },
 }
 
-/// The first path to a global state.
+/// A global state, with the last step of the first path that reached it.
 #[derive(Clone, Copy)]
 struct Visit {
     global: Global,
@@ -95,16 +113,16 @@ struct Visit {
 
 /// The state of an exhaustive search.
 struct Search {
-    start: Start,
+    new_state: NewState,
     bounds: Bounds,
     alphabet: Vec<Operation>,
     bottom: State,
     locals: Vec<Local>,
     local_ids: BTreeMap<(Knowledge, Replica), LocalId>,
     operations: Vec<RecordedOperation>,
-    /// The sets of operations done, by number.
-    done: Vec<Knowledge>,
-    done_ids: BTreeMap<Knowledge, u32>,
+    /// The sets of operations that global states refer to by index.
+    operation_sets: Vec<Knowledge>,
+    operation_set_ids: BTreeMap<Knowledge, u32>,
     /// Results of earlier joins, edits and deliveries.
     joins: BTreeMap<(LocalId, LocalId), LocalId>,
     edits: BTreeMap<(LocalId, usize), OperationIndex>,
@@ -121,20 +139,20 @@ struct Search {
 type Stop = (Vec<Action>, Broken);
 
 impl Search {
-    fn new(start: Start, bounds: Bounds) -> Self {
-        let bottom = start(Replica::first(bounds.replicas));
-        let mut done_ids = BTreeMap::new();
-        done_ids.insert(Vec::new(), 0);
+    fn new(new_state: NewState, bounds: Bounds) -> Self {
+        let bottom = new_state(Replica::first(bounds.replicas));
+        let mut operation_set_ids = BTreeMap::new();
+        operation_set_ids.insert(Vec::new(), 0);
         Self {
-            start,
+            new_state,
             bounds,
             alphabet: bottom.alphabet().into_iter().take(bounds.kinds).collect(),
             bottom,
             locals: Vec::new(),
             local_ids: BTreeMap::new(),
             operations: Vec::new(),
-            done: vec![Vec::new()],
-            done_ids,
+            operation_sets: vec![Vec::new()],
+            operation_set_ids,
             joins: BTreeMap::new(),
             edits: BTreeMap::new(),
             deliveries: BTreeMap::new(),
@@ -148,12 +166,12 @@ impl Search {
     /// Visits all global states, level by level. A level holds those that need the same number of deliveries.
     fn run(&mut self) -> Result<(), Stop> {
         let mut first = Global {
-            done: 0,
+            operation_set: 0,
             locals: [0; MAX_REPLICAS],
         };
         for node in 0..self.bounds.replicas {
             let replica = Replica::first(node);
-            let local = self.local(replica, Vec::new(), (self.start)(replica));
+            let local = self.intern_local(replica, Vec::new(), (self.new_state)(replica));
             first.locals[usize::from(node)] = local.map_err(|broken| (Vec::new(), broken))?;
         }
 
@@ -173,9 +191,9 @@ impl Search {
                 self.visits.push(visit);
                 self.check_joins(visit.global)
                     .map_err(|broken| (self.path(index), broken))?;
-                self.edit_and_restart(index, &mut level)?;
+                self.enqueue_edits_and_restarts(index, &mut level)?;
                 if deliveries < self.bounds.deliveries {
-                    self.deliver(index, &mut next)?;
+                    self.enqueue_deliveries(index, &mut next)?;
                 }
             }
             level = next;
@@ -183,7 +201,8 @@ impl Search {
         Ok(())
     }
 
-    /// Joins all replicas in all orders.
+    /// Joins the replicas of a global state in all orders and groupings, unless this was done before. [`Self::join`]
+    /// checks each result.
     fn check_joins(&mut self, global: Global) -> Result<(), Broken> {
         if !self.bottom.rules().pulls || !self.triples.insert(global.locals) {
             return Ok(());
@@ -208,21 +227,45 @@ impl Search {
     }
 
     /// Adds the successors of a state by an edit or a restart to the current level.
-    fn edit_and_restart(&mut self, index: u32, level: &mut Vec<Visit>) -> Result<(), Stop> {
+    fn enqueue_edits_and_restarts(
+        &mut self,
+        index: u32,
+        level: &mut Vec<Visit>,
+    ) -> Result<(), Stop> {
         let global = self.visits[index as usize].global;
         for node in 0..usize::from(self.bounds.replicas) {
             let local = global.locals[node];
-            if self.done[global.done as usize].len() < usize::from(self.bounds.operations) {
+            if self.operation_sets[global.operation_set as usize].len()
+                < usize::from(self.bounds.operations)
+            {
                 for choice in 0..self.alphabet.len() {
-                    let made = self.edit(local, choice).map_err(|broken| {
-                        let made =
+                    let operation_index = self.edit(local, choice).map_err(|broken| {
+                        let operation_index =
                             OperationIndex::try_from(self.operations.len() - 1).expect("few");
-                        (self.path_and(index, Action::Edit { node, made }), broken)
+                        (
+                            self.path_with(
+                                index,
+                                Action::Edit {
+                                    node,
+                                    operation_index,
+                                },
+                            ),
+                            broken,
+                        )
                     })?;
                     let mut next = global;
-                    next.locals[node] = self.operations[made as usize].after;
-                    next.done = self.done_and(global.done, made);
-                    self.enqueue(index, Action::Edit { node, made }, next, level);
+                    next.locals[node] = self.operations[operation_index as usize].after;
+                    next.operation_set =
+                        self.extend_operation_set(global.operation_set, operation_index);
+                    self.enqueue(
+                        index,
+                        Action::Edit {
+                            node,
+                            operation_index,
+                        },
+                        next,
+                        level,
+                    );
                 }
             }
 
@@ -235,10 +278,10 @@ impl Search {
                     .replica
                     .next_incarnation()
                     .expect("few restarts");
-                let fresh = (self.start)(replica);
+                let fresh = (self.new_state)(replica);
                 let fresh = self
-                    .local(replica, Vec::new(), fresh)
-                    .map_err(|broken| (self.path_and(index, Action::Restart { node }), broken))?;
+                    .intern_local(replica, Vec::new(), fresh)
+                    .map_err(|broken| (self.path_with(index, Action::Restart { node }), broken))?;
                 let mut next = global;
                 next.locals[node] = fresh;
                 self.enqueue(index, Action::Restart { node }, next, level);
@@ -248,27 +291,33 @@ impl Search {
     }
 
     /// Adds the successors of a state by a pull or a delivery to the next level.
-    fn deliver(&mut self, index: u32, next_level: &mut Vec<Visit>) -> Result<(), Stop> {
+    fn enqueue_deliveries(&mut self, index: u32, next_level: &mut Vec<Visit>) -> Result<(), Stop> {
         let global = self.visits[index as usize].global;
         for node in 0..usize::from(self.bounds.replicas) {
             let local = global.locals[node];
-            let mut ways: Vec<(Action, Result<LocalId, Broken>)> = Vec::new();
+            let mut successors: Vec<(Action, Result<LocalId, Broken>)> = Vec::new();
             if self.bottom.rules().pulls {
                 for from in (0..usize::from(self.bounds.replicas)).filter(|from| *from != node) {
-                    ways.push((
+                    successors.push((
                         Action::Pull { node, from },
                         self.join(local, global.locals[from]),
                     ));
                 }
             }
-            for made in self.done[global.done as usize].clone() {
-                if self.may_receive(local, made) {
-                    ways.push((Action::Deliver { node, made }, self.receive(local, made)));
+            for operation_index in self.operation_sets[global.operation_set as usize].clone() {
+                if self.may_receive(local, operation_index) {
+                    successors.push((
+                        Action::Deliver {
+                            node,
+                            operation_index,
+                        },
+                        self.receive(local, operation_index),
+                    ));
                 }
             }
 
-            for (action, after) in ways {
-                let after = after.map_err(|broken| (self.path_and(index, action), broken))?;
+            for (action, after) in successors {
+                let after = after.map_err(|broken| (self.path_with(index, action), broken))?;
                 let mut next = global;
                 next.locals[node] = after;
                 if after != local {
@@ -300,26 +349,26 @@ impl Search {
         let right = &self.locals[b as usize];
         let both = self.reached(&left.state, &right.state);
         both.check_own_laws()?;
-        both.two()?;
+        both.check_pair()?;
 
-        let state = left.state.with(&[&right.state], &[]);
+        let state = left.state.joined_with(&[&right.state], &[]);
         let replica = left.replica;
         let knowledge = union(&left.knowledge, &right.knowledge);
-        let join = self.local(replica, knowledge, state)?;
+        let join = self.intern_local(replica, knowledge, state)?;
         self.joins.insert((a, b), join);
         Ok(join)
     }
 
     /// The operation that `local` makes with this entry of the alphabet. It is checked once, and cached.
     fn edit(&mut self, local: LocalId, choice: usize) -> Result<OperationIndex, Broken> {
-        if let Some(made) = self.edits.get(&(local, choice)) {
-            return Ok(*made);
+        if let Some(operation_index) = self.edits.get(&(local, choice)) {
+            return Ok(*operation_index);
         }
 
-        let made = OperationIndex::try_from(self.operations.len()).expect("few");
+        let operation_index = OperationIndex::try_from(self.operations.len()).expect("few");
         let before = &self.locals[local as usize];
         let replica = before.replica;
-        let knowledge = union(&before.knowledge, &[made]);
+        let knowledge = union(&before.knowledge, &[operation_index]);
         let before = before.state.clone();
         let (after, delta) = before.edited(&self.alphabet[choice]);
         // The operation is recorded before it is checked, so that a failure can name it.
@@ -333,50 +382,52 @@ impl Search {
 
         match &delta {
             Some(delta) if self.bottom.rules().delivery != Delivery::Never => {
-                laws::equal(
+                laws::check_equal(
                     Law::DeltaIsTheChange,
                     &after,
                     &received(&self.bottom, &before, delta),
                 )?;
             }
             Some(_) => {}
-            None => laws::equal(Law::NoDeltaNoChange, &after, &before)?,
+            None => laws::check_equal(Law::NoDeltaNoChange, &after, &before)?,
         }
         if self.bottom.rules().pulls {
-            laws::equal(
+            laws::check_equal(
                 Law::Inflationary,
-                &self.bottom.with(&[&after, &before], &[]),
+                &self.bottom.joined_with(&[&after, &before], &[]),
                 &after,
             )?;
         }
 
         if let Some(delta) = &delta {
-            self.operations[made as usize].covered = self.covered_operations(&knowledge, delta);
+            self.operations[operation_index as usize].covered =
+                self.covered_operations(&knowledge, delta);
         }
-        self.operations[made as usize].after = self.local(replica, knowledge, after)?;
-        self.edits.insert((local, choice), made);
-        Ok(made)
+        self.operations[operation_index as usize].after =
+            self.intern_local(replica, knowledge, after)?;
+        self.edits.insert((local, choice), operation_index);
+        Ok(operation_index)
     }
 
     /// The operations that the delta of the last operation in `knowledge` covers.
     fn covered_operations(&self, knowledge: &[OperationIndex], delta: &Delta) -> Knowledge {
-        let (history, numbers) = self.history(knowledge);
+        let (history, indices) = self.history(knowledge);
         let last = history
             .iter()
             .last()
             .map(|(id, _)| id)
             .expect("this operation at least");
         let covered = self.bottom.covered_operations(&history, last, delta);
-        let named = history.iter().zip(numbers);
+        let named = history.iter().zip(indices);
         named
             .filter(|((id, _), _)| covered.contains(*id))
-            .map(|(_, made)| made)
+            .map(|(_, operation_index)| operation_index)
             .collect()
     }
 
     /// True if the type's [`Delivery`] allows `local` to receive the delta of this operation.
-    fn may_receive(&self, local: LocalId, made: OperationIndex) -> bool {
-        let operation = &self.operations[made as usize];
+    fn may_receive(&self, local: LocalId, operation_index: OperationIndex) -> bool {
+        let operation = &self.operations[operation_index as usize];
         let known = |id: &OperationIndex| {
             self.locals[local as usize]
                 .knowledge
@@ -384,7 +435,7 @@ impl Search {
                 .is_ok()
         };
         let has_delta = |id: &&OperationIndex| self.operations[**id as usize].delta.is_some();
-        let past = || {
+        let knows_dependencies = || {
             self.locals[operation.author as usize]
                 .knowledge
                 .iter()
@@ -394,35 +445,40 @@ impl Search {
         operation.delta.is_some()
             && match self.bottom.rules().delivery {
                 Delivery::Any => true,
-                Delivery::Causal => past(),
-                Delivery::CausalOnce => past() && !known(&made),
+                Delivery::Causal => knows_dependencies(),
+                Delivery::CausalOnce => knows_dependencies() && !known(&operation_index),
                 Delivery::Never => false,
             }
     }
 
     /// The state of `local` after receiving the delta of this operation. It is checked once, and cached.
-    fn receive(&mut self, local: LocalId, made: OperationIndex) -> Result<LocalId, Broken> {
-        if let Some(after) = self.deliveries.get(&(local, made)) {
+    fn receive(
+        &mut self,
+        local: LocalId,
+        operation_index: OperationIndex,
+    ) -> Result<LocalId, Broken> {
+        if let Some(after) = self.deliveries.get(&(local, operation_index)) {
             return Ok(*after);
         }
         let before = &self.locals[local as usize];
-        let operation = &self.operations[made as usize];
+        let operation = &self.operations[operation_index as usize];
         let delta = operation
             .delta
             .as_ref()
             .expect("only what has a delta is delivered");
-        let state = before.state.with(&[], &[delta]);
+        let state = before.state.joined_with(&[], &[delta]);
         let replica = before.replica;
         let knowledge = union(&before.knowledge, &operation.covered);
 
-        let after = self.local(replica, knowledge, state)?;
-        self.deliveries.insert((local, made), after);
+        let after = self.intern_local(replica, knowledge, state)?;
+        self.deliveries.insert((local, operation_index), after);
         Ok(after)
     }
 
-    /// The number of a replica's state. A new state is checked against the laws. A known one must equal the state
-    /// that was first recorded under that number.
-    fn local(
+    /// Returns the id of the local state with this replica and knowledge, and adds the state if it is new.
+    ///
+    /// A new state is checked against the specification and the laws. Otherwise `state` must equal the recorded state.
+    fn intern_local(
         &mut self,
         replica: Replica,
         knowledge: Knowledge,
@@ -430,7 +486,7 @@ impl Search {
     ) -> Result<LocalId, Broken> {
         let key = (knowledge, replica);
         if let Some(known) = self.local_ids.get(&key) {
-            laws::equal(
+            laws::check_equal(
                 Law::EqualKnowledge,
                 &state,
                 &self.locals[*known as usize].state,
@@ -447,26 +503,27 @@ impl Search {
                 incarnation: 0,
             },
         );
-        if let Some(((same, _), twin)) = self.local_ids.range(lowest..).next()
+        if let Some(((same, _), other_local)) = self.local_ids.range(lowest..).next()
             && same == knowledge
         {
-            laws::equal(
+            laws::check_equal(
                 Law::EqualKnowledge,
                 &state,
-                &self.locals[*twin as usize].state,
+                &self.locals[*other_local as usize].state,
             )?;
         }
 
-        let (history, numbers) = self.history(knowledge);
-        let known = |made: &OperationIndex| knowledge.binary_search(made).is_ok();
+        let (history, indices) = self.history(knowledge);
+        let known =
+            |operation_index: &OperationIndex| knowledge.binary_search(operation_index).is_ok();
         let visible = history
             .iter()
-            .zip(&numbers)
-            .filter(|(_, made)| known(made))
+            .zip(&indices)
+            .filter(|(_, operation_index)| known(operation_index))
             .map(|((id, _), _)| id)
             .collect();
         state.check_against(history.past(visible))?;
-        self.reached(&state, &state).one()?;
+        self.reached(&state, &state).check_single()?;
 
         let id = LocalId::try_from(self.locals.len()).expect("fewer than fit into memory");
         self.locals.push(Local {
@@ -478,14 +535,17 @@ impl Search {
         Ok(id)
     }
 
-    /// Builds a history of these operations and all that they had seen. Also returns the operations in the history's
-    /// order.
+    /// Builds a history of these operations and, transitively, all that they had seen. Also returns the index of each
+    /// of its operations, in the history's order.
     fn history(&self, knowledge: &[OperationIndex]) -> (History<Operation>, Knowledge) {
         let mut all: BTreeSet<OperationIndex> = BTreeSet::new();
-        let mut new: Vec<OperationIndex> = knowledge.to_vec();
-        while let Some(made) = new.pop() {
-            if all.insert(made) {
-                new.extend(&self.locals[self.operations[made as usize].author as usize].knowledge);
+        let mut stack: Vec<OperationIndex> = knowledge.to_vec();
+        while let Some(operation_index) = stack.pop() {
+            if all.insert(operation_index) {
+                stack.extend(
+                    &self.locals[self.operations[operation_index as usize].author as usize]
+                        .knowledge,
+                );
             }
         }
 
@@ -493,13 +553,13 @@ impl Search {
         let all: Knowledge = all.into_iter().collect();
         // The id in the history of each operation in `all`.
         let mut ids = Vec::new();
-        for made in &all {
-            let operation = &self.operations[*made as usize];
+        for operation_index in &all {
+            let operation = &self.operations[*operation_index as usize];
             let author = &self.locals[operation.author as usize];
             let seen: Operations = author
                 .knowledge
                 .iter()
-                .map(|made| ids[all.partition_point(|other| other < made)])
+                .map(|operation_index| ids[all.partition_point(|other| other < operation_index)])
                 .collect();
             let has_delta = operation.delta.is_some();
             let operation = self.alphabet[operation.choice].clone();
@@ -513,7 +573,7 @@ impl Search {
         (history, all)
     }
 
-    /// Two states, to check their laws.
+    /// Pairs two states for the checks of their laws. The third state is empty.
     fn reached<'a>(&'a self, a: &'a State, b: &'a State) -> Reached<'a> {
         Reached {
             a,
@@ -523,13 +583,17 @@ impl Search {
         }
     }
 
-    /// The index of the set that consists of the set `done` and the operation `made`.
-    fn done_and(&mut self, done: u32, made: OperationIndex) -> u32 {
-        let all = union(&self.done[done as usize], &[made]);
-        let next = u32::try_from(self.done.len()).expect("fewer than fit into memory");
-        let id = *self.done_ids.entry(all.clone()).or_insert(next);
+    /// Returns the index of the set that consists of `operation_set` and one more operation. Adds that set if it is
+    /// new.
+    fn extend_operation_set(&mut self, operation_set: u32, operation_index: OperationIndex) -> u32 {
+        let all = union(
+            &self.operation_sets[operation_set as usize],
+            &[operation_index],
+        );
+        let next = u32::try_from(self.operation_sets.len()).expect("fewer than fit into memory");
+        let id = *self.operation_set_ids.entry(all.clone()).or_insert(next);
         if id == next {
-            self.done.push(all);
+            self.operation_sets.push(all);
         }
         id
     }
@@ -546,21 +610,22 @@ impl Search {
         path
     }
 
-    fn path_and(&self, index: u32, action: Action) -> Vec<Action> {
+    /// The path to a state, followed by `action`.
+    fn path_with(&self, index: u32, action: Action) -> Vec<Action> {
         let mut path = self.path(index);
         path.push(action);
         path
     }
 
-    /// The failure of a path. The path is repeated as a script, because scripts can be shrunk.
+    /// Builds the report for a path that broke a law. The path is replayed as a script, because scripts can be shrunk.
     fn failure(&self, path: &[Action], broken: Broken) -> Failure {
-        let steps: Vec<_> = path.iter().map(|action| self.step(*action)).collect();
+        let steps: Vec<_> = path.iter().map(|action| self.step_for(*action)).collect();
         let settings = Settings {
             replicas: self.bounds.replicas,
             ..Settings::default()
         };
         let failure = explain(
-            self.start,
+            self.new_state,
             steps.clone(),
             &settings,
             None,
@@ -579,24 +644,32 @@ impl Search {
         }
     }
 
-    fn step(&self, action: Action) -> Step {
+    /// Converts an action to a step of a script. The index of an operation serves as the tag of its delta.
+    fn step_for(&self, action: Action) -> Step {
         let node = |node: usize| u8::try_from(node).expect("few");
         match action {
-            Action::Edit { node: at, made } => {
-                let operation = self.alphabet[self.operations[made as usize].choice].clone();
+            Action::Edit {
+                node: at,
+                operation_index,
+            } => {
+                let operation =
+                    self.alphabet[self.operations[operation_index as usize].choice].clone();
                 Step::Edit {
                     node: node(at),
                     operation,
-                    tag: made,
+                    tag: operation_index,
                 }
             }
             Action::Pull { node: at, from } => Step::Pull {
                 node: node(at),
                 from: node(from),
             },
-            Action::Deliver { node: at, made } => Step::Deliver {
+            Action::Deliver {
+                node: at,
+                operation_index,
+            } => Step::Deliver {
                 node: node(at),
-                tag: made,
+                tag: operation_index,
             },
             Action::Restart { node: at } => Step::Restart { node: node(at) },
         }

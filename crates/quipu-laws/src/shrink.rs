@@ -1,9 +1,9 @@
-//! Shrinks a failing script while it still fails.
+//! Shrinks a failing script to a shorter and simpler one that still fails.
 
 use crate::erased::Operation;
 use crate::step::Step;
 
-/// Removes steps, in large pieces first, then replaces operations by earlier ones of the alphabet.
+/// Removes steps, in large chunks first, then replaces operations by earlier ones of the alphabet.
 pub(crate) fn shrink(
     mut steps: Vec<Step>,
     alphabet: &[Operation],
@@ -11,35 +11,35 @@ pub(crate) fn shrink(
 ) -> Vec<Step> {
     loop {
         let before = steps.len();
-        steps = without_needless(steps, fails);
+        steps = remove_chunks(steps, fails);
         if steps.len() == before {
             break;
         }
     }
-    with_simpler_operations(steps, alphabet, fails)
+    simplify_operations(steps, alphabet, fails)
 }
 
-/// Removes each piece without which the script still fails. The size of the pieces is halved in each round.
-fn without_needless(mut steps: Vec<Step>, fails: &mut dyn FnMut(&[Step]) -> bool) -> Vec<Step> {
-    let mut piece = steps.len() / 2;
-    while piece > 0 {
+/// Removes each chunk of steps without which the script still fails. The length of the chunks is halved in each round.
+fn remove_chunks(mut steps: Vec<Step>, fails: &mut dyn FnMut(&[Step]) -> bool) -> Vec<Step> {
+    let mut chunk_len = steps.len() / 2;
+    while chunk_len > 0 {
         let mut start = 0;
         while start < steps.len() {
             let mut shorter = steps.clone();
-            shorter.drain(start..(start + piece).min(steps.len()));
+            shorter.drain(start..(start + chunk_len).min(steps.len()));
             if fails(&shorter) {
                 steps = shorter;
             } else {
-                start += piece;
+                start += chunk_len;
             }
         }
-        piece /= 2;
+        chunk_len /= 2;
     }
     steps
 }
 
 /// Replaces each operation by the first one of the alphabet with which the script still fails.
-fn with_simpler_operations(
+fn simplify_operations(
     mut steps: Vec<Step>,
     alphabet: &[Operation],
     fails: &mut dyn FnMut(&[Step]) -> bool,

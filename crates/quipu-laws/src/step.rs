@@ -20,7 +20,7 @@ pub(crate) enum Step {
     Deliver { node: u8, tag: u32 },
     /// A node receives deltas that were joined into one on the way.
     Group { node: u8, tags: [u32; 3] },
-    /// A node receives the difference to another.
+    /// A node receives a delta of the changes that it lacks and `from` has.
     Difference { node: u8, from: u8 },
     /// A node continues with its state after encoding and decoding.
     Recode { node: u8 },
@@ -95,13 +95,14 @@ impl fmt::Display for Step {
             Self::Copy { node, from } => {
                 write!(f, "r{node} becomes a copy of r{from} with the same id")
             }
-            Self::Partition { side } => write!(f, "partition, on one side {}", nodes(*side)),
+            Self::Partition { side } => write!(f, "partition, on one side {}", format_nodes(*side)),
             Self::Heal => f.write_str("the partition ends"),
         }
     }
 }
 
-fn nodes(side: u8) -> String {
+/// Formats a set of nodes, given as one bit each.
+fn format_nodes(side: u8) -> String {
     let inside = (0..8).filter(|node| side >> node & 1 == 1);
     inside
         .map(|node| format!("r{node}"))
@@ -123,7 +124,8 @@ pub struct Weights {
     pub deliver: usize,
     /// A replica receives deltas that were joined into one on the way, three at most.
     pub group: usize,
-    /// A replica receives the difference to another, by [`Subject::delta_for`](crate::Subject::delta_for).
+    /// A replica receives the changes that it lacks and another has, computed by
+    /// [`Subject::delta_for`](crate::Subject::delta_for).
     #[doc(alias = "delta")]
     pub news: usize,
     /// A replica is encoded and decoded.
@@ -160,10 +162,12 @@ impl Default for Weights {
 }
 
 impl Weights {
-    /// Executions in which replicas share ids, so that one name may stand for two changes.
+    /// Weights for executions in which replicas share ids, so that two different changes may have the same dot.
     ///
-    /// If `rewind` or `copy` is above 0, executions are only checked against [`Law::ReadBack`](crate::Law::ReadBack)
-    /// and [`Law::NoPanic`](crate::Law::NoPanic), because no type can keep the others.
+    /// If `rewind` or `copy` is above 0, most laws cannot hold. Executions are then checked only against
+    /// [`Law::ReadBack`](crate::Law::ReadBack), [`Law::Oracle`](crate::Law::Oracle),
+    /// [`Law::NoDeltaNoChange`](crate::Law::NoDeltaNoChange) and [`Law::NoPanic`](crate::Law::NoPanic), and against the
+    /// laws of the join if the type sets [`Subject::ALWAYS_JOINS`](crate::Subject::ALWAYS_JOINS).
     pub fn shared_ids() -> Self {
         Self {
             rewind: 2,
@@ -172,6 +176,7 @@ impl Weights {
         }
     }
 
+    /// True if these weights allow steps after which replicas share ids.
     pub(crate) fn share_ids(&self) -> bool {
         self.rewind + self.copy > 0
     }
@@ -195,16 +200,16 @@ impl Weights {
     }
 }
 
-/// Draws the script of one execution, of up to `longest` steps, for the type of this state.
-pub(crate) fn script(
+/// Draws the script of one execution, of up to `max_steps` steps, for the type of this state.
+pub(crate) fn draw_script(
     state: &State,
     random: &mut Random,
     replicas: u8,
-    longest: usize,
+    max_steps: usize,
     weights: &Weights,
 ) -> Vec<Step> {
     let kinds = weights.kinds(state.rules().pulls);
-    let length = 1 + random.below(longest);
+    let length = 1 + random.below(max_steps);
     let mut tags = 0;
     (0..length)
         .map(|_| draw(state, random, replicas, &kinds, &mut tags))
@@ -223,7 +228,7 @@ fn draw(
     let other = (node + 1 + below(random, replicas - 1)) % replicas;
 
     // The numbers are indexes into the result of `Weights::kinds`. The remaining one, 7, is `partition`.
-    match kind(random, kinds) {
+    match draw_kind(random, kinds) {
         0 => {
             *tags += 1;
             Step::Edit {
@@ -235,7 +240,7 @@ fn draw(
         1 => Step::Pull { node, from: other },
         2 => Step::Deliver {
             node,
-            tag: some_tag(random, *tags),
+            tag: draw_tag(random, *tags),
         },
         3 => Step::Difference { node, from: other },
         4 => Step::Recode { node },
@@ -246,7 +251,7 @@ fn draw(
         },
         8 => Step::Group {
             node,
-            tags: [0; 3].map(|_| some_tag(random, *tags)),
+            tags: [0; 3].map(|_| draw_tag(random, *tags)),
         },
         9 => Step::Rewind {
             node,
@@ -258,22 +263,23 @@ fn draw(
     }
 }
 
-/// Draws the tag of a delta. Half of the time it is among the newest, because old deltas rarely change anything.
-fn some_tag(random: &mut Random, tags: u32) -> u32 {
+/// Draws one of the `tags` tags so far. Half of the time it is among the newest three, because old deltas rarely change
+/// anything. Returns 0, which no delta has, if there was no edit yet.
+fn draw_tag(random: &mut Random, tags: u32) -> u32 {
     let newest = tags.min(if random.one_in(2) { 3 } else { u32::MAX });
     let age = u32::try_from(random.below(newest.max(1) as usize)).expect("below a u32");
     tags.saturating_sub(age)
 }
 
 /// Draws an index with a probability that is proportional to its weight.
-fn kind(random: &mut Random, kinds: &[usize; KINDS]) -> usize {
+fn draw_kind(random: &mut Random, kinds: &[usize; KINDS]) -> usize {
     let mut point = random.below(kinds.iter().sum());
     kinds
         .iter()
         .position(|weight| {
-            let here = point < *weight;
+            let is_chosen = point < *weight;
             point = point.saturating_sub(*weight);
-            here
+            is_chosen
         })
         .expect("the point is below the sum")
 }

@@ -19,6 +19,7 @@ impl Replica {
         u64::from(self.incarnation) << 8 | u64::from(self.node)
     }
 
+    /// The first incarnation of a node.
     pub(crate) fn first(node: u8) -> Self {
         Self {
             node,
@@ -26,12 +27,16 @@ impl Replica {
         }
     }
 
-    /// The id under which a node continues: `self`, or the node's first incarnation if it keeps its id despite data
-    /// loss.
-    pub(crate) fn with_id(self, kept: bool) -> Self {
-        if kept { Self::first(self.node) } else { self }
+    /// The id under which a restarted node continues: `self`, or the node's first incarnation if `keeps_id`.
+    pub(crate) fn id_after_restart(self, keeps_id: bool) -> Self {
+        if keeps_id {
+            Self::first(self.node)
+        } else {
+            self
+        }
     }
 
+    /// The next incarnation of this node, or `None` after the 255th.
     pub(crate) fn next_incarnation(self) -> Option<Self> {
         Some(Self {
             incarnation: self.incarnation.checked_add(1)?,
@@ -89,7 +94,7 @@ pub trait Subject: Clone + 'static {
     /// False if whole states cannot be joined, so that [`Subject::pull`] must not be called.
     const PULLS: bool = true;
 
-    /// True if joins obey all laws even when replicas share ids, so that two changes may have the same name. If false,
+    /// True if joins obey all laws even when replicas share ids, so that two changes may have the same dot. If false,
     /// executions with shared ids do not check the laws of the join.
     const ALWAYS_JOINS: bool = false;
 
@@ -140,8 +145,8 @@ pub trait Subject: Clone + 'static {
         all.swap_remove(choice)
     }
 
-    /// The operations that a replica knows after it receives this delta of operation `id`. For example, a counter's
-    /// delta holds the whole slot of its replica, so it covers [`History::by_same_replica_up_to`].
+    /// The operations that a replica learns from this delta of operation `id`; by default only `id`. For example, a
+    /// counter's delta holds the whole slot of its replica, so it covers [`History::by_same_replica_up_to`].
     fn covered_operations(
         history: &History<Self::Operation>,
         id: OperationId,
@@ -160,7 +165,8 @@ pub trait Subject: Clone + 'static {
         Operations::one(id)
     }
 
-    /// Encodes and decodes the state, in every encoding there is.
+    /// Encodes and decodes the state, in each encoding that the type has, and returns the decoded copy. The default
+    /// only clones.
     fn recode(&self) -> Result<Self, String> {
         Ok(self.clone())
     }
@@ -170,7 +176,7 @@ pub trait Subject: Clone + 'static {
         Ok(delta.clone())
     }
 
-    /// The changes that another replica lacks, if the type can compute them.
+    /// The changes of this replica that `other` lacks, as a delta. `None` if the type cannot compute them.
     fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
         self.news_for(other)
     }
@@ -181,13 +187,13 @@ pub trait Subject: Clone + 'static {
         None
     }
 
-    /// True if this replica knows everything that the other knows, if the type can tell.
+    /// Returns whether this replica knows everything that `other` knows, or `None` if the type cannot tell.
     fn includes(&self, other: &Self) -> Option<bool> {
         let _ = other;
         None
     }
 
-    /// Laws of this type alone, for any two reached states.
+    /// Checks laws that are specific to this type, on any two reached states. An error describes the violation.
     fn own_laws(&self, other: &Self) -> Result<(), String> {
         let _ = other;
         Ok(())

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_laws::{Past, Replica, Subject};
 
-/// The replica that made an add, and its number there.
+/// The replica that made an add, and that replica's counter.
 type Dot = (Replica, u32);
 
 /// The mistakes of a [`DotSet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
     None,
-    /// A join keeps an element that both sides have with all its dots, although one side removed some of them.
+    /// If both sides have an element, a join keeps all its dots, even those that one side has removed.
     KeepsWhatBothHave,
-    /// A join of several elements includes the other context before it reaches the last element.
+    /// A join merges the other side's causal context after the first element, instead of after the last.
     AdvancedContext,
     /// The newest dot of a replica counts as unseen: `>=` instead of `>`.
     GreaterOrEqual,
@@ -21,17 +21,17 @@ pub(crate) enum Mistake {
     NoGaps,
     /// A remove's delta claims everything that the remover has seen, not only the removed dots.
     RemoveClaimsAll,
-    /// After losing everything, a node continues under its old name.
-    SameNameAfterLoss,
+    /// After losing its state, a node keeps its old replica id.
+    SameIdAfterLoss,
     /// The difference is computed without removals.
     DeltaWithoutRemovals,
-    /// Encoding drops dots that were seen and are not alive.
-    EncodesTheLiving,
+    /// The encoding drops removed dots from the causal context.
+    EncodesOnlyLiveDots,
     /// Removed elements are dropped from the context, to save space.
-    ForgetsTheRemoved,
+    ForgetsRemovedDots,
 }
 
-/// The mistakes as numbers, because a constant parameter cannot have a custom type.
+/// All mistakes. [`DotSet`] takes an index into this array, because a const parameter cannot be an enum.
 pub(crate) const MISTAKES: [Mistake; 10] = [
     Mistake::None,
     Mistake::KeepsWhatBothHave,
@@ -39,12 +39,13 @@ pub(crate) const MISTAKES: [Mistake; 10] = [
     Mistake::GreaterOrEqual,
     Mistake::NoGaps,
     Mistake::RemoveClaimsAll,
-    Mistake::SameNameAfterLoss,
+    Mistake::SameIdAfterLoss,
     Mistake::DeltaWithoutRemovals,
-    Mistake::EncodesTheLiving,
-    Mistake::ForgetsTheRemoved,
+    Mistake::EncodesOnlyLiveDots,
+    Mistake::ForgetsRemovedDots,
 ];
 
+/// An add-wins set with the mistake `MISTAKES[MISTAKE]`.
 #[derive(Clone, Debug)]
 pub(crate) struct DotSet<const MISTAKE: usize> {
     replica: Replica,
@@ -53,7 +54,9 @@ pub(crate) struct DotSet<const MISTAKE: usize> {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
+    /// The elements, each with the dots of its adds that are not removed.
     alive: BTreeMap<u8, BTreeSet<Dot>>,
+    /// The causal context.
     seen: BTreeSet<Dot>,
 }
 
@@ -66,7 +69,7 @@ pub(crate) enum Operation {
 use Operation::{Add, Remove};
 
 impl<const MISTAKE: usize> DotSet<MISTAKE> {
-    const IS: Mistake = MISTAKES[MISTAKE];
+    const ACTIVE_MISTAKE: Mistake = MISTAKES[MISTAKE];
 
     fn next_dot(&self) -> Dot {
         let mine = self
@@ -81,7 +84,7 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
     }
 
     fn has_seen(state: &State, dot: Dot) -> bool {
-        match Self::IS {
+        match Self::ACTIVE_MISTAKE {
             Mistake::NoGaps => state
                 .seen
                 .iter()
@@ -108,11 +111,12 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
             let nothing = BTreeSet::new();
             let mine = ours.alive.get(&element).unwrap_or(&nothing);
             let theirs = other.alive.get(&element).unwrap_or(&nothing);
-            let both =
-                Self::IS == Mistake::KeepsWhatBothHave && !mine.is_empty() && !theirs.is_empty();
+            let keeps_all = Self::ACTIVE_MISTAKE == Mistake::KeepsWhatBothHave
+                && !mine.is_empty()
+                && !theirs.is_empty();
             let live = |dot: &Dot| match (mine.contains(dot), theirs.contains(dot)) {
-                (true, false) => both || !Self::has_seen(other, *dot),
-                (false, true) => both || !Self::has_seen(&seen_here, *dot),
+                (true, false) => keeps_all || !Self::has_seen(other, *dot),
+                (false, true) => keeps_all || !Self::has_seen(&seen_here, *dot),
                 (here, there) => here && there,
             };
 
@@ -122,7 +126,7 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
             } else {
                 self.state.alive.insert(element, kept);
             }
-            if Self::IS == Mistake::AdvancedContext {
+            if Self::ACTIVE_MISTAKE == Mistake::AdvancedContext {
                 seen_here.seen.extend(&other.seen);
             }
         }
@@ -147,10 +151,10 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
 
     fn remove(&mut self, element: u8) -> State {
         let removed = self.state.alive.remove(&element).unwrap_or_default();
-        if Self::IS == Mistake::ForgetsTheRemoved {
+        if Self::ACTIVE_MISTAKE == Mistake::ForgetsRemovedDots {
             self.state.seen.retain(|dot| !removed.contains(dot));
         }
-        let claims_all = Self::IS == Mistake::RemoveClaimsAll;
+        let claims_all = Self::ACTIVE_MISTAKE == Mistake::RemoveClaimsAll;
         // Live dots stay alive at the receiver; removed ones do not.
         let alive = if claims_all {
             self.state.alive.clone()
@@ -174,7 +178,7 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
     type View = BTreeSet<u8>;
 
     fn new(mut replica: Replica) -> Self {
-        if Self::IS == Mistake::SameNameAfterLoss {
+        if Self::ACTIVE_MISTAKE == Mistake::SameIdAfterLoss {
             replica.incarnation = 1;
         }
         Self {
@@ -232,7 +236,7 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
 
     fn recode(&self) -> Result<Self, String> {
         let mut copy = self.clone();
-        if Self::IS == Mistake::EncodesTheLiving {
+        if Self::ACTIVE_MISTAKE == Mistake::EncodesOnlyLiveDots {
             copy.state.seen = copy.state.alive.values().flatten().copied().collect();
         }
         Ok(copy)
@@ -253,7 +257,7 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
                 delta.alive.insert(*element, dots);
             }
         }
-        if Self::IS != Mistake::DeltaWithoutRemovals {
+        if Self::ACTIVE_MISTAKE != Mistake::DeltaWithoutRemovals {
             let alive_here = |dot: &Dot| alive.values().any(|dots| dots.contains(dot));
             let there = other.state.alive.values().flatten().copied();
             delta

@@ -11,7 +11,7 @@ mod shared_id;
 use quipu_laws::{Bounds, Law, Settings, Subject, check, exhaust};
 
 /// Checks that this number of random executions finds the mistake.
-fn found_by_chance<S: Subject>(executions: u64) {
+fn assert_found_by_random_executions<S: Subject>(executions: u64) {
     let failure = check::<S>(&Settings {
         executions,
         ..Settings::default()
@@ -25,7 +25,7 @@ fn found_by_chance<S: Subject>(executions: u64) {
 }
 
 /// Checks that the exhaustive search over this number of operations and deliveries finds the mistake.
-fn found_by_search<S: Subject>(operations: u8, deliveries: u8) {
+fn assert_found_by_search<S: Subject>(operations: u8, deliveries: u8) {
     let failure = exhaust::<S>(Bounds::new(operations, deliveries)).expect_err("has a mistake");
     assert_ne!(
         failure.law,

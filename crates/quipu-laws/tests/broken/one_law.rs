@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use quipu_laws::{Failure, Law, Past, Replica, Settings, Subject, Weights, check};
 
-/// All laws but [`Law::ReadBack`], which `shared_id.rs` has, in an order that this file uses.
+/// All laws but [`Law::ReadBack`], which `shared_id.rs` tests. This file refers to a law by its index here, because a
+/// const parameter cannot be an enum.
 const LAWS: [Law; 18] = [
     Law::Specification,
     Law::EqualKnowledge,
@@ -26,7 +27,7 @@ const LAWS: [Law; 18] = [
     Law::Oracle,
 ];
 
-/// A set of dots that breaks the law of this number.
+/// A grow-only set of dots that breaks the law `LAWS[LAW]`.
 #[derive(Clone, Debug)]
 struct Breaks<const LAW: usize> {
     replica: Replica,
@@ -42,7 +43,7 @@ const NO_MARK: u8 = u8::MAX;
 impl<const LAW: usize> Breaks<LAW> {
     const BROKEN: Law = LAWS[LAW];
 
-    fn number_of(&self, replica: Replica) -> u8 {
+    fn highest_counter(&self, replica: Replica) -> u8 {
         self.dots
             .iter()
             .filter(|dot| dot.0 == replica)
@@ -58,7 +59,7 @@ impl<const LAW: usize> Breaks<LAW> {
         }
     }
 
-    /// Each of three marks beats one of the others.
+    /// Keeps the winner of two marks, as in rock-paper-scissors. This is commutative, but not associative.
     fn keep_stronger_mark(&mut self, other: u8) {
         if self.mark == NO_MARK || (other != NO_MARK && other == (self.mark + 1) % 3) {
             self.mark = other;
@@ -86,7 +87,7 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     }
 
     fn edit(&mut self, (): &()) -> Option<Dots> {
-        let dot = (self.replica, self.number_of(self.replica) + 1);
+        let dot = (self.replica, self.highest_counter(self.replica) + 1);
         assert!(
             Self::BROKEN != Law::NoPanic || dot.1 < 3,
             "three is too many"
@@ -102,7 +103,9 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
 
     fn receive(&mut self, delta: &Dots) {
         let author = delta.first().map_or(NO_MARK, |dot| dot.0.node);
-        let in_order = delta.iter().all(|dot| dot.1 == self.number_of(dot.0) + 1);
+        let in_order = delta
+            .iter()
+            .all(|dot| dot.1 == self.highest_counter(dot.0) + 1);
         match Self::BROKEN {
             Law::DeltasMakeTheState if !in_order => return,
             Law::Inflationary => self.dots.clear(),
@@ -137,8 +140,8 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
         self.dots.extend(&other.dots);
     }
 
-    /// Returns nothing, so that only the laws can find the mistake, or too little, so that the specification finds
-    /// it.
+    /// Returns 0, so that only the other laws can find the mistake. To break the specification, returns the number of
+    /// dots, but at most 2.
     fn view(&self) -> usize {
         if Self::BROKEN == Law::Specification {
             self.dots.len().min(2)
@@ -198,7 +201,7 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     }
 }
 
-/// The failure that these steps find within a hundred executions.
+/// The failure that a hundred executions with these weights find.
 fn failure<const LAW: usize>(weights: Weights) -> Failure {
     let settings = Settings {
         weights,
@@ -214,7 +217,7 @@ fn assert_found<const LAW: usize>(weights: Weights) {
 }
 
 /// Only edits, so that replicas know nothing of one another until the laws join them.
-fn edits() -> Weights {
+fn only_edits() -> Weights {
     Weights {
         edit: 1,
         pull: 0,
@@ -231,11 +234,11 @@ fn edits() -> Weights {
 }
 
 #[test]
-fn each_law_of_steps_finds_what_breaks_it() {
+fn laws_checked_after_each_step_detect_their_violations() {
     assert_found::<0>(Weights::default());
     assert_found::<1>(Weights {
         deliver: 4,
-        ..edits()
+        ..only_edits()
     });
     assert_found::<2>(Weights::default());
     assert_found::<3>(Weights::default());
@@ -246,27 +249,27 @@ fn each_law_of_steps_finds_what_breaks_it() {
 }
 
 #[test]
-fn each_law_of_states_finds_what_breaks_it() {
-    assert_found::<5>(edits());
-    assert_found::<6>(edits());
-    assert_found::<7>(edits());
-    assert_found::<8>(edits());
-    assert_found::<9>(edits());
-    assert_found::<10>(edits());
-    assert_found::<11>(edits());
-    assert_found::<15>(edits());
+fn laws_checked_on_reached_states_detect_their_violations() {
+    assert_found::<5>(only_edits());
+    assert_found::<6>(only_edits());
+    assert_found::<7>(only_edits());
+    assert_found::<8>(only_edits());
+    assert_found::<9>(only_edits());
+    assert_found::<10>(only_edits());
+    assert_found::<11>(only_edits());
+    assert_found::<15>(only_edits());
 }
 
 #[test]
-fn each_law_of_the_end_finds_what_breaks_it() {
-    assert_found::<13>(edits());
-    assert_found::<14>(edits());
+fn laws_checked_at_the_end_detect_their_violations() {
+    assert_found::<13>(only_edits());
+    assert_found::<14>(only_edits());
 }
 
 #[test]
 fn the_laws_on_states_can_be_left_out() {
     let settings = Settings {
-        weights: edits(),
+        weights: only_edits(),
         laws_on_states: false,
         executions: 10,
         ..Settings::default()
@@ -295,7 +298,7 @@ fn a_failure_shows_a_short_execution() {
 }
 
 #[test]
-fn the_seed_of_a_failure_leads_there_again() {
+fn the_seed_of_a_failure_reproduces_it() {
     let first = failure::<0>(Weights::default());
     let settings = Settings {
         seed: first.seed.unwrap(),

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use quipu_laws::{History, OperationId, Operations, Past, Replica, Subject};
 
-/// A multi-value register; with `DROPS`, a write drops siblings that it has not seen: those with smaller numbers.
+/// A multi-value register. With `DROPS`, a join wrongly drops concurrent writes that have smaller timestamps.
 #[derive(Clone, Debug)]
 pub(crate) struct Register<const DROPS: bool> {
     replica: Replica,
     state: Siblings,
 }
 
-/// Values by number and author, and the writes that were replaced.
+/// The current writes and the replaced writes, each as a Lamport timestamp, an author and a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Siblings {
     alive: BTreeSet<(u32, Replica, u8)>,
@@ -99,39 +99,39 @@ impl<const DROPS: bool> Subject for Register<DROPS> {
     }
 }
 
-/// The way in which a [`Tally`] merges the count of another.
+/// The way in which a [`Counter`] merges the count of another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Merge {
-    /// The larger count of each replica: right.
+    /// The larger count of each replica. This is correct.
     Larger,
     /// The sum of both.
     Sum,
     /// The other replica's count, even if it is older.
-    Newcomer,
+    Overwrite,
 }
 
-const MERGES: [Merge; 3] = [Merge::Larger, Merge::Sum, Merge::Newcomer];
+const MERGES: [Merge; 3] = [Merge::Larger, Merge::Sum, Merge::Overwrite];
 
-/// A counter with one count for each of four nodes; `WRAPS` after 7.
+/// A grow-only counter that merges by `MERGES[MERGE]`. With `WRAPS`, the count of a replica wraps after 7.
 #[derive(Clone, Debug)]
-pub(crate) struct Tally<const MERGE: usize, const WRAPS: bool> {
+pub(crate) struct Counter<const MERGE: usize, const WRAPS: bool> {
     replica: Replica,
     /// The count of each replica.
     counts: std::collections::BTreeMap<Replica, u8>,
 }
 
-impl<const MERGE: usize, const WRAPS: bool> Tally<MERGE, WRAPS> {
-    fn take(&mut self, replica: Replica, count: u8) {
+impl<const MERGE: usize, const WRAPS: bool> Counter<MERGE, WRAPS> {
+    fn merge_count(&mut self, replica: Replica, count: u8) {
         let mine = self.counts.entry(replica).or_default();
         *mine = match MERGES[MERGE] {
             Merge::Larger => count.max(*mine),
             Merge::Sum => mine.saturating_add(count),
-            Merge::Newcomer => count,
+            Merge::Overwrite => count,
         };
     }
 }
 
-impl<const MERGE: usize, const WRAPS: bool> Subject for Tally<MERGE, WRAPS> {
+impl<const MERGE: usize, const WRAPS: bool> Subject for Counter<MERGE, WRAPS> {
     type Operation = u8;
     type Delta = (Replica, u8);
     type View = u64;
@@ -157,14 +157,14 @@ impl<const MERGE: usize, const WRAPS: bool> Subject for Tally<MERGE, WRAPS> {
     }
 
     fn receive(&mut self, (replica, count): &(Replica, u8)) {
-        self.take(*replica, *count);
+        self.merge_count(*replica, *count);
     }
 
     fn pull(&mut self, other: &Self) {
         other
             .counts
             .iter()
-            .for_each(|(replica, count)| self.take(*replica, *count));
+            .for_each(|(replica, count)| self.merge_count(*replica, *count));
     }
 
     fn view(&self) -> u64 {

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use quipu_laws::{Bounds, Law, Past, Replica, Settings, Subject, Weights, check, exhaust};
 
-/// A log that is joined by union. If it is `STRICT`, its decoder rejects two entries of one name.
+/// A log that is joined by union. If it is `STRICT`, its decoder rejects two entries with the same dot.
 #[derive(Clone, Debug)]
 struct Log<const STRICT: bool> {
     replica: Replica,
-    /// Author, number there, and content.
+    /// The author, the author's counter, and the content of each entry.
     entries: BTreeSet<(Replica, usize, u8)>,
 }
 
@@ -65,12 +65,12 @@ impl<const STRICT: bool> Subject for Log<STRICT> {
     }
 
     fn recode(&self) -> Result<Self, String> {
-        let names: BTreeSet<_> = self
+        let dots: BTreeSet<_> = self
             .entries
             .iter()
             .map(|(replica, number, _)| (replica, number))
             .collect();
-        if STRICT && names.len() < self.entries.len() {
+        if STRICT && dots.len() < self.entries.len() {
             return Err("two entries of one name".into());
         }
         Ok(self.clone())
@@ -87,11 +87,11 @@ fn shared_ids() -> Settings {
 
 #[test]
 fn a_decoder_that_refuses_what_a_join_accepts_is_found_by_shared_ids_alone() {
-    let alone = Settings {
+    let unique_ids = Settings {
         executions: 200,
         ..Settings::default()
     };
-    check::<Log<true>>(&alone).expect("right as long as ids are used once");
+    check::<Log<true>>(&unique_ids).expect("right as long as ids are used once");
     exhaust::<Log<true>>(Bounds {
         restarts: 1,
         ..Bounds::new(2, 2)
