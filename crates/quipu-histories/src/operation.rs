@@ -10,13 +10,13 @@ pub struct Operation<A> {
     /// Operation A precedes B if A's completion has a smaller position than B's invocation. Equal positions count as
     /// concurrent, so event numbers are stricter than times.
     pub invoked: u64,
-    /// The end of the operation.
+    /// The outcome of the operation.
     pub completion: Completion,
     /// The action, with its results if it succeeded.
     pub action: A,
 }
 
-/// The end of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Completion {
     /// The operation happened. The number is the position of its answer in the history.

@@ -16,7 +16,7 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
         let at = 2 * history.len() as u64;
         history.push(Operation::ok(process, at, at + 1, action));
     };
-    let rest = |logs: &[Vec<Message>], positions: &mut [usize; 10], max: usize| {
+    let poll = |logs: &[Vec<Message>], positions: &mut [usize; 10], max: usize| {
         let polled = (0..)
             .zip(logs)
             .zip(positions)
@@ -46,12 +46,12 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
                 },
             );
         } else {
-            add(process, rest(&logs, &mut positions[process as usize], 5));
+            add(process, poll(&logs, &mut positions[process as usize], 5));
         }
     }
 
     for (process, positions) in (0..).zip(&mut positions) {
-        add(process, rest(&logs, positions, usize::MAX));
+        add(process, poll(&logs, positions, usize::MAX));
     }
 
     history

@@ -1,6 +1,6 @@
-//! Prints how long the checkers take: `cargo run --release --example speed -p quipu-histories`. A word
-//! after `--` (`logs`, `transactions` or `registers`) selects one checker. `seconds` prints one figure for each of them,
-//! for `cargo xtask bench harness`.
+//! Prints how long the checkers take: `cargo run --release --example speed -p quipu-histories`. An argument after `--`
+//! (`logs`, `transactions` or `registers`) selects one checker. `seconds` prints one figure for each of them, for
+//! `cargo xtask bench harness`.
 
 #![expect(clippy::print_stdout, reason = "the times are the output")]
 #![expect(clippy::disallowed_methods, reason = "the clock measures the checkers")]
@@ -68,7 +68,7 @@ fn print_seconds() {
 }
 
 fn time_registers() {
-    // The last read returns the first value again.
+    // Make the history non-linearizable: the last read returns the value of the first read that found one.
     let load = registers::Load {
         operations: 10_000,
         keys: 1,
@@ -126,7 +126,7 @@ fn time_registers() {
 
         let begin = Instant::now();
         let (verdicts, steps) = register::check_within(&history, register::MAX_STEPS);
-        let taken = begin.elapsed();
+        let elapsed = begin.elapsed();
         let unknown = verdicts
             .values()
             .filter(|verdict| **verdict == register::Verdict::Unknown)
@@ -134,13 +134,13 @@ fn time_registers() {
 
         println!(
             "registers: {operations} operations, {keys} keys, {clients} clients, {values} values, {lost} lost: \
-             {taken:.1?}, {steps} steps, {unknown} unknown"
+             {elapsed:.1?}, {steps} steps, {unknown} unknown"
         );
     }
 }
 
 fn time_transactions() {
-    // Each hundredth transaction misses the last element of each list.
+    // Every hundredth transaction misses the last element of each list that it reads.
     let mut history = transactions::history(100_000, 10, 1, <[i64]>::to_vec);
     for action in history
         .iter_mut()
@@ -215,9 +215,9 @@ fn time_logs() {
         let history = logs::history(count, clients, scale, 1);
         let begin = Instant::now();
         let findings = log::check(&history).findings.len();
-        let taken = begin.elapsed();
+        let elapsed = begin.elapsed();
         println!(
-            "logs: {count} operations, {clients} clients, offsets x {scale}: {taken:.1?}, {findings} findings"
+            "logs: {count} operations, {clients} clients, offsets x {scale}: {elapsed:.1?}, {findings} findings"
         );
     }
 }

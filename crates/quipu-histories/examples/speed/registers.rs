@@ -1,4 +1,4 @@
-//! Histories of a real register.
+//! Histories of a correct, linearizable register.
 
 use fastrand::Rng;
 use quipu_histories::register::{Access, Action};
@@ -14,7 +14,7 @@ pub(crate) struct Load {
     pub(crate) clients: u64,
     /// Written values are below this number.
     pub(crate) values: i64,
-    /// The share of operations without an answer.
+    /// The fraction of operations that are indeterminate. About half of them take effect.
     pub(crate) lost: f64,
     /// The seed of the random choices.
     pub(crate) seed: u64,

@@ -6,12 +6,12 @@ use quipu_histories::transaction::{Action, Transaction};
 /// A valid history of `count` transactions. Each has its own process, and about `clients / 2` overlap at any time.
 ///
 /// As in Maelstrom, clients use ten keys at a time, and a key retires after 16 writes.
-/// `show` makes the result of a read from the values written so far.
+/// `read_result` makes the result of a read from the values written so far.
 pub(crate) fn history<R>(
     count: u64,
     clients: u64,
     seed: u64,
-    show: fn(&[i64]) -> R,
+    read_result: fn(&[i64]) -> R,
 ) -> Vec<Transaction<R>> {
     let mut rng = Rng::with_seed(seed);
     let mut keys: Vec<(u64, Vec<i64>)> = (0..10).map(|key| (key, Vec::new())).collect();
@@ -29,7 +29,7 @@ pub(crate) fn history<R>(
             if rng.bool() {
                 return Action::Read {
                     key: *key,
-                    result: show(list),
+                    result: read_result(list),
                 };
             }
             let value = list.last().map_or(1, |last| last + 1);

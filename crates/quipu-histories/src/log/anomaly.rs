@@ -34,10 +34,10 @@ pub enum Anomaly {
     PollSkip,
     /// A poll that left out messages between two others.
     InternalPollSkip,
-    /// A send with a lower offset than the client's previous one.
+    /// A send whose offset is not higher than that of the client's previous send to the same log.
     NonmonotonicSend,
-    /// A committed offset that is higher than any offset that clients committed. New clients begin there, and skip
-    /// messages.
+    /// A listed committed offset that lies beyond a message which no client has committed. New clients begin at that
+    /// offset, and skip the message.
     UncommittedOffset,
 }
 
@@ -76,7 +76,8 @@ impl fmt::Display for Anomaly {
 impl Finding {
     /// Describes the finding in one sentence. `offset` formats each offset.
     ///
-    /// Only the order of offsets counts, so a history with negative ones can be checked with numbers in their place.
+    /// The checker only compares offsets. A caller can therefore map negative offsets to unsigned numbers in the same
+    /// order, and map them back in `offset`.
     #[doc(alias = "words")]
     pub fn describe(&self, offset: impl Fn(u64) -> String) -> String {
         let description = Description {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Action, Anomaly, Entry, Finding, Log, Message};
 use crate::Operation;
 
-/// The last message of each log that a client polled and that it sent.
+/// For each log, the last message that a client polled and the last one that it sent.
 #[derive(Default)]
 struct Client {
     polled: BTreeMap<u64, Entry>,
@@ -84,7 +84,7 @@ fn check_poll(
                 Anomaly::NonmonotonicPoll
             };
             findings.push(finding(anomaly, key, last, entry, None));
-        } else if let Some(skipped) = log.between(Some(last.message.offset), message.offset) {
+        } else if let Some(skipped) = log.first_between(Some(last.message.offset), message.offset) {
             let anomaly = if is_internal {
                 Anomaly::InternalPollSkip
             } else {
@@ -95,6 +95,7 @@ fn check_poll(
     }
 }
 
+/// Builds the finding for two consecutive messages of a client, and the message between them that it skipped, if any.
 fn finding(
     anomaly: Anomaly,
     key: u64,

@@ -11,7 +11,7 @@ pub(super) fn check(
     logs: &BTreeMap<u64, Log>,
     findings: &mut Vec<Finding>,
 ) {
-    let commits = commits(history);
+    let commits = highest_commits(history);
     for (number, operation) in history.iter().enumerate() {
         let (Action::ListCommittedOffsets { offsets }, Some(end)) =
             (&operation.action, operation.completed())
@@ -21,9 +21,11 @@ pub(super) fn check(
 
         for (key, offset) in offsets {
             let commits = commits.get(key).map_or(&[][..], Vec::as_slice);
-            let before = commits.partition_point(|(invoked, _)| *invoked <= end);
-            let highest = before.checked_sub(1).map(|last| commits[last].1);
-            let skipped = logs.get(key).and_then(|log| log.between(highest, *offset));
+            let invoked_count = commits.partition_point(|(invoked, _)| *invoked <= end);
+            let highest = invoked_count.checked_sub(1).map(|last| commits[last].1);
+            let skipped = logs
+                .get(key)
+                .and_then(|log| log.first_between(highest, *offset));
             if let Some(skipped) = skipped {
                 findings.push(Finding {
                     anomaly: Anomaly::UncommittedOffset,
@@ -36,8 +38,9 @@ pub(super) fn check(
     }
 }
 
-/// For each log, the invocation positions of its commits, each with the highest offset committed so far.
-fn commits(history: &[Operation<Action>]) -> BTreeMap<u64, Vec<(u64, u64)>> {
+/// For each log, the sorted invocation positions of its commits that did not fail, each with the highest offset
+/// committed so far.
+fn highest_commits(history: &[Operation<Action>]) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut commits: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for operation in history
         .iter()

@@ -23,8 +23,8 @@
 //! );
 //! ```
 //!
-//! Findings do not depend on time, except for the order of the operations of one client. The time to check grows with
-//! the number of messages (n log n), not with the size of the offsets.
+//! Only two checks depend on time: the order of the operations of one client, and the commits that precede a listing of
+//! committed offsets. The time to check grows with the number of messages (n log n), not with the size of the offsets.
 //!
 //! # Limits
 //! An operation sends or polls once, as in Maelstrom, so there are no transactions that mix sends and polls. A server
@@ -87,13 +87,13 @@ pub struct Report {
     pub left_out: BTreeMap<Anomaly, usize>,
 }
 
-/// The number of findings of one kind in a report.
+/// The maximum number of findings of one kind in a report.
 pub const MAX_FINDINGS: usize = 16;
 
 /// The older name of [`MAX_FINDINGS`].
 pub const FINDINGS_MAX: usize = MAX_FINDINGS;
 
-/// A message at an offset, as one operation showed it.
+/// A message at an offset, and the index of a send or poll that showed it there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     message: Message,
@@ -103,19 +103,19 @@ struct Entry {
 /// All that a history shows about one log.
 #[derive(Default)]
 struct Log {
-    /// Each message once per offset, in order.
+    /// The messages of successful sends and polls, sorted by offset. Each pair of an offset and a value occurs once.
     entries: Vec<Entry>,
-    /// The polled messages, with one poll each.
+    /// For each polled value, the index of the first poll that returned it.
     polled: BTreeMap<i64, usize>,
     /// The message with the highest offset that was polled.
     last_polled: Option<Entry>,
-    /// All sends by message.
+    /// For each value, the index of its send, whether or not that succeeded.
     sends: BTreeMap<i64, usize>,
 }
 
 /// Checks a history. The operations of each process must be in order.
 pub fn check(history: &[Operation<Action>]) -> Report {
-    let logs = collect(history);
+    let logs = group_by_log(history);
     let mut findings = Vec::new();
     for (key, log) in &logs {
         log.check_offsets(*key, &mut findings);
@@ -139,7 +139,7 @@ pub fn check(history: &[Operation<Action>]) -> Report {
 }
 
 /// Groups the sends and the polled messages by log.
-fn collect(history: &[Operation<Action>]) -> BTreeMap<u64, Log> {
+fn group_by_log(history: &[Operation<Action>]) -> BTreeMap<u64, Log> {
     let mut logs: BTreeMap<u64, Log> = BTreeMap::new();
     for (operation, entry) in history.iter().enumerate() {
         let Operation {
@@ -215,7 +215,7 @@ impl Log {
         }
     }
 
-    /// Checks that every acknowledged message was polled, and that every polled message was sent.
+    /// Checks that every acknowledged message was polled, and that every polled message has a send that did not fail.
     fn check_sends(&self, key: u64, history: &[Operation<Action>], findings: &mut Vec<Finding>) {
         for (value, send) in &self.sends {
             let Action::Send { offset, .. } = history[*send].action else {
@@ -275,14 +275,15 @@ impl Log {
         }
     }
 
-    /// The first known message between two offsets, or from the beginning.
-    fn between(&self, before: Option<u64>, after: u64) -> Option<Entry> {
+    /// The first known message with an offset above `lower` and below `upper`. Without `lower`, starts at the beginning
+    /// of the log.
+    fn first_between(&self, lower: Option<u64>, upper: u64) -> Option<Entry> {
         let next = self
             .entries
-            .partition_point(|entry| Some(entry.message.offset) <= before);
+            .partition_point(|entry| Some(entry.message.offset) <= lower);
         self.entries
             .get(next)
             .copied()
-            .filter(|entry| entry.message.offset < after)
+            .filter(|entry| entry.message.offset < upper)
     }
 }

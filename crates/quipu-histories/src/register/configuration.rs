@@ -1,14 +1,16 @@
-//! A configuration of the search: the register's value, and the operations that have taken effect.
+//! A configuration of the search: the register's value, and the operations that have taken effect. `search.rs` defines
+//! *slot* and *pool*.
 
 /// The register's value in a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
+    /// A value, or `None` for the absent register.
     Value(Option<i64>),
     /// A value that no later operation sees.
     Unseen,
 }
 
-/// A possible state after the events so far. Bits stand for slots, which hold the open operations.
+/// A possible state after the events so far. The bit sets have one bit for each slot.
 #[derive(Clone, Debug)]
 pub(super) struct Configuration {
     pub(super) state: State,
@@ -18,20 +20,20 @@ pub(super) struct Configuration {
     pub(super) required: u128,
     /// For each pool, the number of its operations that have taken effect. Pools without any are left out.
     pub(super) used: Vec<(usize, u32)>,
-    /// The last entry of the trace.
+    /// The index of this configuration's last entry in the trace, if the search records one.
     pub(super) last: usize,
 }
 
 impl Configuration {
     /// True if `self` dominates `other`: every continuation that is possible from `other` is also possible from `self`.
-    pub(super) fn covers(&self, other: &Self) -> bool {
+    pub(super) fn dominates(&self, other: &Self) -> bool {
         (self.state == other.state || other.state == State::Unseen)
             && other.available & !self.available == 0
             && self.required & !other.required == 0
             && self
                 .used
                 .iter()
-                .all(|(pool, number)| *number <= other.used_of(*pool))
+                .all(|(pool, number)| *number <= other.used_count(*pool))
     }
 
     /// A rank for the narrow (beam) search, which keeps the configurations with the lowest ranks.
@@ -41,7 +43,7 @@ impl Configuration {
     }
 
     /// The number of a pool's operations that have taken effect.
-    pub(super) fn used_of(&self, pool: usize) -> u32 {
+    pub(super) fn used_count(&self, pool: usize) -> u32 {
         self.used
             .iter()
             .find(|(other, _)| *other == pool)
@@ -49,7 +51,7 @@ impl Configuration {
     }
 }
 
-/// The numbers of the bits that are set.
+/// Iterates over the indices of the set bits, in ascending order.
 pub(super) fn bits(mut set: u128) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
         if set == 0 {

@@ -20,13 +20,13 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> V
         end
     };
 
-    let (mut core, is_minimal) = smallest(tasks, end, max_steps);
+    let (mut core, is_minimal) = minimal_conflict(tasks, end, max_steps);
     core.sort_by_key(|number| (tasks[*number].invoked, *number));
     let blamed: Vec<Task> = core.iter().map(|number| tasks[*number]).collect();
 
     let mut sources: Vec<usize> = blamed
         .iter()
-        .filter_map(|task| source(task, tasks))
+        .filter_map(|task| last_possible_writer(task, tasks))
         .map(|source| source.index)
         .collect();
     sources.sort_unstable();
@@ -39,17 +39,18 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> V
         operations,
         is_minimal,
         sources,
-        reason: Reason::of(&blamed),
+        reason: Reason::classify(&blamed),
         failed_at: tasks[failed_at].index,
         order: trace.order(tasks),
     }
 }
 
-/// Finds a minimal contradiction, from which no task can be left out. The flag is false if the step limit was reached,
-/// so that the result may not be minimal.
+/// Finds the indices of a minimal set of contradicting tasks, among those that completed no later than the task `end`.
+/// The flag is false if a search was inconclusive, so that the set may not be minimal.
 ///
-/// Each round finds the latest task without which the rest would have an order.
-fn smallest(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
+/// Each round bisects for the shortest suffix of the candidates that still contradicts the tasks found so far. The
+/// first task of that suffix belongs to the conflict, and the earlier candidates are dropped.
+fn minimal_conflict(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
     let last = (tasks[end].completed, end);
     let mut others: Vec<usize> = (0..tasks.len())
         .filter(|number| {
@@ -62,7 +63,7 @@ fn smallest(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
     let mut core = Vec::new();
     let mut is_certain = true;
     let mut is_contradiction = |core: &[usize], more: &[usize]| {
-        let (outcome, _) = search::run(&left_out(tasks, last.0, core, more), max_steps / 16);
+        let (outcome, _) = search::run(&relax(tasks, last.0, core, more), max_steps / 16);
         is_certain &= outcome != Outcome::Unknown;
         matches!(outcome, Outcome::Impossible { .. })
     };
@@ -94,10 +95,10 @@ fn smallest(tasks: &[Task], end: usize, max_steps: u64) -> (Vec<usize>, bool) {
     (core, is_certain)
 }
 
-/// The tasks up to the position `end`. Only the tasks in `core` and `more` are required; the others are left out as the
-/// module describes.
-fn left_out(tasks: &[Task], end: Option<u64>, core: &[usize], more: &[usize]) -> Vec<Task> {
-    let mut left: Vec<Task> = tasks
+/// Returns a copy of `tasks` in which only those in `core` and `more` are required. Of the others, reads and tasks
+/// invoked after the position `end` are dropped, and the rest become optional.
+fn relax(tasks: &[Task], end: Option<u64>, core: &[usize], more: &[usize]) -> Vec<Task> {
+    let mut relaxed: Vec<Task> = tasks
         .iter()
         .map(|task| Task {
             is_required: false,
@@ -105,22 +106,23 @@ fn left_out(tasks: &[Task], end: Option<u64>, core: &[usize], more: &[usize]) ->
         })
         .collect();
     for number in core.iter().chain(more) {
-        left[*number].is_required = true;
+        relaxed[*number].is_required = true;
     }
-    left.retain(|task| {
+    relaxed.retain(|task| {
         let is_read = matches!(task.action, Action::Read(_));
         task.is_required || !is_read && Some(task.invoked) <= end
     });
-    left
+    relaxed
 }
 
-/// The last other task that could have written the value that a task saw.
-fn source<'a>(task: &Task, tasks: &'a [Task]) -> Option<&'a Task> {
-    let value = task.action.sees()??;
+/// The last other task that could have written the value that `task` saw. `None` if there is none, or if `task` saw no
+/// value.
+fn last_possible_writer<'a>(task: &Task, tasks: &'a [Task]) -> Option<&'a Task> {
+    let value = task.action.expected_value()??;
     let is_source = |other: &&Task| {
         other.index != task.index
             && !matches!(other.action, Action::Read(_))
-            && other.action.leaves() == Some(value)
+            && other.action.value_after() == Some(value)
             && Some(other.invoked) <= task.completed
     };
     tasks

@@ -16,10 +16,11 @@
 //! - A configuration is dropped if another one has the same value, at least the same operations available and at most
 //!   the same required.
 //!
-//! The problem is NP-complete, and many indeterminate operations can explain almost anything. So there are up to three
+//! The problem is NP-complete, and many indeterminate operations can explain almost anything. So there are up to four
 //! searches. A *narrow* (beam) search keeps only a few configurations, those that use the fewest indeterminate
-//! operations. If it fails, a *generous* search lets each indeterminate operation happen as often as needed, which
-//! proves most contradictions. Only if that is inconclusive does a *full* search keep all configurations.
+//! operations. If it is inconclusive, a *generous* search lets each indeterminate operation happen as often as needed;
+//! this over-approximation proves most contradictions. A wider beam search follows, and finally a *full* search that
+//! keeps all configurations.
 //!
 //! A key is not linearizable if the set becomes empty. `conflict.rs` then looks for a minimal set of operations that
 //! contradict each other.
@@ -74,7 +75,7 @@ pub enum Verdict {
     Linearizable,
     /// The operations are not linearizable.
     Impossible(Box<Violation>),
-    /// The search exceeded its limit.
+    /// The search exceeded its limit of steps, or more than 128 successful operations overlapped.
     Unknown,
 }
 
@@ -83,8 +84,8 @@ pub enum Verdict {
 pub struct Violation {
     /// The key.
     pub key: u64,
-    /// The operations that contradict each other, as indices into the history, by time of invocation. Without any one
-    /// of them, the others have an order, even if all writes of other operations may be used to explain them.
+    /// The operations that contradict each other, as indices into the history, by time of invocation. If any one of
+    /// them is removed, the rest have a linearization, which may use any other write of the history.
     pub operations: Vec<usize>,
     /// False if the search for the smallest set exceeded its limit. `operations` may then contain too many.
     pub is_minimal: bool,
@@ -93,13 +94,14 @@ pub struct Violation {
     pub sources: Vec<usize>,
     /// The contradiction.
     pub reason: Reason,
-    /// The operation whose answer made the history impossible.
+    /// The index of the first operation whose answer the beam search could not explain. If that search was
+    /// inconclusive, the operation at which the deciding search failed.
     pub failed_at: usize,
-    /// An order of the operations before that answer.
+    /// A linearization of the operations that completed before that answer.
     pub order: Vec<Step>,
 }
 
-/// The number of steps that [`check`] allows for one key, a few seconds at most.
+/// The number of steps that [`check`] allows for each search of one key, a few seconds at most.
 pub const MAX_STEPS: u64 = 20_000_000;
 
 /// The older name of [`MAX_STEPS`].
@@ -110,7 +112,8 @@ pub fn check(history: &[Operation<Access>]) -> BTreeMap<u64, Verdict> {
     check_within(history, MAX_STEPS).0
 }
 
-/// Checks each key of a history with a limit of steps for each key. Also returns the number of steps taken in total.
+/// Checks each key of a history, with at most `max_steps` steps for each of its searches. Also returns the total number
+/// of steps, without those that explain a violation.
 ///
 /// A step is the comparison of two configurations, or the creation of one. The steps limit the memory, too: with n
 /// steps, there are at most √(2n) configurations at once.
@@ -121,7 +124,7 @@ pub fn check_within(
     let mut keys: BTreeMap<u64, Vec<Task>> = BTreeMap::new();
     for (index, operation) in history.iter().enumerate() {
         let tasks = keys.entry(operation.action.key).or_default();
-        if let Some(task) = task(index, operation) {
+        if let Some(task) = to_task(index, operation) {
             tasks.push(task);
         }
     }
@@ -129,8 +132,8 @@ pub fn check_within(
     let mut verdicts = BTreeMap::new();
     let mut steps = 0;
     for (key, tasks) in keys {
-        let (outcome, taken) = search::run(&tasks, max_steps);
-        steps += taken;
+        let (outcome, key_steps) = search::run(&tasks, max_steps);
+        steps += key_steps;
         let verdict = match outcome {
             Outcome::Possible => Verdict::Linearizable,
             Outcome::Unknown => Verdict::Unknown,
@@ -143,8 +146,9 @@ pub fn check_within(
     (verdicts, steps)
 }
 
-/// The part of an operation that the search needs; `None` if it cannot have had an effect.
-fn task(index: usize, operation: &Operation<Access>) -> Option<Task> {
+/// Converts an operation to a task of the search. `None` for failed operations and indeterminate reads, which have no
+/// effect.
+fn to_task(index: usize, operation: &Operation<Access>) -> Option<Task> {
     let action = operation.action.action;
     let is_read = matches!(action, Action::Read(_));
     let is_used = match operation.completion {
@@ -163,12 +167,13 @@ fn task(index: usize, operation: &Operation<Access>) -> Option<Task> {
 }
 
 impl Action {
-    /// The value that the register must have for this action; `None` if any will do.
+    /// The value that the register must have for this action: `None` for a write, which accepts any, and `Some(None)`
+    /// if the register must be absent.
     #[expect(
         clippy::option_option,
         reason = "the inner one is the content of a register"
     )]
-    const fn sees(self) -> Option<Option<i64>> {
+    const fn expected_value(self) -> Option<Option<i64>> {
         match self {
             Self::Read(value) => Some(value),
             Self::Write(_) => None,
@@ -177,7 +182,7 @@ impl Action {
     }
 
     /// The register's value after this action.
-    const fn leaves(self) -> Option<i64> {
+    const fn value_after(self) -> Option<i64> {
         match self {
             Self::Read(value) => value,
             Self::Write(value) | Self::CompareAndSwap { to: value, .. } => Some(value),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Action;
 use super::tasks::{Task, events, seen_until};
 
-/// An operation in an order.
+/// An operation in a linearization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
     /// The operation's index in the history.
@@ -16,15 +16,18 @@ pub struct Step {
 
 /// The operations that a search has linearized, as a tree with one path per configuration.
 pub(super) struct Trace {
+    /// The nodes of the tree. Entry 0 is the root, and has no task.
     entries: Vec<Entry>,
-    /// The present event.
+    /// The index of the completion event that the search is processing.
     at: usize,
     /// The entry of one configuration before that event.
     last: usize,
 }
 
+/// A task that took effect, as a node of a [`Trace`].
 #[derive(Clone, Copy)]
 struct Entry {
+    /// The parent entry.
     before: usize,
     task: usize,
     /// The event at which the task took effect.
@@ -60,7 +63,7 @@ impl Trace {
         self.entries.len() - 1
     }
 
-    /// An order of everything that completed before the present event.
+    /// A linearization of all tasks that completed before the current event.
     ///
     /// The search records only tasks that change the register and are seen. The other tasks are placed between those:
     /// tasks that leave the value as it is, and writes that are overwritten at once.
@@ -76,6 +79,8 @@ impl Trace {
         let events = events(tasks);
         let seen_until = seen_until(tasks, &events);
         let mut is_placed = vec![false; tasks.len()];
+        // Each element is a gap, a placement in it, an event that breaks ties, and a task. Gap n follows the nth
+        // change.
         let mut placements = Vec::new();
         for (number, change) in changes.iter().enumerate() {
             is_placed[change.task] = true;
@@ -97,7 +102,7 @@ impl Trace {
         placements.sort_unstable();
         let step = |task: usize| Step {
             operation: tasks[task].index,
-            value: tasks[task].action.leaves(),
+            value: tasks[task].action.value_after(),
         };
         placements
             .into_iter()
@@ -117,7 +122,8 @@ enum Placement {
     Unseen,
 }
 
-/// Finds the first gap for a task that did not change what others saw.
+/// Finds the first gap in which a task that the search did not record can take effect. `invoked` and `completed` are
+/// event indices. Returns the number of changes before the gap, and the task's placement in it.
 fn find_gap(
     action: Action,
     invoked: usize,
@@ -131,12 +137,15 @@ fn find_gap(
     for gap in first..=changes.len() {
         let value = gap
             .checked_sub(1)
-            .and_then(|before| tasks[changes[before].task].action.leaves());
+            .and_then(|before| tasks[changes[before].task].action.value_after());
 
         let is_seen = seen_until
             .get(&value)
             .is_some_and(|until| invoked <= *until);
-        if is_seen && action.leaves() == value && action.sees().is_none_or(|seen| seen == value) {
+        if is_seen
+            && action.value_after() == value
+            && action.expected_value().is_none_or(|seen| seen == value)
+        {
             return (gap, Placement::During);
         }
 

@@ -43,28 +43,30 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Classifies a smallest contradiction. Its tasks are sorted by time of invocation.
-    pub(super) fn of(tasks: &[Task]) -> Self {
+    /// Classifies a minimal contradiction. Its tasks must be sorted by time of invocation.
+    pub(super) fn classify(tasks: &[Task]) -> Self {
         let precedes =
             |a: &Task, b: &Task| a.completed.is_some_and(|completed| completed < b.invoked);
         match tasks {
             [task] => Self::NeverWritten {
                 seen_by: task.action,
             },
-            [a, b] if precedes(a, b) && b.action.sees().is_some() => Self::Replaced {
+            [a, b] if precedes(a, b) && b.action.expected_value().is_some() => Self::Replaced {
                 seen_by: b.action,
                 newer: a.action,
             },
             [a, b]
                 if a.action.is_swap()
                     && b.action.is_swap()
-                    && a.action.sees() == b.action.sees() =>
+                    && a.action.expected_value() == b.action.expected_value() =>
             {
                 Self::SwappedTwice {
                     swaps: [a.action, b.action],
                 }
             }
-            [a, b] if a.action.sees().is_some() && b.action.sees().is_some() => {
+            [a, b]
+                if a.action.expected_value().is_some() && b.action.expected_value().is_some() =>
+            {
                 Self::NeitherFirst {
                     overlapping: [a.action, b.action],
                 }
@@ -72,8 +74,8 @@ impl Reason {
             [a, b, c]
                 if precedes(a, b)
                     && precedes(b, c)
-                    && c.action.sees() == Some(a.action.leaves())
-                    && b.action.leaves() != a.action.leaves() =>
+                    && c.action.expected_value() == Some(a.action.value_after())
+                    && b.action.value_after() != a.action.value_after() =>
             {
                 Self::CameBack {
                     sequence: [a.action, b.action, c.action],
@@ -92,12 +94,12 @@ impl Action {
     }
 }
 
-/// The change that would explain an operation: "nothing wrote 3".
+/// Formats the missing change that would explain an action, such as "nothing wrote 3".
 struct Missing(Action);
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.sees().flatten() {
+        match self.0.expected_value().flatten() {
             Some(value) => write!(f, "nothing wrote {value}"),
             None => f.write_str("nothing removed the key"),
         }

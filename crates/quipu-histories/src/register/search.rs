@@ -1,4 +1,8 @@
-//! The search for an order: all configurations that the events so far allow.
+//! The search for a linearization. It processes the events in order, and keeps all configurations that they allow.
+//!
+//! An operation is *open* between its invocation and its completion. An open operation that will complete occupies one
+//! of 128 *slots*, so that a set of them fits in a `u128`. Indeterminate operations never complete, and are counted in
+//! [`Pool`]s instead.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,17 +14,18 @@ use super::tasks::{Event, Task, events, seen_until};
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
+    /// A linearization exists.
     Possible,
-    /// No order explains the answer of this task.
-    Impossible {
-        at: usize,
-    },
+    /// No linearization explains the answer of the task with the index `at`.
+    Impossible { at: usize },
+    /// The search ran out of steps or slots.
     Unknown,
 }
 
-/// Searches for an order. Also returns the number of steps.
+/// Searches for a linearization in one [`Scope`] after another, until an outcome is certain. Also returns the total
+/// number of steps.
 ///
-/// The search gives up after `max_steps` steps, or if more than 128 definite operations run at once.
+/// Each search gives up after `max_steps` steps, or if more than 128 definite operations run at once.
 pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
     let mut steps = 0;
     for scope in [
@@ -29,8 +34,8 @@ pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
         Scope::Narrow(8 * WIDTH),
         Scope::Full,
     ] {
-        let (outcome, is_certain, taken) = run_within(tasks, scope, max_steps);
-        steps += taken;
+        let (outcome, is_certain, scope_steps) = run_within(tasks, scope, max_steps);
+        steps += scope_steps;
         if is_certain {
             return (outcome, steps);
         }
@@ -38,7 +43,7 @@ pub(super) fn run(tasks: &[Task], max_steps: u64) -> (Outcome, u64) {
     (Outcome::Unknown, steps)
 }
 
-/// Searches within `scope`. Returns the outcome, whether it is certain, and the number of steps.
+/// Searches within `scope`. Returns the outcome, whether it also holds for the full search, and the number of steps.
 pub(super) fn run_within(tasks: &[Task], scope: Scope, max_steps: u64) -> (Outcome, bool, u64) {
     let mut search = Search::new(tasks, scope, max_steps, None);
     let outcome = search.run();
@@ -50,7 +55,7 @@ pub(super) fn run_within(tasks: &[Task], scope: Scope, max_steps: u64) -> (Outco
     (outcome, is_certain, search.steps)
 }
 
-/// Records an order of as many tasks as the narrow search can explain. Returns the task at which it fails.
+/// Runs the first beam search again, and records in `trace` the order in which it linearizes tasks.
 pub(super) fn record(tasks: &[Task], max_steps: u64, trace: &mut Trace) -> Outcome {
     Search::new(tasks, Scope::Narrow(WIDTH), max_steps, Some(trace)).run()
 }
@@ -83,6 +88,7 @@ enum Choice {
     Pool(usize),
 }
 
+/// The state of a search in one [`Scope`].
 struct Search<'a> {
     tasks: &'a [Task],
     /// The task in each slot.
@@ -132,6 +138,7 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Processes all events in order, until no configuration remains or a limit is reached.
     fn run(&mut self) -> Outcome {
         let events = events(self.tasks);
         self.seen_until = seen_until(self.tasks, &events);
@@ -179,7 +186,8 @@ impl<'a> Search<'a> {
         Outcome::Possible
     }
 
-    /// Gives an operation a slot in all configurations.
+    /// Handles the invocation of the task `number`: opens it in all configurations, and returns the slot assigned to
+    /// it.
     fn invoke(&mut self, number: usize) -> u32 {
         let task = &self.tasks[number];
         let slot = (!self.busy).trailing_zeros();
@@ -206,11 +214,11 @@ impl<'a> Search<'a> {
         slot
     }
 
-    /// Handles the completion of an operation. Keeps the configurations in which it has taken effect, and extends the
-    /// others until it has.
+    /// Handles the completion, at event `at`, of the operation in `slot`, and frees the slot. Keeps the configurations
+    /// in which the operation has taken effect or is optional, and extends the others until it has taken effect.
     fn complete(&mut self, slot: u32, at: usize) {
         let bit = 1 << slot;
-        let is_seen_later = self.is_seen_after(self.action(slot).leaves(), at);
+        let is_seen_later = self.is_seen_after(self.action(slot).value_after(), at);
         let before = std::mem::take(&mut self.configurations);
         if let Some(trace) = &mut self.trace {
             trace.advance(at, before[0].last);
@@ -230,10 +238,10 @@ impl<'a> Search<'a> {
 
         if self.width().is_some() {
             // Indeterminate operations explain almost anything, so they are used if there are few other explanations.
-            self.lead_to(slot, open.clone(), false, &mut found);
+            self.extend_until_linearized(slot, open.clone(), false, &mut found);
         }
         if self.width().is_none_or(|width| found.len() < width / 4) {
-            self.lead_to(slot, open, true, &mut found);
+            self.extend_until_linearized(slot, open, true, &mut found);
         } else {
             self.is_narrowed |= !self.pools.is_empty();
         }
@@ -247,7 +255,7 @@ impl<'a> Search<'a> {
                 configuration.state = State::Unseen;
                 self.linearize_harmless(&mut configuration);
             }
-            self.insert(&mut after, configuration);
+            self.insert_undominated(&mut after, configuration);
         }
 
         if let Some(width) = self.width().filter(|width| after.len() > *width) {
@@ -257,19 +265,19 @@ impl<'a> Search<'a> {
         }
 
         self.configurations = after;
-        self.retire();
-        for kind in [
+        self.drop_used_pool_tasks();
+        for slot_set in [
             &mut self.busy,
             &mut self.reads,
             &mut self.writes,
             &mut self.swaps,
         ] {
-            *kind &= !bit;
+            *slot_set &= !bit;
         }
     }
 
     /// Removes the indeterminate operations that all configurations have used.
-    fn retire(&mut self) {
+    fn drop_used_pool_tasks(&mut self) {
         let Some(first) = self.configurations.first() else {
             return;
         };
@@ -277,7 +285,7 @@ impl<'a> Search<'a> {
             let used = self
                 .configurations
                 .iter()
-                .map(|configuration| configuration.used_of(pool))
+                .map(|configuration| configuration.used_count(pool))
                 .min();
             let used = used.unwrap_or(0);
             if used > 0 {
@@ -294,8 +302,9 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Finds the configurations in which the operation of a slot is the last one to take effect.
-    fn lead_to(
+    /// Extends the configurations in `start`, breadth-first, until the operation in `slot` has taken effect, and
+    /// appends the results to `found`. Indeterminate operations are tried only if `with_pools`.
+    fn extend_until_linearized(
         &mut self,
         slot: u32,
         start: Vec<Configuration>,
@@ -310,7 +319,9 @@ impl<'a> Search<'a> {
                 self.is_narrowed = true;
                 break;
             }
-            if self.steps > self.max_steps || !self.insert(&mut visited, configuration.clone()) {
+            if self.steps > self.max_steps
+                || !self.insert_undominated(&mut visited, configuration.clone())
+            {
                 continue;
             }
 
@@ -319,16 +330,16 @@ impl<'a> Search<'a> {
                     found.push(configuration);
                     continue;
                 }
-            } else if self.is_possible(&configuration, self.action(slot)) {
+            } else if self.can_take_effect(&configuration, self.action(slot)) {
                 found.push(self.apply(&configuration, Choice::Slot(slot)));
             }
 
             for other in bits(configuration.available & !bit) {
                 let action = self.action(other);
                 let is_required_swap = configuration.required & self.swaps & 1 << other != 0;
-                if self.is_possible(&configuration, action)
+                if self.can_take_effect(&configuration, action)
                     && (is_required_swap
-                        || self.is_wanted(&configuration, action.leaves(), 1 << other))
+                        || self.is_value_awaited(&configuration, action.value_after(), 1 << other))
                 {
                     open.push_back(self.apply(&configuration, Choice::Slot(other)));
                 }
@@ -339,9 +350,9 @@ impl<'a> Search<'a> {
             }
             for pool in 0..self.pools.len() {
                 let action = self.pools[pool].action;
-                if self.is_left(&configuration, pool)
-                    && self.is_possible(&configuration, action)
-                    && self.is_wanted(&configuration, action.leaves(), 0)
+                if self.has_unused_task(&configuration, pool)
+                    && self.can_take_effect(&configuration, action)
+                    && self.is_value_awaited(&configuration, action.value_after(), 0)
                 {
                     open.push_back(self.apply(&configuration, Choice::Pool(pool)));
                 }
@@ -349,7 +360,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Lets an operation take effect.
+    /// Returns the configuration after an operation takes effect. Counts a step, and records the operation in the
+    /// trace.
     fn apply(&mut self, before: &Configuration, choice: Choice) -> Configuration {
         self.steps += 1;
         let mut after = before.clone();
@@ -360,7 +372,7 @@ impl<'a> Search<'a> {
                 (self.slots[slot as usize], self.action(slot))
             }
             Choice::Pool(pool) => {
-                let used = before.used_of(pool);
+                let used = before.used_count(pool);
                 if self.scope != Scope::Generous {
                     after.used.retain(|(other, _)| *other != pool);
                     after.used.push((pool, used + 1));
@@ -372,9 +384,9 @@ impl<'a> Search<'a> {
             }
         };
 
-        after.state = State::Value(action.leaves());
+        after.state = State::Value(action.value_after());
         if action
-            .sees()
+            .expected_value()
             .is_none_or(|value| before.state != State::Value(value))
         {
             // All other open writes may have happened just before.
@@ -389,18 +401,22 @@ impl<'a> Search<'a> {
     }
 
     /// Linearizes the required operations that cannot affect any other operation, such as reads of the current value.
+    /// In the generous search, first marks the value as unseen if a pool can write it again.
     fn linearize_harmless(&self, configuration: &mut Configuration) {
-        if matches!(configuration.state, State::Value(value) if self.is_free(value)) {
+        if matches!(configuration.state, State::Value(value) if self.is_always_writable(value)) {
             configuration.state = State::Unseen;
         }
 
         for slot in bits(configuration.required) {
             let action = self.action(slot);
             let is_harmless = match (configuration.state, action) {
-                (_, Action::Read(value)) if self.is_free(value) => true,
-                (State::Unseen, action) => action.sees().is_none_or(|value| self.is_free(value)),
+                (_, Action::Read(value)) if self.is_always_writable(value) => true,
+                (State::Unseen, action) => action
+                    .expected_value()
+                    .is_none_or(|value| self.is_always_writable(value)),
                 (State::Value(value), action) => {
-                    action.leaves() == value && action.sees().is_none_or(|seen| seen == value)
+                    action.value_after() == value
+                        && action.expected_value().is_none_or(|seen| seen == value)
                 }
             };
             if is_harmless {
@@ -409,8 +425,9 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// True if the generous search can write the value at any time.
-    fn is_free(&self, value: Option<i64>) -> bool {
+    /// True if this is the generous search and an indeterminate write of the value has been invoked. That write can
+    /// take effect again at any time.
+    fn is_always_writable(&self, value: Option<i64>) -> bool {
         self.scope == Scope::Generous
             && value.is_some_and(|value| {
                 self.pools
@@ -419,14 +436,18 @@ impl<'a> Search<'a> {
             })
     }
 
-    /// Adds a configuration unless an existing configuration dominates it. Removes the configurations that it
-    /// dominates.
-    fn insert(&mut self, configurations: &mut Vec<Configuration>, new: Configuration) -> bool {
+    /// Adds a configuration and removes those that it dominates. Returns false, and adds nothing, if an existing
+    /// configuration dominates it. Each comparison counts as a step.
+    fn insert_undominated(
+        &mut self,
+        configurations: &mut Vec<Configuration>,
+        new: Configuration,
+    ) -> bool {
         self.steps += 1 + configurations.len() as u64;
-        if configurations.iter().any(|old| old.covers(&new)) {
+        if configurations.iter().any(|old| old.dominates(&new)) {
             return false;
         }
-        configurations.retain(|old| !new.covers(old));
+        configurations.retain(|old| !new.dominates(old));
         configurations.push(new);
         true
     }
@@ -444,27 +465,35 @@ impl<'a> Search<'a> {
     }
 
     /// True if the action can take effect in a configuration.
-    fn is_possible(&self, configuration: &Configuration, action: Action) -> bool {
-        action
-            .sees()
-            .is_none_or(|value| configuration.state == State::Value(value) || self.is_free(value))
+    fn can_take_effect(&self, configuration: &Configuration, action: Action) -> bool {
+        action.expected_value().is_none_or(|value| {
+            configuration.state == State::Value(value) || self.is_always_writable(value)
+        })
     }
 
     /// True if a pool has an operation that has not taken effect in a configuration.
-    fn is_left(&self, configuration: &Configuration, pool: usize) -> bool {
-        (configuration.used_of(pool) as usize) < self.pools[pool].tasks.len()
+    fn has_unused_task(&self, configuration: &Configuration, pool: usize) -> bool {
+        (configuration.used_count(pool) as usize) < self.pools[pool].tasks.len()
     }
 
-    /// True if an open operation other than those of `except` can use the value at once.
-    fn is_wanted(&self, configuration: &Configuration, value: Option<i64>, except: u128) -> bool {
+    /// True if a required read, an available swap outside the slots in `except`, or an unused indeterminate swap
+    /// expects this value. Otherwise there is no reason to write the value yet.
+    fn is_value_awaited(
+        &self,
+        configuration: &Configuration,
+        value: Option<i64>,
+        except: u128,
+    ) -> bool {
         let waiting =
             configuration.required & self.reads | configuration.available & self.swaps & !except;
-        bits(waiting).any(|slot| self.action(slot).sees() == Some(value))
+        bits(waiting).any(|slot| self.action(slot).expected_value() == Some(value))
             || (0..self.pools.len()).any(|pool| {
-                self.pools[pool].action.sees() == Some(value) && self.is_left(configuration, pool)
+                self.pools[pool].action.expected_value() == Some(value)
+                    && self.has_unused_task(configuration, pool)
             })
     }
 
+    /// True if a read or swap may still observe the value after event `at`.
     fn is_seen_after(&self, value: Option<i64>, at: usize) -> bool {
         self.seen_until.get(&value).is_some_and(|until| *until > at)
     }

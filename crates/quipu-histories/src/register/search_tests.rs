@@ -8,6 +8,7 @@ use super::tasks::Task;
 
 const MAX_STEPS: u64 = 1_000_000;
 
+/// Generates 4 to 15 random tasks, of which some writes and swaps are indeterminate.
 fn tasks(rng: &mut Rng) -> Vec<Task> {
     let length = rng.usize(4..16);
     let lost = rng.u8(1..8);
@@ -37,6 +38,7 @@ fn tasks(rng: &mut Rng) -> Vec<Task> {
 #[test]
 fn all_scopes_agree_where_they_are_certain() {
     let mut rng = Rng::with_seed(1);
+    // For each scope, the number of certain outcomes: impossible, and possible.
     let mut certain = [[0; 2]; 4];
 
     for _ in 0..2_000 {

@@ -1,4 +1,4 @@
-//! The operations on one key, and their events in order.
+//! The input of the search: the operations on one key, called *tasks*, and their invocation and completion events.
 
 use std::collections::BTreeMap;
 
@@ -47,19 +47,20 @@ pub(super) fn events(tasks: &[Task]) -> Vec<Event> {
     events
 }
 
-/// The last event at which an operation may see each value.
+/// For each value that a read or swap expects, the index of the last event at which one may observe it. This is
+/// `usize::MAX` if an indeterminate swap expects the value.
 pub(super) fn seen_until(tasks: &[Task], events: &[Event]) -> BTreeMap<Option<i64>, usize> {
     let mut seen_until = BTreeMap::new();
     for (at, event) in events.iter().enumerate() {
         let task = &tasks[event.task];
-        if let Some(value) = task.action.sees() {
+        if let Some(value) = task.action.expected_value() {
             let until = if task.completed.is_some() {
                 at
             } else {
                 usize::MAX
             };
-            let known = seen_until.entry(value).or_insert(until);
-            *known = until.max(*known);
+            let latest = seen_until.entry(value).or_insert(until);
+            *latest = until.max(*latest);
         }
     }
     seen_until

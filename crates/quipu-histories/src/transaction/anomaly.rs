@@ -44,10 +44,10 @@ pub enum Cycle {
     G2Item,
 }
 
-/// The order that counts as a dependency.
+/// The order between transactions that counts as a dependency, in addition to reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Order {
-    /// None: only what transactions read and wrote.
+    /// No additional order: only reads and writes create dependencies.
     Data,
     /// The order of the transactions of each process.
     Session,
@@ -244,7 +244,8 @@ impl Finding {
         }
     }
 
-    /// The transactions involved, as indices into the history. The sentence calls the first one T1, and so on.
+    /// The transactions involved, as indices into the history. The finding's description calls the first one T1, and so
+    /// on.
     pub fn transactions(&self) -> Vec<usize> {
         match self {
             Self::Cycle { dependencies, .. } => dependencies

@@ -1,4 +1,7 @@
 //! The search for short cycles that a consistency model forbids.
+//!
+//! A *group* is the set of transactions in a strongly connected component of the dependency graph. Every cycle lies
+//! within one group.
 
 use std::collections::VecDeque;
 
@@ -6,20 +9,20 @@ use super::anomaly::{Cycle, Finding, Order};
 use super::graph::{Graph, Kind, State, Walk};
 use super::model::ConsistencyModel;
 
-/// The maximum number of groups (strongly connected components) in which cycles are searched.
+/// The maximum number of groups in which cycles are searched.
 const MAX_GROUPS: usize = 32;
 
 /// The number of edges that the search for one kind of cycle in one group may follow.
 const MAX_EDGES: usize = 1_000_000;
 
-/// Finds one cycle in each strongly connected component: a shortest cycle of the worst kind that the model forbids.
-/// Also returns false if a limit was reached and a cycle may have been missed.
+/// Finds at most one forbidden cycle in each group. Prefers the cycle that needs the weakest [`Order`], then the worst
+/// kind, then the shortest. The flag is false if a limit was reached, so that a cycle may have been missed.
 pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bool) {
     let Some(mildest) = model.cycles() else {
         return (Vec::new(), true);
     };
 
-    let groups = groups(graph, Shape::of(mildest, model.order()).whole());
+    let groups = groups(graph, Shape::new(mildest, model.order()).all_edges());
     let mut search = Search::new(graph);
     let mut findings = Vec::new();
     let mut is_complete = groups.len() <= MAX_GROUPS;
@@ -36,7 +39,7 @@ pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bo
             } else {
                 None
             };
-            was_limited |= search.followed >= MAX_EDGES;
+            was_limited |= search.edges_followed >= MAX_EDGES;
             let dependencies = cycle?
                 .into_iter()
                 .map(|edge| graph.dependency(edge))
@@ -54,14 +57,16 @@ pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bo
     (findings, is_complete)
 }
 
-/// The edges of a kind of cycle.
+/// The edges that a kind of cycle consists of.
 struct Shape {
+    /// The kind of edge that the cycle must contain. The search starts from these edges.
     first: Kind,
+    /// The rules for the path that closes the cycle.
     rest: Walk,
 }
 
 impl Shape {
-    const fn of(cycle: Cycle, order: Order) -> Self {
+    const fn new(cycle: Cycle, order: Order) -> Self {
         let overwrite = Kind::Overwrite as u8;
         let read = Kind::Read as u8;
         let miss = Kind::Miss as u8;
@@ -87,8 +92,9 @@ impl Shape {
         }
     }
 
-    /// All edges. A cycle of this kind is in one component of the graph with these edges.
-    const fn whole(&self) -> Walk {
+    /// The rules for the whole cycle, including its first edge. Such a cycle lies in one component of the graph
+    /// restricted to these edges.
+    const fn all_edges(&self) -> Walk {
         Walk {
             kinds: self.rest.kinds | self.first as u8,
             ..self.rest
@@ -96,9 +102,10 @@ impl Shape {
     }
 }
 
-/// The strongly connected components, each as a list of transactions that depend on each other.
+/// The strongly connected components that contain a cycle, each as a sorted list of transactions.
 fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
     let components = graph.components(walk);
+    // The first transaction found in each component. It becomes a member only when a second state is found.
     let mut first: Vec<Option<u32>> = vec![None; components.len()];
     // Pairs of a component and a transaction in it.
     let mut members: Vec<(u32, u32)> = Vec::new();
@@ -123,59 +130,65 @@ fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
 /// The edge by which a search reached a state.
 #[derive(Clone, Copy, Default)]
 struct Arrival {
+    /// The path search that made this entry. Entries of earlier searches count as unvisited.
     search: u32,
     before: State,
     edge: usize,
 }
 
+/// The search for shortest cycles, with buffers that are reused for all groups.
 struct Search<'a> {
     graph: &'a Graph,
     /// The components for each kind of cycle, once they are needed.
     components: Vec<((Cycle, Order), Vec<u32>)>,
+    /// One entry for each [`State`].
     arrivals: Vec<Arrival>,
-    searches: u32,
+    /// The number of the current path search.
+    generation: u32,
     /// The number of edges followed for the present kind of cycle.
-    followed: usize,
+    edges_followed: usize,
 }
 
 impl<'a> Search<'a> {
     fn new(graph: &'a Graph) -> Self {
-        let arrivals = vec![Arrival::default(); 2 * graph.count()];
+        let arrivals = vec![Arrival::default(); 2 * graph.transaction_count()];
         Self {
             graph,
             components: Vec::new(),
             arrivals,
-            searches: 0,
-            followed: 0,
+            generation: 0,
+            edges_followed: 0,
         }
     }
 
-    /// A shortest cycle of a kind in a group, as edges.
+    /// A shortest cycle of a kind in a group, as edge indices. After [`MAX_EDGES`] edges, returns the best cycle so
+    /// far.
     fn shortest(&mut self, group: &[u32], kind: Cycle, order: Order) -> Option<Vec<usize>> {
         let graph = self.graph;
-        let shape = Shape::of(kind, order);
+        let shape = Shape::new(kind, order);
         let components = match self
             .components
             .iter()
             .position(|(known, _)| *known == (kind, order))
         {
             Some(at) => self.components.swap_remove(at).1,
-            None => graph.components(shape.whole()),
+            None => graph.components(shape.all_edges()),
         };
 
-        self.followed = 0;
+        self.edges_followed = 0;
         let mut best: Option<Vec<usize>> = None;
         let edges = group
             .iter()
             .flat_map(|transaction| graph.edges_from(*transaction));
         for (number, edge) in edges.filter(|(_, edge)| edge.kind == shape.first) {
             let begin = 2 * edge.from;
-            let end = shape.whole().follow(begin, edge).unwrap_or(begin);
+            let end = shape.all_edges().follow(begin, edge).unwrap_or(begin);
             let is_in_cycle = components[begin as usize] == components[end as usize];
-            let longest = best.as_ref().map_or(usize::MAX, |best| best.len() - 2);
+            // The path and the first edge together must be shorter than the best cycle so far.
+            let max_length = best.as_ref().map_or(usize::MAX, |best| best.len() - 2);
             if is_in_cycle
-                && longest > 0
-                && let Some(path) = self.path(end, begin, shape.rest, longest, &components)
+                && max_length > 0
+                && let Some(path) = self.path(end, begin, shape.rest, max_length, &components)
             {
                 best = Some([vec![number], path].concat());
             }
@@ -185,37 +198,37 @@ impl<'a> Search<'a> {
         best
     }
 
-    /// A shortest path of at most `longest` edges within one component, by breadth-first search.
+    /// A shortest path of at most `max_length` edges within one component, by breadth-first search.
     fn path(
         &mut self,
         from: State,
         to: State,
         walk: Walk,
-        longest: usize,
+        max_length: usize,
         components: &[u32],
     ) -> Option<Vec<usize>> {
-        self.searches += 1;
-        self.arrivals[from as usize].search = self.searches;
+        self.generation += 1;
+        self.arrivals[from as usize].search = self.generation;
 
         let mut open = VecDeque::from([(from, 0)]);
         while let Some((state, length)) = open.pop_front() {
             if state == to {
                 return Some(self.trace_back(from, to));
             }
-            if length == longest || self.followed >= MAX_EDGES {
+            if length == max_length || self.edges_followed >= MAX_EDGES {
                 break;
             }
             for (edge, next) in self.graph.edges_from(state / 2) {
-                self.followed += 1;
+                self.edges_followed += 1;
                 let Some(next) = walk.follow(state, next) else {
                     continue;
                 };
                 let arrival = &mut self.arrivals[next as usize];
                 if components[next as usize] == components[to as usize]
-                    && arrival.search != self.searches
+                    && arrival.search != self.generation
                 {
                     *arrival = Arrival {
-                        search: self.searches,
+                        search: self.generation,
                         before: state,
                         edge,
                     };

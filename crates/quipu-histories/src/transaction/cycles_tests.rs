@@ -7,6 +7,7 @@ use super::cycles::find;
 use super::graph::Edges;
 use super::model::ConsistencyModel;
 
+/// A binary relation on six transactions, as an adjacency matrix.
 type Relation = [[bool; 6]; 6];
 
 const EMPTY: Relation = [[false; 6]; 6];
@@ -15,7 +16,8 @@ fn union(a: &Relation, b: &Relation) -> Relation {
     std::array::from_fn(|from| std::array::from_fn(|to| a[from][to] || b[from][to]))
 }
 
-fn then(a: &Relation, b: &Relation) -> Relation {
+/// The relational composition: an edge of `a` followed by an edge of `b`.
+fn compose(a: &Relation, b: &Relation) -> Relation {
     std::array::from_fn(|from| {
         std::array::from_fn(|to| (0..6).any(|via| a[from][via] && b[via][to]))
     })
@@ -24,7 +26,7 @@ fn then(a: &Relation, b: &Relation) -> Relation {
 fn has_cycle(relation: &Relation) -> bool {
     let mut reached = *relation;
     for _ in 0..6 {
-        reached = union(&reached, &then(&reached, relation));
+        reached = union(&reached, &compose(&reached, relation));
     }
     (0..6).any(|one| reached[one][one])
 }
@@ -34,16 +36,16 @@ fn exists(cycle: Cycle, overwrite: &Relation, read: &Relation, miss: &Relation) 
     let seen = union(overwrite, read);
     let mut reached = seen;
     for _ in 0..6 {
-        reached = union(&reached, &then(&reached, &seen));
+        reached = union(&reached, &compose(&reached, &seen));
     }
     match cycle {
         Cycle::G0 => has_cycle(overwrite),
         Cycle::G1c => has_cycle(&seen),
         Cycle::GSingle => {
-            let closed = then(miss, &reached);
+            let closed = compose(miss, &reached);
             has_cycle(&seen) || (0..6).any(|one| closed[one][one])
         }
-        Cycle::GNonadjacent => has_cycle(&union(&seen, &then(miss, &seen))),
+        Cycle::GNonadjacent => has_cycle(&union(&seen, &compose(miss, &seen))),
         Cycle::G2Item => has_cycle(&union(&seen, miss)),
     }
 }

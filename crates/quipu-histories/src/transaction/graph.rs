@@ -45,14 +45,14 @@ impl Walk {
     }
 }
 
-/// A client's view of a transaction.
+/// The process and the time interval of a transaction, for session and real-time order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
     pub(super) process: u32,
     pub(super) invoked: u64,
     /// `None` if it is indeterminate.
     pub(super) completed: Option<u64>,
-    /// False if it had no effect.
+    /// True if it succeeded, or if its outcome is unknown but one of its writes was read.
     pub(super) is_committed: bool,
 }
 
@@ -84,10 +84,11 @@ impl Edges {
         }
     }
 
-    /// Adds the order that a model asks for.
+    /// Adds the session edges, and the real-time edges too, if `order` includes them. Only committed transactions get
+    /// edges.
     ///
-    /// A transaction is linked only to its direct followers: the later transactions that were invoked before any of
-    /// them completed. So each transaction gets about as many edges as there are clients.
+    /// In real-time order, a transaction is linked only to its [`direct_followers`]; the other edges follow by
+    /// transitivity. So each transaction gets about as many edges as there are clients.
     pub(super) fn add_order(&mut self, spans: &[Span], order: Order) {
         if order == Order::Data {
             return;
@@ -149,7 +150,8 @@ impl Edges {
     }
 }
 
-/// The transactions that began after `end`, and before the first completion among those transactions.
+/// The transactions that began after `end`, and not after the first completion among those transactions. If `end` is
+/// `None`, starts with the first transaction. `by_invocation` must be sorted by invocation.
 pub(super) fn direct_followers<'a>(
     by_invocation: &'a [usize],
     spans: &'a [Span],
@@ -172,20 +174,22 @@ fn to_u32(number: usize) -> u32 {
     u32::try_from(number).expect("a history has fewer than 2^31 transactions and 2^32 dependencies")
 }
 
-/// All dependencies, by the earlier transaction.
+/// The dependency graph in compressed sparse row format: the edges are sorted by their source.
 pub(super) struct Graph {
     edges: Vec<Edge>,
     causes: Vec<Cause>,
+    /// For each transaction, the index of its first edge. The last element is the number of edges.
     starts: Vec<usize>,
 }
 
 impl Graph {
-    /// The edges from a transaction, with their numbers.
+    /// The edges from a transaction, with their indices.
     pub(super) fn edges_from(&self, transaction: u32) -> impl Iterator<Item = (usize, &Edge)> {
         let range = self.starts[transaction as usize]..self.starts[transaction as usize + 1];
         range.clone().zip(&self.edges[range])
     }
 
+    /// The dependency that the edge with this index stands for.
     pub(super) fn dependency(&self, number: usize) -> Dependency {
         let edge = &self.edges[number];
         let cause = self.causes[edge.cause as usize];
@@ -197,40 +201,44 @@ impl Graph {
     }
 
     /// The number of edges.
-    pub(super) fn size(&self) -> usize {
+    pub(super) fn edge_count(&self) -> usize {
         self.edges.len()
     }
 
     /// The number of transactions.
-    pub(super) fn count(&self) -> usize {
+    pub(super) fn transaction_count(&self) -> usize {
         self.starts.len() - 1
     }
 
-    /// The strongly connected component of each state (Tarjan, 1972). States that are in no cycle have a component of
-    /// their own.
+    /// The id of the strongly connected component of each [`State`], by Tarjan's algorithm (1972) without recursion.
+    ///
+    /// A state that is in no cycle has a component of its own. Unless the walk is alternating, odd states are unused,
+    /// and their id is `u32::MAX`.
     pub(super) fn components(&self, walk: Walk) -> Vec<u32> {
         const OPEN: u32 = u32::MAX;
-        let count = 2 * self.count();
+        let count = 2 * self.transaction_count();
         let mut components = vec![OPEN; count];
-        let mut lowest = vec![0_u32; count];
+        // 0 for a state that has not been visited.
+        let mut low_link = vec![0_u32; count];
         let mut visited = 0;
-        let mut found = 0;
+        let mut component_count = 0;
         // The states on the path, each with its next edge.
         let mut path: Vec<(State, usize)> = Vec::new();
         // The visited states without a component yet.
-        let mut waiting: Vec<State> = Vec::new();
+        let mut stack: Vec<State> = Vec::new();
 
         for root in (0..to_u32(count)).step_by(if walk.is_alternating { 1 } else { 2 }) {
-            if lowest[root as usize] == 0 {
+            if low_link[root as usize] == 0 {
                 path.push((root, self.starts[root as usize / 2]));
             }
             while let Some((state, next)) = path.pop() {
                 let at = state as usize;
-                if lowest[at] == 0 {
+                if low_link[at] == 0 {
                     visited += 1;
-                    lowest[at] = visited;
-                    waiting.push(state);
-                    // The number of the visit replaces the component until that is known.
+                    low_link[at] = visited;
+                    stack.push(state);
+                    // Until the component is known, its entry holds the visit number, counted down from `OPEN`. So an
+                    // entry above `OPEN / 2` means that the state is still on the stack.
                     components[at] = OPEN - visited;
                 }
 
@@ -239,26 +247,26 @@ impl Graph {
                     let Some(to) = walk.follow(state, &self.edges[next]) else {
                         continue;
                     };
-                    if lowest[to as usize] == 0 {
+                    if low_link[to as usize] == 0 {
                         path.push((to, self.starts[to as usize / 2]));
                     } else if components[to as usize] > OPEN / 2 {
-                        lowest[at] = lowest[at].min(OPEN - components[to as usize]);
+                        low_link[at] = low_link[at].min(OPEN - components[to as usize]);
                     }
                     continue;
                 }
 
                 // All edges are followed. If the state is the root of a component, assign its members.
-                if lowest[at] == OPEN - components[at] {
-                    while let Some(member) = waiting.pop() {
-                        components[member as usize] = found;
+                if low_link[at] == OPEN - components[at] {
+                    while let Some(member) = stack.pop() {
+                        components[member as usize] = component_count;
                         if member == state {
                             break;
                         }
                     }
-                    found += 1;
+                    component_count += 1;
                 }
                 if let Some((parent, _)) = path.last() {
-                    lowest[*parent as usize] = lowest[*parent as usize].min(lowest[at]);
+                    low_link[*parent as usize] = low_link[*parent as usize].min(low_link[at]);
                 }
             }
         }

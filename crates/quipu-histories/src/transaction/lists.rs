@@ -6,7 +6,8 @@ use super::anomaly::{Cause, Finding};
 use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
 
-/// The number of unseen elements of a key that are linked with its last known version. Others have no known position.
+/// The maximum number of unseen elements of a list that get dependencies. An element is *unseen* if the longest read
+/// does not contain it.
 const MAX_UNSEEN: usize = 64;
 
 /// The known versions of one list.
@@ -17,7 +18,8 @@ struct List<'a> {
     reader: usize,
     /// False if an element occurs twice.
     is_distinct: bool,
-    /// For each position, the first committed writer from there on, with its position.
+    /// For each position in `order`, the first element from there on whose writer is committed: that writer, and the
+    /// element's position.
     next_writer: Vec<Option<(usize, usize)>>,
     /// The transactions that read the whole order.
     final_readers: Vec<usize>,
@@ -43,8 +45,9 @@ fn reads(history: &[Transaction<Vec<i64>>]) -> impl Iterator<Item = (usize, usiz
     })
 }
 
-/// Infers the order of each list from its longest read, and from that the dependencies and anomalies.
-pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Evidence {
+/// Infers the order of each list from its longest read, and from that the dependencies and anomalies. Marks the
+/// elements of that read as seen in `write_index`.
+pub(super) fn infer(history: &[Transaction<Vec<i64>>], write_index: &mut Writes) -> Evidence {
     let mut lists: BTreeMap<u64, List<'_>> = BTreeMap::new();
     for (reader, _, key, order) in reads(history) {
         let longest = lists.get(&key).map_or(0, |list| list.order.len());
@@ -65,13 +68,13 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Ev
 
     for (key, list) in &lists {
         for value in list.order {
-            index.see(*key, *value);
+            write_index.mark_seen(*key, *value);
         }
     }
 
     let mut evidence = Evidence::default();
     for (key, list) in &mut lists {
-        list.infer_order(*key, index, &mut evidence);
+        list.infer_order(*key, write_index, &mut evidence);
     }
 
     for (transaction, number, key, elements) in reads(history) {
@@ -83,17 +86,18 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Ev
             actions: &history[transaction].action,
         };
         if let Some(list) = lists.get_mut(&key) {
-            read.infer(list, index, &mut evidence);
+            read.infer(list, write_index, &mut evidence);
         }
     }
 
-    link_unseen(&mut lists, index, &mut evidence);
+    link_unseen(&mut lists, write_index, &mut evidence);
     evidence
 }
 
 impl List<'_> {
-    /// Checks the elements, and links each writer with the next one.
-    fn infer_order(&mut self, key: u64, index: &Writes, evidence: &mut Evidence) {
+    /// Reports duplicate, unwritten and aborted elements, adds a ww dependency from each committed writer to the next,
+    /// and fills `next_writer`.
+    fn infer_order(&mut self, key: u64, write_index: &Writes, evidence: &mut Evidence) {
         let mut sorted = self.order.to_vec();
         sorted.sort_unstable();
         if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -109,13 +113,13 @@ impl List<'_> {
         let mut next = None;
         self.next_writer = vec![None; self.order.len() + 1];
         for (position, value) in self.order.iter().enumerate().rev() {
-            match index.get(key, *value) {
+            match write_index.get(key, *value) {
                 None => evidence.findings.push(Finding::UnwrittenRead {
                     transaction: self.reader,
                     key,
                     value: *value,
                 }),
-                Some(write) if index.is_committed[write.transaction] => {
+                Some(write) if write_index.is_committed[write.transaction] => {
                     if self.is_distinct
                         && let Some((later, at)) = next
                     {
@@ -157,8 +161,9 @@ struct Read<'a> {
 }
 
 impl Read<'_> {
-    /// Checks the read against the list's order, and adds its wr and rw dependencies.
-    fn infer(&self, list: &mut List<'_>, index: &Writes, evidence: &mut Evidence) {
+    /// Checks the read against the list's order and its own transaction, and adds its wr and rw dependencies. Also
+    /// records it in `final_readers` and `updates` if it belongs there.
+    fn infer(&self, list: &mut List<'_>, write_index: &Writes, evidence: &mut Evidence) {
         let Self {
             transaction,
             key,
@@ -204,13 +209,13 @@ impl Read<'_> {
             list.final_readers.push(transaction);
         }
 
-        let writer = |value: &&i64| index.get(key, **value).map(|write| write.transaction);
-        let foreign = elements
+        let writer = |value: &&i64| write_index.get(key, **value).map(|write| write.transaction);
+        let last_foreign_element = elements
             .iter()
             .rev()
             .find(|value| writer(value) != Some(transaction));
-        let last_writer = foreign.and_then(|value| {
-            let write = index.get(key, *value)?;
+        let last_writer = last_foreign_element.and_then(|value| {
+            let write = write_index.get(key, *value)?;
             if write.is_replaced && elements.last() == Some(value) {
                 let transactions = [transaction, write.transaction];
                 evidence.findings.push(Finding::IntermediateRead {
@@ -219,7 +224,7 @@ impl Read<'_> {
                     value: *value,
                 });
             }
-            let writer = index.committed(key, *value)?;
+            let writer = write_index.committed_writer(key, *value)?;
             evidence
                 .edges
                 .add(writer, transaction, Cause::Read { key, value: *value });
@@ -282,20 +287,21 @@ impl Read<'_> {
     }
 }
 
-/// Links committed elements that no read shows with the last known version: they come after it.
-fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &mut Evidence) {
+/// Adds dependencies for committed elements that the longest read does not show. Their writers come after the last
+/// known writer (ww), and after the readers of the whole list (rw).
+fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, write_index: &Writes, evidence: &mut Evidence) {
     // The writes come in the order of their keys, so one count at a time is enough.
-    let mut counted = None;
+    let mut current_key = None;
     let mut count = 0;
-    for ((key, value), write) in &index.by_value {
+    for ((key, value), write) in &write_index.by_value {
         let Some(list) = lists.get(key).filter(|list| list.is_distinct) else {
             continue;
         };
-        if write.is_seen || !index.is_committed[write.transaction] {
+        if write.is_seen || !write_index.is_committed[write.transaction] {
             continue;
         }
 
-        count = if counted.replace(*key) == Some(*key) {
+        count = if current_key.replace(*key) == Some(*key) {
             count + 1
         } else {
             1
@@ -310,7 +316,7 @@ fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &m
             .order
             .iter()
             .rev()
-            .find_map(|before| Some((index.committed(*key, *before)?, *before)));
+            .find_map(|before| Some((write_index.committed_writer(*key, *before)?, *before)));
         if let Some((writer, before)) = newest {
             evidence.edges.add(
                 writer,

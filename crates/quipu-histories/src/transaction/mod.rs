@@ -42,11 +42,10 @@
 //! read one and wrote the other, or, for models with real-time order, if one write ended before the other began.
 //! Anomalies can thus remain unseen; there are no false ones. [`find_write_cycles`] knows one more case.
 //!
-//! # Limits
-//! Cycles are searched in the first 32 groups of transactions that depend on each other, and with a limit of steps; see
-//! [`Report::is_complete`]. Of the elements of one list that no read shows, 64 are linked with the others. Per group of
-//! transactions that depend on each other, only the worst cycle is reported. Adya's anomalies with predicates do not
-//! occur, because transactions name their keys.
+//! Cycles are searched in the first 32 strongly connected components of the dependency graph, and with a limit of
+//! steps; see [`Report::is_complete`]. Only one cycle is reported for each component. Of the elements of one list that
+//! no read shows, only 64 get dependencies. Adya's anomalies with predicates do not occur, because transactions name
+//! their keys.
 
 mod anomaly;
 mod cycles;
@@ -113,7 +112,7 @@ pub struct Report {
     pub is_complete: bool,
 }
 
-/// The number of findings of one kind in a report.
+/// The maximum number of findings of one kind in a report.
 pub const MAX_FINDINGS: usize = 16;
 
 /// The older name of [`MAX_FINDINGS`].
@@ -146,7 +145,7 @@ pub fn check_registers(
     model: &ConsistencyModel,
 ) -> Result<Report, RepeatedWrite> {
     let mut writes = Writes::new(history)?;
-    registers::see(history, &mut writes);
+    registers::mark_seen_writes(history, &mut writes);
     let spans = spans(history, &writes);
     let evidence = registers::infer(history, &writes, &spans, model.order());
     Ok(check_evidence(evidence, &spans, model))
@@ -174,7 +173,7 @@ pub fn find_write_cycles(
     history: &[Transaction<Option<i64>>],
 ) -> Result<Vec<Finding>, RepeatedWrite> {
     let mut writes = Writes::new(history)?;
-    registers::see(history, &mut writes);
+    registers::mark_seen_writes(history, &mut writes);
     let overwritten = registers::overwritten(history, &writes);
     if overwritten.is_empty() {
         return Ok(Vec::new());
@@ -201,6 +200,7 @@ struct Evidence {
     updates: Vec<(u64, Option<i64>, usize)>,
 }
 
+/// The [`Span`] of each transaction.
 fn spans<R>(history: &[Transaction<R>], writes: &Writes) -> Vec<Span> {
     let span = |(operation, is_committed): (&Transaction<R>, &bool)| Span {
         process: operation.process,
@@ -211,7 +211,8 @@ fn spans<R>(history: &[Transaction<R>], writes: &Writes) -> Vec<Span> {
     history.iter().zip(&writes.is_committed).map(span).collect()
 }
 
-/// Adds lost updates and cycles to the findings, and reports those that the model forbids.
+/// Adds lost updates and cycles to the findings, and reports those that the model forbids, at most [`MAX_FINDINGS`] of
+/// each kind.
 fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report {
     let Evidence {
         mut edges,
@@ -243,7 +244,7 @@ fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) 
         .collect();
 
     let mut report = Report {
-        dependencies: graph.size(),
+        dependencies: graph.edge_count(),
         is_complete,
         ..Report::default()
     };
@@ -260,6 +261,7 @@ fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) 
     report
 }
 
+/// Reports each version that several transactions read and replaced. The input is [`Evidence::updates`].
 fn lost_updates(mut updates: Vec<(u64, Option<i64>, usize)>) -> Vec<Finding> {
     updates.sort_unstable();
     let same_version =

@@ -20,8 +20,9 @@ use super::anomaly::{Anomaly, Cycle, Order};
 /// | serializable, conflict-serializable (PL-3), view-serializable, 1SR | G2-item | + internal, lost updates |
 /// | strict-serializable, strong-serializable (PL-SS) | the same with real-time order | |
 ///
-/// A row forbids everything that milder rows of its kind forbid. A name with `strong-session-` also counts the order of
-/// each process as a dependency, one with `strong-` the real-time order.
+/// The second column names the mildest forbidden [`Cycle`]; worse kinds are forbidden too. A `+` means in addition to
+/// G1a and G1b. A name with `strong-session-` also counts the order of each process as a dependency, one with `strong-`
+/// the real-time order.
 ///
 /// `linearizable`, `sequential`, `causal`, `writes-follow-reads`, `PRAM`, `monotonic-reads`, `monotonic-writes` and
 /// `read-your-writes` are models of single operations. They are accepted, but forbid nothing that this checker finds,
@@ -29,9 +30,12 @@ use super::anomaly::{Anomaly, Cycle, Order};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsistencyModel {
     name: &'static str,
+    /// The mildest forbidden kind of cycle.
     cycles: Option<Cycle>,
     order: Order,
+    /// True if [`Anomaly::Internal`] is forbidden.
     internal: bool,
+    /// True if [`Anomaly::LostUpdate`] is forbidden.
     lost_update: bool,
 }
 
@@ -39,6 +43,8 @@ pub struct ConsistencyModel {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownModel(String);
 
+/// Creates a model of transactions. `also` says whether it forbids internal anomalies, and whether it forbids lost
+/// updates.
 const fn model(
     name: &'static str,
     cycles: Cycle,
@@ -140,7 +146,8 @@ impl ConsistencyModel {
     /// Strict serializability, the strongest model and Maelstrom's default.
     pub const STRICT_SERIALIZABLE: Self = model("strict-serializable", G2Item, RealTime, BOTH);
 
-    /// The weakest model of transactions. It forbids only write cycles.
+    /// The weakest model of transactions. It forbids only write cycles, duplicate elements and reads of unwritten
+    /// values.
     pub(super) const READ_UNCOMMITTED: Self = MODELS[0];
 
     /// All models by name.

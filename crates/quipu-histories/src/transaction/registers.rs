@@ -7,16 +7,17 @@ use super::graph::{Span, direct_followers};
 use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
 
-/// The maximum number of writers that a version is linked with. A version has several successors only if updates were
-/// lost.
+/// The maximum number of successors of a version that get dependencies, not counting those that real-time order adds. A
+/// version has several successors if updates were lost, or if it is the absent register, which precedes all blind
+/// writes.
 const MAX_FOLLOWERS: usize = 64;
 
 /// The versions of one register. A version is a value, or `None` for the absent register.
 #[derive(Default)]
 struct Register {
     versions: BTreeMap<Option<i64>, Uses>,
-    /// The transactions that wrote without reading, and those that replaced the absent register.
-    first: Vec<(usize, i64)>,
+    /// The transactions that wrote the register without reading it first, each with its first value.
+    blind_writes: Vec<(usize, i64)>,
     /// All committed writers, by invocation.
     writers: Vec<usize>,
     /// Each writer with its last value, in the order of the history.
@@ -32,8 +33,8 @@ struct Uses {
     updates: Vec<(usize, i64)>,
 }
 
-/// Marks all values that successful transactions read.
-pub(super) fn see(history: &[Transaction<Option<i64>>], index: &mut Writes) {
+/// Marks all values that successful transactions read as seen, so that their indeterminate writers count as committed.
+pub(super) fn mark_seen_writes(history: &[Transaction<Option<i64>>], write_index: &mut Writes) {
     for operation in history.iter().filter(|operation| operation.is_ok()) {
         for action in &operation.action {
             if let Action::Read {
@@ -41,7 +42,7 @@ pub(super) fn see(history: &[Transaction<Option<i64>>], index: &mut Writes) {
                 result: Some(value),
             } = action
             {
-                index.see(*key, *value);
+                write_index.mark_seen(*key, *value);
             }
         }
     }
@@ -50,15 +51,21 @@ pub(super) fn see(history: &[Transaction<Option<i64>>], index: &mut Writes) {
 /// Infers the dependencies and anomalies of all committed transactions.
 pub(super) fn infer(
     history: &[Transaction<Option<i64>>],
-    index: &Writes,
+    write_index: &Writes,
     spans: &[Span],
     order: Order,
 ) -> Evidence {
     let mut evidence = Evidence::default();
     let mut registers: BTreeMap<u64, Register> = BTreeMap::new();
     for (transaction, operation) in history.iter().enumerate() {
-        if index.is_committed[transaction] {
-            infer_one(transaction, operation, index, &mut registers, &mut evidence);
+        if write_index.is_committed[transaction] {
+            infer_transaction(
+                transaction,
+                operation,
+                write_index,
+                &mut registers,
+                &mut evidence,
+            );
         }
     }
 
@@ -66,16 +73,19 @@ pub(super) fn infer(
         register
             .writers
             .sort_by_key(|writer| spans[*writer].invoked);
-        register.link(key, index, spans, order, &mut evidence);
+        register.link(key, write_index, spans, order, &mut evidence);
     }
     evidence
 }
 
-/// The transactions that saw their last write of a register replaced, each with the transaction that replaced it.
-/// Empty if reads evidently ignore the writes of their own transaction.
+/// Finds transactions that wrote a register and then read another transaction's value there. Returns a ww dependency
+/// for each: the transaction, the one that overwrote it, and the cause.
+///
+/// Returns nothing if a transaction finds a register absent after writing it, because reads then ignore the writes of
+/// their own transaction.
 pub(super) fn overwritten(
     history: &[Transaction<Option<i64>>],
-    index: &Writes,
+    write_index: &Writes,
 ) -> Vec<(usize, usize, Cause)> {
     let mut found = Vec::new();
     for (transaction, operation) in history
@@ -98,11 +108,11 @@ pub(super) fn overwritten(
                     },
                     Some(before),
                 ) => {
-                    let is_last = index
+                    let is_last = write_index
                         .get(key, before)
                         .is_some_and(|write| !write.is_replaced);
                     if is_last
-                        && let Some(other) = index.committed(key, after)
+                        && let Some(other) = write_index.committed_writer(key, after)
                         && other != transaction
                     {
                         found.push((transaction, other, Cause::Overwrite { key, before, after }));
@@ -115,23 +125,23 @@ pub(super) fn overwritten(
 }
 
 /// Checks one transaction, and adds it to the registers that it uses.
-fn infer_one(
+fn infer_transaction(
     transaction: usize,
     operation: &Transaction<Option<i64>>,
-    index: &Writes,
+    write_index: &Writes,
     registers: &mut BTreeMap<u64, Register>,
     evidence: &mut Evidence,
 ) {
     // The last value of each key in this transaction, and whether it wrote it.
-    let mut known: Vec<(u64, Option<i64>, bool)> = Vec::new();
+    let mut last_values: Vec<(u64, Option<i64>, bool)> = Vec::new();
     for (number, action) in operation.action.iter().enumerate() {
         let key = action.key();
-        let before = known
+        let before = last_values
             .iter()
             .position(|(other, ..)| *other == key)
-            .map(|at| known.swap_remove(at));
+            .map(|at| last_values.swap_remove(at));
         match *action {
-            Action::Read { .. } if !operation.is_ok() => known.extend(before),
+            Action::Read { .. } if !operation.is_ok() => last_values.extend(before),
             Action::Read { result, .. } => {
                 if before.is_some_and(|(_, value, _)| value != result) {
                     evidence.findings.push(Finding::Internal {
@@ -141,19 +151,19 @@ fn infer_one(
                     });
                 }
 
-                let is_later = operation.action[number..]
+                let is_written_later = operation.action[number..]
                     .iter()
                     .any(|later| is_write(later, key, result));
-                if is_later && let Some(value) = result {
+                if is_written_later && let Some(value) = result {
                     evidence.findings.push(Finding::FutureRead {
                         transaction,
                         key,
                         value,
                     });
                 } else if before.is_none_or(|(_, value, _)| value != result) {
-                    see_one(transaction, key, result, index, registers, evidence);
+                    infer_read(transaction, key, result, write_index, registers, evidence);
                 }
-                known.push((key, result, before.is_some_and(|(_, _, is_own)| is_own)));
+                last_values.push((key, result, before.is_some_and(|(_, _, is_own)| is_own)));
             }
             Action::Write { value, .. } => {
                 let register = registers.entry(key).or_default();
@@ -168,7 +178,7 @@ fn infer_one(
                             .push((transaction, value));
                         evidence.updates.push((key, version, transaction));
                     }
-                    None => register.first.push((transaction, value)),
+                    None => register.blind_writes.push((transaction, value)),
                 }
 
                 if register
@@ -179,22 +189,24 @@ fn infer_one(
                     register.writers.push(transaction);
                 }
                 register.values.push((transaction, value));
-                known.push((key, Some(value), true));
+                last_values.push((key, Some(value), true));
             }
         }
     }
 }
 
+/// True if `action` writes `version` to `key`.
 fn is_write(action: &Action<Option<i64>>, key: u64, version: Option<i64>) -> bool {
     matches!(action, Action::Write { key: other, value } if *other == key && Some(*value) == version)
 }
 
-/// Checks the version that a transaction read.
-fn see_one(
+/// Checks the version that a transaction read. Unless that is unwritten or aborted, adds the wr dependency and records
+/// the reader.
+fn infer_read(
     transaction: usize,
     key: u64,
     version: Option<i64>,
-    index: &Writes,
+    write_index: &Writes,
     registers: &mut BTreeMap<u64, Register>,
     evidence: &mut Evidence,
 ) {
@@ -212,7 +224,7 @@ fn see_one(
     let Some(value) = version else {
         return add_reader();
     };
-    let Some(write) = index.get(key, value) else {
+    let Some(write) = write_index.get(key, value) else {
         evidence.findings.push(Finding::UnwrittenRead {
             transaction,
             key,
@@ -222,7 +234,7 @@ fn see_one(
     };
 
     let transactions = [transaction, write.transaction];
-    if index.is_committed[write.transaction] {
+    if write_index.is_committed[write.transaction] {
         // Within one transaction, this is an internal anomaly.
         if write.is_replaced && write.transaction != transaction {
             evidence.findings.push(Finding::IntermediateRead {
@@ -245,11 +257,12 @@ fn see_one(
 }
 
 impl Register {
-    /// Links the readers and the writer of each version with the transactions that replaced it.
+    /// Adds the ww and rw dependencies from the writer and the readers of each version to the transactions that
+    /// replaced it.
     fn link(
         &self,
         key: u64,
-        index: &Writes,
+        write_index: &Writes,
         spans: &[Span],
         order: Order,
         evidence: &mut Evidence,
@@ -260,7 +273,7 @@ impl Register {
             .filter(|(_, uses)| !uses.updates.is_empty())
         {
             let Some(before) = *version else { continue };
-            let Some(writer) = index.committed(key, before) else {
+            let Some(writer) = write_index.committed_writer(key, before) else {
                 continue;
             };
             for (transaction, after) in updates.iter().take(MAX_FOLLOWERS) {
@@ -281,25 +294,27 @@ impl Register {
                 continue;
             }
 
-            let writer = version.and_then(|value| index.committed(key, value));
-            let first = if version.is_none() {
-                self.first.as_slice()
+            let writer = version.and_then(|value| write_index.committed_writer(key, value));
+            let blind_writes = if version.is_none() {
+                self.blind_writes.as_slice()
             } else {
                 &[]
             };
             let mut followers: Vec<(usize, i64)> = updates
                 .iter()
-                .chain(first)
+                .chain(blind_writes)
                 .copied()
                 .take(MAX_FOLLOWERS)
                 .collect();
             if order == Order::RealTime {
-                // The absent register precedes all writers.
+                // `end` is `None` for the absent register, which precedes all writers. It is `Some(None)` for an
+                // indeterminate writer, which precedes none.
                 let end = writer.map(|writer| spans[writer].completed);
                 if end != Some(None) {
                     let later = direct_followers(&self.writers, spans, end.flatten());
-                    let index = |writer| self.values.partition_point(|(other, _)| *other < writer);
-                    followers.extend(later.map(|writer| self.values[index(writer)]));
+                    let position_of =
+                        |writer| self.values.partition_point(|(other, _)| *other < writer);
+                    followers.extend(later.map(|writer| self.values[position_of(writer)]));
                 }
             }
 

@@ -24,17 +24,18 @@ pub(super) struct Writes {
 }
 
 impl Writes {
+    /// Indexes the writes of a history. Fails if a value is written twice to one key.
     pub(super) fn new<R>(history: &[Transaction<R>]) -> Result<Self, RepeatedWrite> {
         let mut by_value = BTreeMap::new();
         for (transaction, operation) in history.iter().enumerate() {
-            let mut last: Vec<u64> = Vec::new();
+            let mut keys_written_later: Vec<u64> = Vec::new();
             for action in operation.action.iter().rev() {
                 let Action::Write { key, value } = *action else {
                     continue;
                 };
-                let is_replaced = last.contains(&key);
+                let is_replaced = keys_written_later.contains(&key);
                 if !is_replaced {
-                    last.push(key);
+                    keys_written_later.push(key);
                 }
                 let write = Write {
                     transaction,
@@ -61,8 +62,8 @@ impl Writes {
         })
     }
 
-    /// Marks a value as read by a successful transaction.
-    pub(super) fn see(&mut self, key: u64, value: i64) {
+    /// Marks a value as read by a successful transaction. Its writer then counts as committed, unless it failed.
+    pub(super) fn mark_seen(&mut self, key: u64, value: i64) {
         if let Some(write) = self.by_value.get_mut(&(key, value)) {
             write.is_seen = true;
             if !self.is_failed[write.transaction] {
@@ -76,7 +77,7 @@ impl Writes {
     }
 
     /// The transaction that wrote a value, if it is committed.
-    pub(super) fn committed(&self, key: u64, value: i64) -> Option<usize> {
+    pub(super) fn committed_writer(&self, key: u64, value: i64) -> Option<usize> {
         self.get(key, value)
             .map(|write| write.transaction)
             .filter(|writer| self.is_committed[*writer])

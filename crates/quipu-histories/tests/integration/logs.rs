@@ -1,4 +1,4 @@
-//! For each anomaly a history of a log that has exactly this one, and a similar one without any.
+//! For each anomaly of logs: a history that has only this anomaly, and a similar history without any.
 
 use quipu_histories::Operation;
 use quipu_histories::log::{Action, Message, check};
@@ -30,6 +30,7 @@ impl Script {
         )
     }
 
+    /// Adds a poll that returns these pairs of an offset and a value.
     fn poll(self, process: u32, messages: &[(u64, i64)]) -> Self {
         let messages = messages.iter().map(|(offset, value)| Message {
             offset: *offset,
@@ -54,7 +55,7 @@ impl Script {
     }
 
     #[track_caller]
-    fn has_exactly(&self, name: &str, words: &str) {
+    fn assert_only_finding(&self, name: &str, description: &str) {
         let report = check(&self.0);
         let names: Vec<_> = report
             .findings
@@ -62,25 +63,25 @@ impl Script {
             .map(|finding| finding.anomaly.to_string())
             .collect();
         assert_eq!(names, [name], "{:#?}", report.findings);
-        assert_eq!(report.findings[0].to_string(), words);
+        assert_eq!(report.findings[0].to_string(), description);
     }
 
     #[track_caller]
-    fn is_fine(&self) {
+    fn assert_no_findings(&self) {
         assert_eq!(check(&self.0).findings, []);
     }
 }
 
 /// Three messages at offsets 0, 5 and 9, sent by process 1.
-fn three() -> Script {
+fn three_sends() -> Script {
     Script::default()
         .send(1, 10, 0)
         .send(1, 15, 5)
         .send(1, 19, 9)
 }
 
-/// A poll of all three messages by process 9.
-fn all(script: Script) -> Script {
+/// Adds a poll of all three messages by process 9.
+fn poll_all(script: Script) -> Script {
     script.poll(9, &[(0, 10), (5, 15), (9, 19)])
 }
 
@@ -93,130 +94,134 @@ fn inconsistent_offsets() {
             .poll(3, &[(3, 1)])
             .poll(4, &[(offset, 2)])
     };
-    script(3).has_exactly(
+    script(3).assert_only_finding(
         "inconsistent-offsets",
         "offset 3 of log 1 had message 1 and also message 2",
     );
-    script(4).is_fine();
+    script(4).assert_no_findings();
 }
 
 #[test]
 fn duplicate() {
-    let words = "message 19 was sent once, but log 1 has it at offsets 9 and 10";
-    all(three())
+    let description = "message 19 was sent once, but log 1 has it at offsets 9 and 10";
+    poll_all(three_sends())
         .poll(9, &[(10, 19)])
-        .has_exactly("duplicate", words);
-    all(three()).is_fine();
+        .assert_only_finding("duplicate", description);
+    poll_all(three_sends()).assert_no_findings();
 }
 
 #[test]
 fn lost_write() {
-    let words =
+    let description =
         "message 15 got offset 5 of log 1, but no poll returned it, although one returned offset 9";
-    three()
+    three_sends()
         .poll(2, &[(0, 10)])
         .poll(3, &[(9, 19)])
-        .has_exactly("lost-write", words);
-    three()
+        .assert_only_finding("lost-write", description);
+    three_sends()
         .poll(2, &[(0, 10), (5, 15)])
         .poll(3, &[(9, 19)])
-        .is_fine();
+        .assert_no_findings();
 }
 
 #[test]
 fn unseen() {
-    let words = "message 19 was sent to log 1, but no poll returned it";
-    three()
+    let description = "message 19 was sent to log 1, but no poll returned it";
+    three_sends()
         .poll(2, &[(0, 10), (5, 15)])
-        .has_exactly("unseen", words);
-    three()
+        .assert_only_finding("unseen", description);
+    three_sends()
         .poll(2, &[(0, 10), (5, 15)])
         .poll(2, &[(9, 19)])
-        .is_fine();
+        .assert_no_findings();
 }
 
 #[test]
-fn failed_sends_and_messages_from_nowhere() {
+fn failed_sends_and_unsent_messages() {
     let send = Action::Send {
         key: 1,
         value: 7,
         offset: None,
     };
     let mut failed = Script(vec![Operation::failed(1, 0, send.clone())]).poll(2, &[(0, 7)]);
-    failed.has_exactly(
+    failed.assert_only_finding(
         "G1a",
         "a poll returned message 7 of log 1, but its send had failed",
     );
     failed.0[0] = Operation::indeterminate(1, 0, send);
-    failed.is_fine();
+    failed.assert_no_findings();
     failed.0.remove(0);
-    failed.has_exactly(
+    failed.assert_only_finding(
         "unsent-message",
         "a poll returned message 7 of log 1, but nobody sent it",
     );
 }
 
 #[test]
-fn polls_that_go_back() {
-    let words = "a client polled offset 5 of log 1, and its next poll returned offset 5";
-    let script = || all(three()).poll(2, &[(0, 10), (5, 15)]);
+fn nonmonotonic_polls() {
+    let description = "a client polled offset 5 of log 1, and its next poll returned offset 5";
+    let script = || poll_all(three_sends()).poll(2, &[(0, 10), (5, 15)]);
     script()
         .poll(2, &[(5, 15), (9, 19)])
-        .has_exactly("nonmonotonic-poll", words);
-    script().poll(2, &[(9, 19)]).is_fine();
+        .assert_only_finding("nonmonotonic-poll", description);
+    script().poll(2, &[(9, 19)]).assert_no_findings();
     // Another client, or the same one after it went back to the beginning.
-    script().poll(3, &[(5, 15), (9, 19)]).is_fine();
-    script().assign(2, true).poll(2, &[(0, 10)]).is_fine();
+    script().poll(3, &[(5, 15), (9, 19)]).assert_no_findings();
+    script()
+        .assign(2, true)
+        .poll(2, &[(0, 10)])
+        .assert_no_findings();
     script()
         .assign(2, false)
         .poll(2, &[(5, 15), (9, 19)])
-        .has_exactly("nonmonotonic-poll", words);
+        .assert_only_finding("nonmonotonic-poll", description);
 
-    let words = "a poll returned offset 9 of log 1, and after it offset 5";
-    all(three())
+    let description = "a poll returned offset 9 of log 1, and after it offset 5";
+    poll_all(three_sends())
         .poll(2, &[(9, 19), (5, 15)])
-        .has_exactly("int-nonmonotonic-poll", words);
+        .assert_only_finding("int-nonmonotonic-poll", description);
 }
 
 #[test]
 fn polls_that_skip() {
-    let words = "a client polled offset 0 of log 1, and its next poll began at offset 9, without message 15";
-    all(three())
+    let description = "a client polled offset 0 of log 1, and its next poll began at offset 9, without message 15";
+    poll_all(three_sends())
         .poll(2, &[(0, 10)])
         .poll(2, &[(9, 19)])
-        .has_exactly("poll-skip", words);
-    all(three())
+        .assert_only_finding("poll-skip", description);
+    poll_all(three_sends())
         .poll(2, &[(0, 10)])
         .poll(2, &[(5, 15), (9, 19)])
-        .is_fine();
+        .assert_no_findings();
 
-    let words = "a poll returned offsets 0 and 9 of log 1 without message 15";
-    all(three())
+    let description = "a poll returned offsets 0 and 9 of log 1 without message 15";
+    poll_all(three_sends())
         .poll(2, &[(0, 10), (9, 19)])
-        .has_exactly("int-poll-skip", words);
+        .assert_only_finding("int-poll-skip", description);
 }
 
 #[test]
-fn sends_that_go_back() {
-    let words = "a client sent message 1 to log 1 and then message 2, but they got offsets 5 and 4";
+fn nonmonotonic_sends() {
+    let description =
+        "a client sent message 1 to log 1 and then message 2, but they got offsets 5 and 4";
     let script = |process| {
         Script::default()
             .send(1, 1, 5)
             .send(process, 2, 4)
             .poll(3, &[(4, 2), (5, 1)])
     };
-    script(1).has_exactly("nonmonotonic-send", words);
-    script(2).is_fine();
+    script(1).assert_only_finding("nonmonotonic-send", description);
+    script(2).assert_no_findings();
 }
 
 #[test]
-fn committed_offsets_from_nowhere() {
-    let words =
+fn uncommitted_offsets() {
+    let description =
         "the committed offset of log 1 was past message 15 at offset 5, which nobody had committed";
     let offsets = |offset| [(1, offset)].into();
 
     let script = |listed| {
-        all(three())
+        poll_all(three_sends())
             .add(
                 2,
                 Action::CommitOffsets {
@@ -237,9 +242,9 @@ fn committed_offsets_from_nowhere() {
             )
     };
 
-    script(6).has_exactly("uncommitted-offset", words);
+    script(6).assert_only_finding("uncommitted-offset", description);
     // New clients begin at the committed offset, so a server may also list the next one.
-    script(5).is_fine();
+    script(5).assert_no_findings();
 }
 
 #[test]

@@ -3,36 +3,38 @@
 use quipu_histories::Operation;
 use quipu_histories::register::{Access, Action};
 
-/// True if all operations of `required` have an order, together with any of the others that change the register.
+/// True if the operations in `required` have a linearization. It may also use any other write or swap that did not
+/// fail.
 pub(crate) fn has_order(history: &[Operation<Access>], required: &[usize]) -> bool {
-    let is_left = (0..history.len()).map(|index| {
+    let is_unplaced = (0..history.len()).map(|index| {
         let operation = &history[index];
         let is_read = matches!(operation.action.action, Action::Read(_));
         let may_have_happened = operation.completion != quipu_histories::Completion::Failed;
         required.contains(&index) || !is_read && may_have_happened
     });
-    search(history, required, &is_left.collect::<Vec<_>>(), None)
+    search(history, required, &is_unplaced.collect::<Vec<_>>(), None)
 }
 
+/// True if the unplaced required operations can be linearized, starting from the register's `value`.
 fn search(
     history: &[Operation<Access>],
     required: &[usize],
-    is_left: &[bool],
+    is_unplaced: &[bool],
     value: Option<i64>,
 ) -> bool {
-    if !required.iter().any(|index| is_left[*index]) {
+    if !required.iter().any(|index| is_unplaced[*index]) {
         return true;
     }
 
     for next in 0..history.len() {
-        if !is_left[next] {
+        if !is_unplaced[next] {
             continue;
         }
         let Some(after) = apply(history[next].action.action, value) else {
             continue;
         };
 
-        let mut rest = is_left.to_vec();
+        let mut rest = is_unplaced.to_vec();
         rest[next] = false;
         let earlier: Vec<usize> = (0..history.len())
             .filter(|other| rest[*other] && precedes(history, *other, next))
@@ -52,7 +54,7 @@ fn search(
     false
 }
 
-/// The register's value after an action; nothing if the action is impossible.
+/// The register's value after an action, or `None` if the action is impossible.
 #[expect(
     clippy::option_option,
     reason = "the inner one is the content of the register"

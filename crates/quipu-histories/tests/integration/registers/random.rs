@@ -49,8 +49,8 @@ fn arbitrary(rng: &mut Rng) -> Vec<Operation<Access>> {
         .collect()
 }
 
-/// Operations on a real register, with at most one wrong result.
-fn nearly_right(rng: &mut Rng) -> Vec<Operation<Access>> {
+/// Operations on a correct register. Half of the time, one of them is then replaced by a random action.
+fn nearly_linearizable(rng: &mut Rng) -> Vec<Operation<Access>> {
     let length = rng.u64(3..9);
     let values = rng.i64(1..5);
     let width = rng.u64(1..40);
@@ -89,13 +89,14 @@ fn nearly_right(rng: &mut Rng) -> Vec<Operation<Access>> {
     history
 }
 
-fn agrees(history: &[Operation<Access>]) -> bool {
+/// Asserts that the checker agrees with brute force. Returns true if the history is linearizable.
+fn check_against_oracle(history: &[Operation<Access>]) -> bool {
     let expected = has_order(history, &successful(history));
     match verdict(history) {
         Verdict::Linearizable => assert!(expected, "no order was missed: {history:#?}"),
         Verdict::Impossible(violation) => {
             assert!(!expected, "there is an order: {history:#?}");
-            is_proof(history, &violation);
+            assert_minimal_conflict(history, &violation);
         }
         Verdict::Unknown => panic!("small histories are always decided"),
     }
@@ -103,7 +104,7 @@ fn agrees(history: &[Operation<Access>]) -> bool {
 }
 
 /// Checks that the blamed operations contradict each other, and that none can be left out.
-fn is_proof(history: &[Operation<Access>], violation: &Violation) {
+fn assert_minimal_conflict(history: &[Operation<Access>], violation: &Violation) {
     let blamed = &violation.operations;
     assert!(violation.is_minimal);
     assert!(
@@ -121,11 +122,11 @@ fn is_proof(history: &[Operation<Access>], violation: &Violation) {
             "{violation:?} does not need {index} in {history:#?}"
         );
     }
-    is_order(history, violation);
+    assert_valid_order(history, violation);
 }
 
 /// Checks that `order` is an order of everything that completed before the failure.
-fn is_order(history: &[Operation<Access>], violation: &Violation) {
+fn assert_valid_order(history: &[Operation<Access>], violation: &Violation) {
     let order: Vec<usize> = violation.order.iter().map(|step| step.operation).collect();
     let mut value = None;
     for (index, step) in violation.order.iter().enumerate() {
@@ -153,7 +154,9 @@ fn is_order(history: &[Operation<Access>], violation: &Violation) {
 #[test]
 fn verdicts_on_random_histories_match_brute_force() {
     let mut rng = Rng::with_seed(1);
-    let possible = (0..20_000).filter(|_| agrees(&arbitrary(&mut rng))).count();
+    let possible = (0..20_000)
+        .filter(|_| check_against_oracle(&arbitrary(&mut rng)))
+        .count();
     assert!(
         (2_000..18_000).contains(&possible),
         "{possible} of 20000 have an order"
@@ -164,7 +167,7 @@ fn verdicts_on_random_histories_match_brute_force() {
 fn verdicts_on_histories_with_one_wrong_result_match_brute_force() {
     let mut rng = Rng::with_seed(2);
     let possible = (0..20_000)
-        .filter(|_| agrees(&nearly_right(&mut rng)))
+        .filter(|_| check_against_oracle(&nearly_linearizable(&mut rng)))
         .count();
     assert!(
         (8_000..18_000).contains(&possible),

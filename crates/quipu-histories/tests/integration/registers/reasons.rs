@@ -1,11 +1,12 @@
-//! Hand-written histories for each reason, and one next to it that is linearizable.
+//! For each kind of contradiction: a history that has it, and a similar history that is linearizable.
 
 use quipu_histories::Operation;
 use quipu_histories::register::{Access, Action, Verdict, check};
 
 use super::{access, verdict, violation};
 
-/// One line of a history: first and last position, and the action.
+/// Builds a history of successful operations, one process each. A line is the invocation, the completion and the
+/// action.
 fn history(lines: &[(u64, u64, Action)]) -> Vec<Operation<Access>> {
     let operation = |(process, line): (u32, &(u64, u64, Action))| {
         Operation::ok(process, line.0, line.1, access(line.2))

@@ -7,23 +7,25 @@ use quipu_histories::transaction::{Action, Order, Transaction};
 
 type Lists = BTreeMap<u64, Vec<i64>>;
 
-/// True if the transactions have a serial order that keeps `order`. `shows` tells if a read shows the values so far.
+/// True if the transactions have a serial order that respects `order`. `read_matches` returns whether the result of a
+/// read agrees with the values written to its key so far.
 pub(crate) fn has_order<R>(
     history: &[Transaction<R>],
     order: Order,
-    shows: fn(&R, &[i64]) -> bool,
+    read_matches: fn(&R, &[i64]) -> bool,
 ) -> bool {
     let open: Vec<bool> = history
         .iter()
         .map(|transaction| transaction.completion != Completion::Failed)
         .collect();
-    search(history, order, shows, &open, &Lists::new())
+    search(history, order, read_matches, &open, &Lists::new())
 }
 
+/// True if the successful transactions that are still `open` can run in some order, starting from `lists`.
 fn search<R>(
     history: &[Transaction<R>],
     order: Order,
-    shows: fn(&R, &[i64]) -> bool,
+    read_matches: fn(&R, &[i64]) -> bool,
     open: &[bool],
     lists: &Lists,
 ) -> bool {
@@ -41,12 +43,12 @@ fn search<R>(
         let after = if is_late {
             None
         } else {
-            run(&history[next], shows, lists.clone())
+            run(&history[next], read_matches, lists.clone())
         };
         after.is_some_and(|lists| {
             let mut open = open.to_vec();
             open[next] = false;
-            search(history, order, shows, &open, &lists)
+            search(history, order, read_matches, &open, &lists)
         })
     })
 }
@@ -59,17 +61,17 @@ fn precedes<R>(first: &Transaction<R>, second: &Transaction<R>, order: Order) ->
     order >= Order::Session && in_session || order == Order::RealTime && end < second.invoked
 }
 
-/// The lists after a transaction; nothing if its reads do not show what was there.
+/// The lists after a transaction, or `None` if it succeeded and one of its reads disagrees with them.
 fn run<R>(
     transaction: &Transaction<R>,
-    shows: fn(&R, &[i64]) -> bool,
+    read_matches: fn(&R, &[i64]) -> bool,
     mut lists: Lists,
 ) -> Option<Lists> {
     for action in &transaction.action {
         let list = lists.entry(action.key()).or_default();
         match action {
             Action::Write { value, .. } => list.push(*value),
-            Action::Read { result, .. } if transaction.is_ok() && !shows(result, list) => {
+            Action::Read { result, .. } if transaction.is_ok() && !read_matches(result, list) => {
                 return None;
             }
             Action::Read { .. } => {}

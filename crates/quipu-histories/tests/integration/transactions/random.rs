@@ -14,8 +14,9 @@ const MODELS: [(&str, Order); 3] = [
     ("strict-serializable", Order::RealTime),
 ];
 
-/// A history. `show` makes the result of a read from the list that the database has.
-fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
+/// Generates a history of a faulty database. `read_result` computes the result of a read from the values written to its
+/// key.
+fn history<R>(rng: &mut Rng, read_result: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
     let keys = rng.u64(1..4);
     let width = rng.u64(1..60);
     let errors = rng.u8(0..3);
@@ -45,7 +46,7 @@ fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
                 if rng.bool() {
                     return Action::Read {
                         key,
-                        result: show(&view[index]),
+                        result: read_result(&view[index]),
                     };
                 }
                 next += 1;
@@ -72,20 +73,21 @@ fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
         .collect()
 }
 
-/// Counts the histories with an order, those without one, and those without one in which the checker finds nothing.
+/// Compares `check` with brute force on random histories under each model, and asserts that it has no false findings.
+/// Returns the numbers of valid cases, of invalid cases, and of invalid cases that `check` missed.
 fn compare<R: Clone + std::fmt::Debug>(
     seed: u64,
-    show: fn(&[i64]) -> R,
-    shows: fn(&R, &[i64]) -> bool,
+    read_result: fn(&[i64]) -> R,
+    read_matches: fn(&R, &[i64]) -> bool,
     check: impl Fn(&[Transaction<R>], &ConsistencyModel) -> Report,
 ) -> [usize; 3] {
     let mut rng = Rng::with_seed(seed);
     let mut counts = [0; 3];
     for _ in 0..10_000 {
-        let history = history(&mut rng, show);
+        let history = history(&mut rng, read_result);
         for (name, order) in MODELS {
             let report = check(&history, &name.parse().unwrap());
-            let is_possible = has_order(&history, order, shows);
+            let is_possible = has_order(&history, order, read_matches);
             assert!(report.is_complete);
             assert!(
                 !is_possible || report.findings.is_empty(),
@@ -117,8 +119,9 @@ fn verdicts_on_lists_match_brute_force() {
 #[test]
 fn registers_have_no_false_findings_and_few_missing_ones() {
     let check = |history: &[_], model: &_| check_registers(history, model).unwrap();
-    let shows = |result: &Option<i64>, list: &[i64]| *result == list.last().copied();
-    let [possible, impossible, missed] = compare(2, |list| list.last().copied(), shows, check);
+    let read_matches = |result: &Option<i64>, list: &[i64]| *result == list.last().copied();
+    let [possible, impossible, missed] =
+        compare(2, |list| list.last().copied(), read_matches, check);
     assert!(
         10 * missed < impossible,
         "{missed} of {impossible} are missed"
