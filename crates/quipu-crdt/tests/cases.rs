@@ -25,13 +25,13 @@ fn replica(name: &str) -> ReplicaId {
     ReplicaId::new(NodeName::new(name), 1)
 }
 
-/// True in the checks for releases, which take longer: see `tests/laws`.
-fn long() -> bool {
+/// True if `QUIPU_LAWS_SEARCH` is `long`, as in `cargo xtask test --all`. Tests then use larger inputs.
+fn is_long_run() -> bool {
     std::env::var("QUIPU_LAWS_SEARCH").is_ok_and(|chosen| chosen == "long")
 }
 
-/// The laws of [`Lattice`].
-fn laws<S: Lattice + Debug>(a: &S, b: &S, c: &S) {
+/// Asserts the laws of [`Lattice`] on three states.
+fn assert_lattice_laws<S: Lattice + Debug>(a: &S, b: &S, c: &S) {
     let join = |a: &S, b: &S| a.clone().joined(b);
     let ab = join(a, b);
     assert_eq!(ab, join(b, a), "commutative");

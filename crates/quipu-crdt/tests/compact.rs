@@ -12,7 +12,7 @@ fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes).ok()
 }
 
-fn comes_back<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
+fn assert_encodes_as<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
     value: &T,
     expected: &[u8],
 ) {
@@ -23,19 +23,19 @@ fn comes_back<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
 #[test]
 fn states_are_name_incarnation_and_number() {
     let n0 = ReplicaId::new(NodeName::new("n0"), 0x1f);
-    comes_back(&n0, b"\x02n0\x1f");
-    comes_back(&ReplicaId::new(NodeName::new(""), 0), b"\x00\x00");
+    assert_encodes_as(&n0, b"\x02n0\x1f");
+    assert_encodes_as(&ReplicaId::new(NodeName::new(""), 0), b"\x00\x00");
     let up = GCounter::default().joined(&GCounter::default().increment(n0, 300).expect("fits"));
-    comes_back(&up, b"\x01\x02n0\x1f\xac\x02");
-    comes_back(&PnCounter::of_slot(n0, 5, 1), b"\x01\x02n0\x1f\x05\x01");
-    comes_back(&PnCounter::default(), b"\x00");
+    assert_encodes_as(&up, b"\x01\x02n0\x1f\xac\x02");
+    assert_encodes_as(&PnCounter::of_slot(n0, 5, 1), b"\x01\x02n0\x1f\x05\x01");
+    assert_encodes_as(&PnCounter::default(), b"\x00");
     let dot = Dot::new(n0, 3.try_into().expect("not 0"));
-    comes_back(&VersionVector::up_to(dot), b"\x01\x02n0\x1f\x03");
-    comes_back(&GSet::from_iter([2_u8, 1]), b"\x02\x01\x02");
+    assert_encodes_as(&VersionVector::up_to(dot), b"\x01\x02n0\x1f\x03");
+    assert_encodes_as(&GSet::from_iter([2_u8, 1]), b"\x02\x01\x02");
 }
 
 #[test]
-fn what_no_replica_writes_is_refused() {
+fn invalid_states_are_rejected() {
     let refused: [(&str, &[u8]); 8] = [
         ("an empty slot", b"\x01\x02n0\x01\x00"),
         (

@@ -1,4 +1,4 @@
-//! States of any type, named parts, and gaps.
+//! `AnyState`, whose type is known only at run time: decoding, named parts, JSON values, and gaps.
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use quipu_crdt::dynamic::{AnyError, AnyState};
@@ -23,13 +23,13 @@ fn named<const N: usize>(parts: [(&str, &AnyState); N]) -> AnyState {
     AnyState::decode(&parts.encode()).unwrap()
 }
 
-fn typed(who: &str, content: &str) -> AnyState {
+fn text_state(who: &str, content: &str) -> AnyState {
     any(&Text::default()
         .insert(replica(who), Offset::Chars(0), content)
         .unwrap())
 }
 
-fn counted(who: &str) -> AnyState {
+fn counter_state(who: &str) -> AnyState {
     any(&GCounter::default().increment(replica(who), 1).unwrap())
 }
 
@@ -37,8 +37,9 @@ fn value(state: &AnyState) -> Value {
     serde_json::from_str(&state.to_json(0)).unwrap()
 }
 
-/// The states of the test vectors, by file. Those of two files have other parameters than the npm classes.
-fn recorded() -> Vec<Vec<Vec<u8>>> {
+/// The encoded states of the test vectors, by file. Skips two types whose vectors use other const parameters than
+/// `AnyState` supports.
+fn recorded_states() -> Vec<Vec<Vec<u8>>> {
     let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/vectors")).unwrap();
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
@@ -69,7 +70,7 @@ fn recorded() -> Vec<Vec<Vec<u8>>> {
 
 #[test]
 fn every_recorded_state_is_decoded_joined_and_synchronized() {
-    let files = recorded();
+    let files = recorded_states();
     assert_eq!(files.len(), 17);
     for states in files {
         let mut all = AnyState::decode(&states[0]).unwrap().empty();
@@ -92,9 +93,9 @@ fn every_recorded_state_is_decoded_joined_and_synchronized() {
 #[test]
 fn corrupt_bytes_are_an_error_or_a_state() {
     let mut random = fastrand::Rng::with_seed(1);
-    for states in recorded() {
+    for states in recorded_states() {
         let state = AnyState::decode(states.last().unwrap()).unwrap();
-        let bytes = named([("a", &state), ("b", &counted("bob"))]).encode();
+        let bytes = named([("a", &state), ("b", &counter_state("bob"))]).encode();
         assert!((0..bytes.len()).all(|length| AnyState::decode(&bytes[..length]).is_err()));
         for _ in 0..500 {
             let mut corrupted = bytes.clone();
@@ -135,8 +136,8 @@ fn named_parts_have_fixed_bytes_and_ascending_names() {
 
 #[test]
 fn a_peer_gets_the_parts_that_it_lacks() {
-    let title = typed("alice", "Tea");
-    let likes = counted("bob");
+    let title = text_state("alice", "Tea");
+    let likes = counter_state("bob");
     let mut peer = named([("title", &title)]);
     let note = named([("title", &title), ("likes", &likes)]);
     assert_eq!(
@@ -153,12 +154,12 @@ fn a_peer_gets_the_parts_that_it_lacks() {
 
 #[test]
 fn a_part_of_another_type_refuses_the_whole_join() {
-    let mut note = named([("title", &typed("alice", "Tea"))]);
+    let mut note = named([("title", &text_state("alice", "Tea"))]);
     let before = note.clone();
     let error = note
         .join(&named([
-            ("likes", &counted("bob")),
-            ("title", &counted("bob")),
+            ("likes", &counter_state("bob")),
+            ("title", &counter_state("bob")),
         ]))
         .unwrap_err();
     assert_eq!(
@@ -166,7 +167,7 @@ fn a_part_of_another_type_refuses_the_whole_join() {
         r#"expected Text in the part "title", found GCounter"#
     );
     assert_eq!(
-        note.join(&counted("bob")).unwrap_err().to_string(),
+        note.join(&counter_state("bob")).unwrap_err().to_string(),
         "expected Parts, found GCounter"
     );
     assert_eq!(note, before);
@@ -176,13 +177,13 @@ fn a_part_of_another_type_refuses_the_whole_join() {
 fn merging_states_of_different_types_obeys_the_laws() {
     let sum = |code: u8| AnyState::decode(&[1, 22, 1, code, 2, 0]).unwrap();
     let mut states = vec![
-        typed("alice", "a"),
-        typed("bob", "b"),
-        counted("alice"),
-        counted("bob"),
+        text_state("alice", "a"),
+        text_state("bob", "b"),
+        counter_state("alice"),
+        counter_state("bob"),
     ];
     states.extend(states.clone().iter().map(|part| named([("x", part)])));
-    states.extend([named([("y", &counted("bob"))]), sum(b'E'), sum(b'Y')]);
+    states.extend([named([("y", &counter_state("bob"))]), sum(b'E'), sum(b'Y')]);
 
     let merged = |a: &AnyState, b: &AnyState| {
         let mut result = a.clone();
@@ -207,7 +208,7 @@ fn merging_states_of_different_types_obeys_the_laws() {
 fn values_are_json() {
     let alice = replica("alice");
     let odd = "\"\\\n\r\t\0\u{1f}\u{7f}é🧶";
-    assert_eq!(value(&typed("alice", odd)), json!(odd));
+    assert_eq!(value(&text_state("alice", odd)), json!(odd));
 
     let mut document = Causal::<Document>::default();
     let items = [
@@ -304,15 +305,18 @@ fn only_the_visible_characters_count_as_deleted_by_a_delta() {
     assert_eq!(state.characters_deleted_by(&unseen), Some(0));
     assert_eq!(state.characters_deleted_by(&deletion), Some(5));
     assert_eq!(state.characters_deleted_by(&any(&other)), Some(5));
-    assert_eq!(state.characters_deleted_by(&counted("ada")), None);
+    assert_eq!(state.characters_deleted_by(&counter_state("ada")), None);
 
-    let parts = named([("body", &state), ("likes", &counted("ada"))]);
+    let parts = named([("body", &state), ("likes", &counter_state("ada"))]);
     assert_eq!(
         parts.characters_deleted_by(&named([("body", &deletion), ("title", &unseen)])),
         Some(5)
     );
     assert_eq!(
-        parts.characters_deleted_by(&named([("body", &deletion), ("likes", &counted("bob"))])),
+        parts.characters_deleted_by(&named([
+            ("body", &deletion),
+            ("likes", &counter_state("bob"))
+        ])),
         None
     );
     assert_eq!(

@@ -45,7 +45,7 @@ fn the_most_negative_change_counts_in_full() {
 }
 
 #[test]
-fn the_value_is_exact_where_64_bits_would_not_do() {
+fn the_value_is_exact_beyond_64_bits() {
     let mut up = GCounter::default();
     let mut both = PnCounter::default();
     for node in 0..100 {
@@ -69,9 +69,9 @@ fn the_last_dot_can_be_given_out_and_no_further_one() {
     assert_eq!(nearly.next_dot(n0), Ok(Dot::new(n0, NonZeroU64::MAX)));
 }
 
-/// The map's index once computed the number after the last one of a span, which does not exist for 2^64 - 1.
+/// The map's index must not compute the successor of a range's last counter, which overflows for 2^64 - 1.
 #[test]
-fn a_key_under_the_last_dot_there_is_can_be_removed_after_a_join() {
+fn a_key_under_the_largest_dot_can_be_removed_after_a_join() {
     let n0 = replica("n0");
     let mut here = Causal::<OrMap<u8, EwFlag>>::default();
     here.apply(n0, |_, writer| {
@@ -119,7 +119,7 @@ fn a_version_vector_distinguishes_before_after_and_concurrent() {
 }
 
 #[test]
-fn a_delta_makes_good_for_the_lost_ones_before_it() {
+fn a_counter_delta_replaces_earlier_lost_deltas() {
     let n0 = replica("n0");
     let mut here = PnCounter::default();
     here.add(n0, 5).expect("fits");
@@ -128,8 +128,8 @@ fn a_delta_makes_good_for_the_lost_ones_before_it() {
 }
 
 #[test]
-fn a_node_without_memory_needs_a_new_incarnation() {
-    // The mistake happens under the old id, and not under a new one.
+fn a_node_that_lost_its_state_needs_a_new_incarnation() {
+    // An increment is lost under the old id, but not under a new incarnation.
     let mut elsewhere = GCounter::default().joined(
         &GCounter::default()
             .increment(replica("n0"), 5)

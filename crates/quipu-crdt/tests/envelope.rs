@@ -1,4 +1,4 @@
-//! The bytes around a state: each error says what is wrong, and where.
+//! The envelope of `wire`: the format version and the kinds in front of a state, and the errors of decoding.
 
 use quipu_crdt::wire::{DecodeError, Kind, decode, decode_at_most, encode};
 use quipu_crdt::{
@@ -24,7 +24,7 @@ fn a_state_is_version_kind_and_content() {
 }
 
 #[test]
-fn a_version_travels_as_a_state_does() {
+fn a_version_is_encoded_like_a_state() {
     let me = ReplicaId::new(NodeName::new("n0"), 1);
     let mut set = Causal::<OrSet<u8>>::default();
     set.add(me, 1).expect("fits");
@@ -44,15 +44,15 @@ fn a_version_travels_as_a_state_does() {
 #[test]
 fn an_error_names_the_content_and_its_byte_offset() {
     let refused = |bytes: &[u8]| decode::<GCounter>(bytes).expect_err("no state");
-    let with = |at: usize, byte: u8| {
+    let with_byte = |at: usize, byte: u8| {
         let mut bytes = BYTES;
         bytes[at] = byte;
         bytes
     };
 
-    assert_eq!(refused(&with(0, 2)), DecodeError::Version { found: 2 });
+    assert_eq!(refused(&with_byte(0, 2)), DecodeError::Version { found: 2 });
     assert_eq!(
-        refused(&with(1, 3)),
+        refused(&with_byte(1, 3)),
         DecodeError::Kind {
             expected: Kind::GCounter,
             found: 3
@@ -66,12 +66,12 @@ fn an_error_names_the_content_and_its_byte_offset() {
         })
     );
     assert_eq!(
-        refused(&with(1, 13)).to_string(),
+        refused(&with_byte(1, 13)).to_string(),
         "expected GCounter, found Cart"
     );
 
     let is_unknown = |kind: &u8| {
-        refused(&with(1, *kind))
+        refused(&with_byte(1, *kind))
             .to_string()
             .contains("the unknown kind")
     };
@@ -86,7 +86,7 @@ fn an_error_names_the_content_and_its_byte_offset() {
     }
 
     assert_eq!(
-        refused(&with(4, 0)),
+        refused(&with_byte(4, 0)),
         DecodeError::Malformed { at: 6 },
         "a zero byte in a name"
     );
@@ -106,7 +106,7 @@ fn an_error_names_the_content_and_its_byte_offset() {
 }
 
 #[test]
-fn what_is_larger_than_the_limit_is_not_read() {
+fn input_above_the_size_limit_is_rejected() {
     let bytes = BYTES.len();
     assert_eq!(decode_at_most(&BYTES, bytes), Ok(counter()));
     assert_eq!(decode_at_most(&BYTES, usize::MAX), Ok(counter()));
@@ -122,7 +122,7 @@ fn what_is_larger_than_the_limit_is_not_read() {
 }
 
 #[test]
-fn a_list_filled_inwards_stays_small() -> Result<(), DocumentError> {
+fn a_list_filled_from_the_middle_stays_small() -> Result<(), DocumentError> {
     let a = ReplicaId::new(NodeName::new("a"), 1);
     let mut document = Causal::<Document>::default();
     document.set(a, &path!["l"], Json::list())?;

@@ -1,4 +1,4 @@
-//! The laws for every order of the numbers in a state.
+//! The lattice laws for every relative order of the numbers in three states.
 //!
 //! A join of maxima only compares numbers, each with its counterpart, so its behaviour depends only on their
 //! order. Six numbers from 0 to 6 cover every weak order of six, including absent slots. So for three states
@@ -11,24 +11,24 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::{BoundedCounter, Dot, GCounter, Lattice, PnCounter, VersionVector};
 
-use crate::{laws, long, replica};
+use crate::{assert_lattice_laws, is_long_run, replica};
 
-/// How many numbers there are.
-fn numbers() -> u64 {
-    if long() { 7 } else { 4 }
+/// The number of distinct values to try, counted from 0.
+fn value_count() -> u64 {
+    if is_long_run() { 7 } else { 4 }
 }
 
 /// Checks the laws on the states that `make` creates from two numbers each, for all orders. Returns the
 /// number of cases.
 fn every_order<S: Lattice + std::fmt::Debug>(make: impl Fn(u64, u64) -> S) -> u64 {
-    let states: Vec<S> = (0..numbers().pow(2))
-        .map(|code| make(code / numbers(), code % numbers()))
+    let states: Vec<S> = (0..value_count().pow(2))
+        .map(|code| make(code / value_count(), code % value_count()))
         .collect();
     let mut cases = 0;
     for a in &states {
         for b in &states {
             for c in &states {
-                laws(a, b, c);
+                assert_lattice_laws(a, b, c);
                 cases += 1;
             }
         }
@@ -59,7 +59,7 @@ fn the_laws_hold_for_every_order_of_the_counts() {
         up_to(n0, first).joined(&up_to(n1, second))
     });
     println!("{cases} orders of the slots of counters and version vectors");
-    assert_eq!(cases, 4 * numbers().pow(6));
+    assert_eq!(cases, 4 * value_count().pow(6));
 }
 
 /// Checks whole states, whose differences contain the rows on which others depend. `row.rs` checks single
@@ -84,5 +84,5 @@ fn the_laws_hold_for_every_order_of_rights() {
         stock
     });
     println!("{cases} orders of the rights of a bounded counter");
-    assert_eq!(cases, 2 * numbers().pow(6));
+    assert_eq!(cases, 2 * value_count().pow(6));
 }

@@ -24,7 +24,7 @@ fn counter(model: &Model) -> PnCounter {
 }
 
 /// Checks that every method gives the same result as the model.
-fn assert_is(counter: &PnCounter, model: &Model) {
+fn assert_matches_model(counter: &PnCounter, model: &Model) {
     assert!(
         counter
             .iter()
@@ -88,14 +88,14 @@ proptest! {
 
     #[test]
     fn a_join_is_that_of_two_maps((ours, theirs) in models()) {
-let a = counter(&ours);
-let b = counter(&theirs);
+        let a = counter(&ours);
+        let b = counter(&theirs);
         let both = joined(&ours, &theirs);
-        assert_is(&a.clone().joined(&b), &both);
+        assert_matches_model(&a.clone().joined(&b), &both);
         assert_eq!(a.clone().joined(&b), b.clone().joined(&a));
         let missing: Model =
-            ours.iter().filter(|(id, tally)| both_above(**tally, theirs.get(*id))).map(|(id, t)| (*id, *t)).collect();
-        assert_is(&a.difference(&b), &missing);
+            ours.iter().filter(|(id, tally)| exceeds(**tally, theirs.get(*id))).map(|(id, t)| (*id, *t)).collect();
+        assert_matches_model(&a.difference(&b), &missing);
         assert_eq!(a.includes(&b), both == ours);
         assert_eq!(b.includes(&a), missing.is_empty());
         assert_eq!(a == b, ours == theirs);
@@ -105,10 +105,10 @@ let b = counter(&theirs);
     fn changes_of_many_replicas_find_their_own_slots(
         changes in proptest::collection::vec((0_u16..200, 0_u64..3, any::<bool>()), 0..300),
     ) {
-let mut counter = PnCounter::default();
-let mut model = Model::new();
-let mut up = GCounter::default();
-let mut known = VersionVector::default();
+        let mut counter = PnCounter::default();
+        let mut model = Model::new();
+        let mut up = GCounter::default();
+        let mut known = VersionVector::default();
 
         for (number, amount, gains) in changes {
             let id = replica(number);
@@ -129,26 +129,28 @@ let mut known = VersionVector::default();
             assert_eq!(known.next_dot(id).expect("few").counter.get(), known.of(id));
         }
 
-        assert_is(&counter, &model);
+        assert_matches_model(&counter, &model);
         let sum: u64 = model.values().map(|(added, taken)| added + taken).sum();
         assert_eq!(up.value(), u128::from(sum));
     }
 
     #[test]
     fn names_are_ordered_as_their_text_is(ours in "\\PC{0,6}", theirs in "\\PC{0,6}") {
-let a = NodeName::new(&ours);
-let b = NodeName::new(&theirs);
+        let a = NodeName::new(&ours);
+        let b = NodeName::new(&theirs);
         assert_eq!(a.cmp(&b), a.as_str().cmp(b.as_str()));
         assert_eq!(a == b, a.as_str() == b.as_str());
     }
 }
 
-fn both_above(ours: (u64, u64), theirs: Option<&(u64, u64)>) -> bool {
+/// True if either count of our slot is larger than theirs. A missing slot counts as zero.
+fn exceeds(ours: (u64, u64), theirs: Option<&(u64, u64)>) -> bool {
     let (added, taken) = theirs.copied().unwrap_or_default();
     ours.0 > added || ours.1 > taken
 }
 
-/// The remembered index is a guess. A join that moves slots must not lead changes to the wrong one.
+/// A counter caches the index of the slot that it last changed. After a join has moved the slots, changes must still
+/// reach the right one.
 #[test]
 fn a_join_that_moves_slots_leaves_changes_right() {
     let mut counter = PnCounter::default();

@@ -29,7 +29,7 @@ fn hash(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Each row has one value that was made in two ways. No two rows have the same value.
+/// Asserts that the two values of each row are equal and hash alike, and that different rows differ in both.
 fn assert_distinct<T: Clone + Eq + Hash + Debug>(rows: &[[T; 2]]) {
     for (row, [one, again]) in rows.iter().enumerate() {
         assert_eq!(one, again);
@@ -111,7 +111,7 @@ fn amounts_and_floats_are_ordered_as_their_numbers() {
 }
 
 #[test]
-fn how_many_there_are_and_which_is_one_story() {
+fn len_is_empty_and_iteration_agree() {
     let mut grown = GSet::default();
     for elements in [&[][..], &[3], &[3, 1]] {
         grown.join(&elements.iter().copied().collect());

@@ -167,7 +167,7 @@ fn a_removed_key_does_not_come_back_with_its_old_count() {
 }
 
 /// Some stores give a write the clock of the server instead of the reader's. Values that the reader never saw
-/// are then lost. This is the case for dotted version vectors (Preguiça et al. 2010).
+/// are then lost. Dotted version vectors were designed to prevent this (Preguiça et al. 2010).
 #[test]
 fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
     let alice = replica("alice");
@@ -201,7 +201,7 @@ fn a_delta_without_new_changes_has_no_effect() {
 /// Akka, issue 22890: a remove delta carried the whole version vector of its sender, and later adds were
 /// silently dropped.
 #[test]
-fn a_remove_delta_claims_what_it_removes_and_no_more() {
+fn a_remove_delta_covers_only_the_removed_dots() {
     let alice = replica("alice");
     let bob = replica("bob");
     let mut at_alice = Causal::<OrSet<&str>>::default();

@@ -36,7 +36,7 @@ fn states_look_as_documented_and_come_back() {
 }
 
 #[test]
-fn what_no_replica_writes_is_refused() {
+fn invalid_states_are_rejected() {
     for text in [
         r#"{"n0@1": 0}"#,
         r#"{"n0@1": 1, "n0@1": 2}"#,

@@ -1,4 +1,4 @@
-//! The effects of lost changes: the counterexample, and the fix.
+//! A bounded counter whose replica loses changes: it oversells under its old id, and not under a new incarnation.
 
 use quipu_crdt::{BoundedCounter, Lattice, RightsError};
 
@@ -26,9 +26,9 @@ fn a_replica_that_forgot_a_sale_sells_again() {
         "12 of 10 are sold, and nobody sees it"
     );
 
-    let reborn = replica_id("n0", 2);
+    let new_incarnation = replica_id("n0", 2);
     let mut restored = backup;
-    let Err(RightsError::Insufficient(answer)) = restored.decrement(reborn, 6) else {
+    let Err(RightsError::Insufficient(answer)) = restored.decrement(new_incarnation, 6) else {
         panic!("a new incarnation has no rights")
     };
     assert_eq!(
@@ -39,7 +39,7 @@ fn a_replica_that_forgot_a_sale_sells_again() {
 }
 
 #[test]
-fn a_right_both_given_away_and_used_shows_that_somebody_forgot() {
+fn rights_both_transferred_and_consumed_are_reported_as_oversold() {
     let [n0, n1] = ["n0", "n1"].map(replica);
     let mut shop = BoundedCounter::default();
     shop.increment(n0, 10).expect("fits");
@@ -70,7 +70,7 @@ fn a_right_both_given_away_and_used_shows_that_somebody_forgot() {
 }
 
 #[test]
-fn an_incarnation_with_a_complete_row_inherits_and_may_do_so_again() {
+fn a_new_incarnation_inherits_the_rights_of_the_old_one_repeatedly() {
     let [n1, old, new] = [
         replica_id("n1", 1),
         replica_id("n0", 1),

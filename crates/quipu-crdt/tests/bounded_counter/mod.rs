@@ -1,4 +1,5 @@
-//! The bounded counter: its answers, and the content of its deltas.
+//! The bounded counter: its errors, and the content of its deltas. A *row* holds the rights that one replica has
+//! created, consumed and transferred.
 
 mod amnesia;
 
@@ -163,14 +164,13 @@ fn a_late_reader_sees_no_right_used_before_it_was_created() {
         );
     }
 
-    // A difference for a replica that knows the supporting rows is still valid by itself, if another one
-    // receives it.
-    let astray = at_b.difference(&given);
-    assert_eq!((astray.value(), astray.oversold()), (1, 0));
+    // A difference includes the rows that it depends on, so it is also valid at a replica that it was not made for.
+    let misdelivered = at_b.difference(&given);
+    assert_eq!((misdelivered.value(), misdelivered.oversold()), (1, 0));
 }
 
 #[test]
-fn what_does_not_fit_is_an_error_and_changes_nothing() {
+fn overflow_is_an_error_and_changes_nothing() {
     let [a, b] = ["a", "b"].map(replica);
     let mut stock = BoundedCounter::default();
     stock.increment(a, u64::MAX).expect("fits exactly");
@@ -208,7 +208,7 @@ fn what_does_not_fit_is_an_error_and_changes_nothing() {
 }
 
 #[test]
-fn what_no_replica_writes_is_refused() {
+fn invalid_states_are_rejected() {
     for text in [
         r#"{"a@1": [0, 0, {}]}"#,
         r#"{"a@1": [1, 0, {"a@1": 1}]}"#,
@@ -231,7 +231,7 @@ fn what_no_replica_writes_is_refused() {
         sorted
     );
 
-    // Version and kind, then two rows: name, incarnation, created, consumed, gifts.
+    // Version and kind, then two rows: name, incarnation, created, consumed, transfers.
     let bytes = wire::encode(&state);
     let a_row = *b"\x01a\x01\x01\x00\x01\x01b\x01\x01";
     let b_row = *b"\x01b\x01\x00\x01\x00";

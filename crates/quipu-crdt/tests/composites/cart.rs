@@ -2,14 +2,14 @@
 
 use quipu_crdt::{Cart, CartError, Causal, Lattice, ReplicaId};
 
-use crate::composites::orders;
+use crate::composites::permutations;
 use crate::replica;
 
 type Tea = Causal<Cart<&'static str>>;
 type Change = fn(&mut Tea, ReplicaId) -> Result<Tea, CartError>;
 
-/// The table in the documentation: from 2, Alice and Bob make one change each at the same time. Checks the
-/// final quantity and the number of orders.
+/// Checks the table in the documentation. The cart holds 2 of a product, and Alice and Bob each make one change
+/// concurrently. A row has the final quantity and the number of open orders.
 #[test]
 fn concurrent_changes_end_as_the_table_says() {
     let add_1: Change = |cart, id| cart.add(id, "tea", 1);
@@ -45,7 +45,7 @@ fn concurrent_changes_end_as_the_table_says() {
         let one = alices(&mut start.clone(), alice).expect("fits");
         let two = bobs(&mut start.clone(), bob).expect("fits");
 
-        for order in orders(4) {
+        for order in permutations(4) {
             let mut state = Tea::default();
             for at in order {
                 state.join([&tea, &one, &two, &unrelated][at]);
@@ -67,7 +67,7 @@ fn concurrent_changes_end_as_the_table_says() {
 }
 
 #[test]
-fn one_after_another_it_is_a_plain_cart() {
+fn sequential_changes_behave_like_a_plain_cart() {
     let alice = replica("alice");
     let mut cart = Tea::default();
     assert_eq!(cart.checkout(alice), Err(CartError::Empty));
@@ -118,7 +118,7 @@ fn one_after_another_it_is_a_plain_cart() {
 }
 
 #[test]
-fn a_double_order_is_seen_and_one_is_closed() {
+fn concurrent_checkouts_overlap_and_one_can_be_closed() {
     let alice = replica("alice");
     let bob = replica("bob");
     let mut at_alice = Tea::default();
@@ -141,7 +141,7 @@ fn a_double_order_is_seen_and_one_is_closed() {
 }
 
 #[test]
-fn a_note_beside_a_removal_shows_no_product() {
+fn a_note_concurrent_with_a_removal_does_not_restore_the_product() {
     let alice = replica("alice");
     let bob = replica("bob");
     let mut at_alice = Tea::default();
@@ -169,17 +169,17 @@ mod wire {
     use super::*;
 
     #[test]
-    fn it_comes_back_from_both_encodings() {
+    fn round_trips_in_both_encodings() {
         let alice = replica("alice");
         let mut cart: Causal<Cart<String>> = Causal::default();
         cart.add(alice, "tea".into(), 2).expect("fits");
         cart.set_note(alice, "tea".into(), "green".into())
             .expect("there");
-        crate::composites::both_encodings(&cart);
+        crate::composites::assert_round_trips(&cart);
         cart.checkout(alice).expect("something");
         cart.add(alice, "tea".into(), 1).expect("fits");
         cart.set_quantity(alice, "cups".into(), 4).expect("fits");
-        crate::composites::both_encodings(&cart);
+        crate::composites::assert_round_trips(&cart);
         let order = r#"{"lines":[{"product":"tea","quantity":2,"notes":["green"]}],"taken":{"alice@1":[[1,1]]}}"#;
         let lines = r#"{"cups":[{},[[["alice@1",5],4]],[]],"tea":[{"alice@1":[[4,4,1]]},[],[]]}"#;
         let text = format!(r#"{{"lines":{lines},"orders":[[["alice@1",3],{order}]]}}"#);
@@ -187,7 +187,7 @@ mod wire {
     }
 
     #[test]
-    fn what_no_replica_writes_is_refused() {
+    fn invalid_states_are_rejected() {
         let line = |line: &str| format!(r#"{{"lines": {{"tea": {line}}}, "orders": []}}"#);
         let order = |lines: &str| {
             format!(

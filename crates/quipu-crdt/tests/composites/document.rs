@@ -4,12 +4,13 @@ use quipu_crdt::{
     Causal, Document, DocumentError, DotStore, Float, Json, Lattice, ReplicaId, Step, path,
 };
 
-use crate::composites::orders;
+use crate::composites::permutations;
 use crate::replica;
 
 type Doc = Causal<Document>;
 type Change = fn(&mut Doc, ReplicaId) -> Result<Doc, DocumentError>;
 
+/// A list of the space-separated strings in `items`.
 fn texts(items: &str) -> Json {
     items.split_terminator(' ').collect()
 }
@@ -263,7 +264,7 @@ fn rows_of_counters_and_lists() -> Vec<Row> {
     ]
 }
 
-/// Checks the table in the documentation in every order of delivery, with another field beside.
+/// Checks the table in the documentation in every order of delivery. An unrelated field must stay unchanged.
 #[test]
 fn concurrent_changes_end_as_the_table_says() {
     let alice = replica("alice");
@@ -278,7 +279,7 @@ fn concurrent_changes_end_as_the_table_says() {
         let first = start.set(carol, &path!["a"], value).expect("writable");
         let one = alices(&mut start.clone(), alice).expect("writable");
         let two = bobs(&mut start.clone(), bob).expect("writable");
-        for order in orders(4) {
+        for order in permutations(4) {
             let mut state = Doc::default();
             for at in order {
                 state.join([&first, &one, &two, &unrelated][at]);
@@ -345,7 +346,7 @@ fn runs_inserted_at_the_same_time_are_not_interleaved() {
 }
 
 #[test]
-fn a_removed_item_leaves_nothing_and_its_position_is_found_again() {
+fn removed_list_items_leave_no_dots() {
     let alice = replica("alice");
     let mut doc = Doc::default();
     doc.set(alice, &path!["a"], Json::list()).expect("writable");
@@ -367,6 +368,7 @@ fn a_removed_item_leaves_nothing_and_its_position_is_found_again() {
     );
 }
 
+/// A value that is `levels` deep, of lists if `list`, and of objects otherwise.
 fn nested(levels: usize, list: bool) -> Json {
     (1..levels).fold(Json::Null, |value, _| {
         if list {
@@ -408,9 +410,9 @@ fn the_depth_is_limited_for_every_change() {
         Err(DocumentError::TooDeep)
     );
 
-    let very = vec![Step::Key("a"); 100_000];
-    assert_eq!(doc.set(alice, &very, 1), Err(DocumentError::TooDeep));
-    assert_eq!(doc.get(&very), None);
+    let very_deep = vec![Step::Key("a"); 100_000];
+    assert_eq!(doc.set(alice, &very_deep, 1), Err(DocumentError::TooDeep));
+    assert_eq!(doc.get(&very_deep), None);
     assert!(doc.includes(&before));
 }
 
@@ -420,7 +422,7 @@ mod wire {
     use super::*;
 
     #[test]
-    fn it_comes_back_from_both_encodings() {
+    fn round_trips_in_both_encodings() {
         let alice = replica("alice");
         let mut doc = Doc::default();
         doc.set(alice, &path!["f"], Float::new(-0.1).expect("finite"))
@@ -434,17 +436,17 @@ mod wire {
             r#"{{"f":{{"is":[[["alice@1",1],{{"float":"-0.1"}}]]}},"l":{list},"n":{number}}}"#
         );
         assert_eq!(to_string(doc.store()).expect("text"), text);
-        crate::composites::both_encodings(&doc);
+        crate::composites::assert_round_trips(&doc);
     }
 
     #[test]
-    fn the_deepest_document_comes_back_and_a_deeper_one_is_refused() {
+    fn the_deepest_document_round_trips_and_a_deeper_one_is_rejected() {
         let alice = replica("alice");
         for list in [true, false] {
             let mut doc = Doc::default();
             doc.set(alice, &path!["a"], nested(Document::MAX_DEPTH, list))
                 .expect("as deep as can be");
-            crate::composites::both_encodings(&doc);
+            crate::composites::assert_round_trips(&doc);
         }
         // One level more, by hand: each level is one field "a" under its own dot.
         let level = |number: usize, inner: &str| {
@@ -466,7 +468,7 @@ mod wire {
 
     /// Binary formats have no limit of their own. A million levels are rejected at the thirty-third.
     #[test]
-    fn nesting_without_end_is_refused_in_bytes() {
+    fn unbounded_nesting_is_rejected_in_the_binary_encoding() {
         // A map of one key "a" to a node with one part, `fields`, which is again such a map, and so on.
         let bytes: Vec<u8> = [1, 1, b'a', 1, 1]
             .into_iter()
@@ -474,7 +476,7 @@ mod wire {
             .take(5_000_000)
             .collect();
         assert!(postcard::from_bytes::<Document>(&bytes).is_err());
-        // The same with lists: one part, `items`, one item, its position of one position, a node of one part ...
+        // The same with lists: a node with one part, `items`, of one item, whose value is again such a node.
         let item: &[u8] = &[1, 2, 1, 0, 1, 1, 0, 1, b'a', 1, 1, 0, 0];
         let lists: Vec<u8> = [1, 1, b'a']
             .into_iter()
@@ -489,7 +491,7 @@ mod wire {
     }
 
     #[test]
-    fn what_no_replica_writes_is_refused() {
+    fn invalid_states_are_rejected() {
         let node = |parts: &str| format!(r#"{{"a": {{{parts}}}}}"#);
         let item = |position: &str, dot: u32| {
             format!(r#"[[0, [{position}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#)

@@ -2,7 +2,7 @@
 
 use quipu_crdt::{Causal, DwFlag, EwFlag, Lattice, RwSet};
 
-use crate::composites::orders;
+use crate::composites::permutations;
 use crate::replica;
 
 #[test]
@@ -26,7 +26,7 @@ fn flags_start_off_and_follow_a_single_writer() {
 /// The flag is on. Alice disables it, then enables it again. Bob, who has seen neither, disables or enables
 /// it. Tests all orders of delivery.
 #[test]
-fn every_order_of_enable_and_disable_ends_as_the_names_say() {
+fn a_concurrent_enable_wins_in_every_order_of_delivery() {
     let alice = replica("alice");
     let bob = replica("bob");
     for bob_enables in [false, true] {
@@ -41,7 +41,7 @@ fn every_order_of_enable_and_disable_ends_as_the_names_say() {
             bobs.disable(bob)
         };
 
-        for order in orders(4) {
+        for order in permutations(4) {
             let mut state = Causal::<EwFlag>::default();
             let mut seen = [false; 4];
             for at in order {
@@ -58,7 +58,7 @@ fn every_order_of_enable_and_disable_ends_as_the_names_say() {
 }
 
 #[test]
-fn every_order_of_marks_ends_with_the_disable_unless_it_was_seen() {
+fn a_concurrent_disable_wins_in_every_order_of_delivery() {
     let alice = replica("alice");
     let bob = replica("bob");
     for bob_enables in [false, true] {
@@ -76,15 +76,19 @@ fn every_order_of_marks_ends_with_the_disable_unless_it_was_seen() {
         let mut all = dw.clone().joined(&other);
         let on = all.enable(alice).expect("fits");
 
-        for order in orders(4) {
+        for order in permutations(4) {
             let mut state = Causal::<DwFlag>::default();
             let mut seen = [false; 4];
             for at in order {
                 state.join([&start, &off, &other, &on][at]);
                 seen[at] = true;
                 let [start, off, other, on] = seen;
-                let of_two = !off && if other { bob_enables } else { start };
-                assert_eq!(state.value(), on || of_two, "{seen:?} {bob_enables}");
+                let without_last_enable = !off && if other { bob_enables } else { start };
+                assert_eq!(
+                    state.value(),
+                    on || without_last_enable,
+                    "{seen:?} {bob_enables}"
+                );
             }
         }
     }
@@ -156,7 +160,7 @@ fn every_order_of_remove_add_and_add_again_ends_as_specified() {
         }
         .expect("fits");
 
-        for order in orders(5) {
+        for order in permutations(5) {
             let mut state = Causal::<RwSet<&str>>::default();
             let mut seen = [false; 5];
             for at in order {
@@ -191,7 +195,7 @@ mod wire {
     use super::*;
 
     #[test]
-    fn they_come_back_and_what_no_replica_writes_is_refused() {
+    fn valid_states_round_trip_and_invalid_ones_are_rejected() {
         let alice = replica("alice");
         let mut ew = Causal::<EwFlag>::default();
         ew.enable(alice).expect("fits");
@@ -213,9 +217,9 @@ mod wire {
         let text = r#"[[["alice@1",1],{"added":"milk"}],[["alice@1",2],{"removed":"tea"}]]"#;
         assert_eq!(to_string(set.store()).expect("text"), text);
 
-        crate::composites::both_encodings(&ew);
-        crate::composites::both_encodings(&dw);
-        crate::composites::both_encodings(&set);
+        crate::composites::assert_round_trips(&ew);
+        crate::composites::assert_round_trips(&dw);
+        crate::composites::assert_round_trips(&set);
 
         for text in [
             r#"[["a@1",2],["a@1",1]]"#,

@@ -8,8 +8,8 @@ mod or_map;
 mod resettable_counter;
 mod retire;
 
-/// All orders of the numbers below `n`.
-fn orders(n: usize) -> Vec<Vec<usize>> {
+/// All permutations of the numbers below `n`.
+fn permutations(n: usize) -> Vec<Vec<usize>> {
     if n == 0 {
         return vec![vec![]];
     }
@@ -18,7 +18,7 @@ fn orders(n: usize) -> Vec<Vec<usize>> {
         longer.insert(at, n - 1);
         longer
     };
-    let shorter = orders(n - 1);
+    let shorter = permutations(n - 1);
     shorter
         .iter()
         .flat_map(|order| (0..n).map(move |at| insert(order, at)))
@@ -26,7 +26,7 @@ fn orders(n: usize) -> Vec<Vec<usize>> {
 }
 
 /// Checks that a state is unchanged after encoding and decoding, as JSON and as bytes.
-fn both_encodings<S>(state: &quipu_crdt::Causal<S>)
+fn assert_round_trips<S>(state: &quipu_crdt::Causal<S>)
 where
     S: quipu_crdt::DotStore + serde::Serialize + serde::de::DeserializeOwned + std::fmt::Debug,
 {

@@ -7,11 +7,11 @@ use quipu_crdt::{
     ResettableCounter, RwSet, Writer,
 };
 
-use crate::composites::orders;
+use crate::composites::permutations;
 use crate::replica;
 
-/// The change of a nested type, and the changes that can be read from it. Changes are the numbers 1, 10 and
-/// 100.
+/// The operations of a map's value type. `update` makes one of the changes 1, 10 and 100, and `read` lists the changes
+/// that a value shows.
 struct Nested<S> {
     update: fn(&mut S, &mut Writer<'_>, u8) -> Result<S, Overflow>,
     read: fn(&S) -> Vec<u8>,
@@ -22,7 +22,7 @@ struct Nested<S> {
 /// Both replicas hold change 1. Alice removes the key and makes change 100. Bob, who has seen neither, makes
 /// change 10. A second key takes part throughout. In every order of delivery, after every step, the key must
 /// have the expected value, and must exist exactly if the value is not empty.
-fn table<S: DotStore + Debug>(nested: &Nested<S>) {
+fn check_every_delivery_order<S: DotStore + Debug>(nested: &Nested<S>) {
     let alice = replica("alice");
     let bob = replica("bob");
     let mut map: Causal<OrMap<&str, S>> = Causal::default();
@@ -43,7 +43,7 @@ fn table<S: DotStore + Debug>(nested: &Nested<S>) {
     });
 
     let deltas = [start, Ok(removed), again, other, unrelated].map(|delta| delta.expect("fits"));
-    for order in orders(5) {
+    for order in permutations(5) {
         let mut state = Causal::<OrMap<&str, S>>::default();
         let mut seen = [false; 5];
         for at in order {
@@ -75,7 +75,7 @@ fn table<S: DotStore + Debug>(nested: &Nested<S>) {
 
 #[test]
 fn every_order_of_remove_update_and_add_again_for_a_counter() {
-    table::<ResettableCounter>(&Nested {
+    check_every_delivery_order::<ResettableCounter>(&Nested {
         update: |counter, writer, n| counter.add(writer, n.into()),
         read: |counter| {
             [1, 10, 100]
@@ -89,7 +89,7 @@ fn every_order_of_remove_update_and_add_again_for_a_counter() {
 
 #[test]
 fn every_order_of_remove_update_and_add_again_for_a_register() {
-    table::<MvRegister<u8>>(&Nested {
+    check_every_delivery_order::<MvRegister<u8>>(&Nested {
         update: |register, writer, n| register.write(writer, n),
         read: |register| register.value().into_iter().copied().collect(),
         replaces: true,
@@ -98,12 +98,12 @@ fn every_order_of_remove_update_and_add_again_for_a_register() {
 
 #[test]
 fn every_order_of_remove_update_and_add_again_for_sets() {
-    table::<OrSet<u8>>(&Nested {
+    check_every_delivery_order::<OrSet<u8>>(&Nested {
         update: |set, writer, n| set.add(writer, n),
         read: |set| set.value().into_iter().copied().collect(),
         replaces: false,
     });
-    table::<RwSet<u8>>(&Nested {
+    check_every_delivery_order::<RwSet<u8>>(&Nested {
         update: |set, writer, n| set.add(writer, n),
         read: |set| set.value().into_iter().copied().collect(),
         replaces: false,
@@ -112,12 +112,12 @@ fn every_order_of_remove_update_and_add_again_for_sets() {
 
 #[test]
 fn every_order_of_remove_update_and_add_again_for_a_nested_map() {
-    table::<OrMap<u8, EwFlag>>(&Nested {
+    check_every_delivery_order::<OrMap<u8, EwFlag>>(&Nested {
         update: |map, writer, n| map.update(writer, n, EwFlag::enable),
         read: |map| map.keys().copied().collect(),
         replaces: false,
     });
-    table::<OrMap<&str, OrMap<u8, DwFlag>>>(&Nested {
+    check_every_delivery_order::<OrMap<&str, OrMap<u8, DwFlag>>>(&Nested {
         update: |map, writer, n| {
             map.update(writer, "inner", |inner, writer| {
                 inner.update(writer, n, DwFlag::enable)
@@ -134,7 +134,7 @@ fn every_order_of_remove_update_and_add_again_for_a_nested_map() {
 
 #[test]
 fn every_order_of_remove_update_and_add_again_for_a_product() {
-    table::<(OrSet<u8>, ResettableCounter)>(&Nested {
+    check_every_delivery_order::<(OrSet<u8>, ResettableCounter)>(&Nested {
         update: |(set, counter), writer, n| {
             Ok((set.add(writer, n)?, counter.add(writer, n.into())?))
         },
@@ -165,7 +165,7 @@ fn a_change_that_fails_leaves_no_key_behind() {
 }
 
 #[test]
-fn a_remove_delta_claims_the_dots_of_its_key_alone() {
+fn a_remove_delta_covers_only_the_dots_of_its_key() {
     let alice = replica("alice");
     let mut map: Causal<OrMap<u8, OrSet<u8>>> = Causal::default();
     for n in 0..10 {
@@ -209,7 +209,7 @@ fn a_read_context_of_another_key_does_the_same_everywhere() {
 
 /// Such a read context removes nothing else, not even under the key of the writes that it names.
 #[test]
-fn a_read_context_of_another_key_takes_nothing_else() {
+fn a_read_context_of_another_key_removes_nothing_else() {
     let alice = replica("alice");
     let bob = replica("bob");
     let mut map: Causal<OrMap<&str, MvRegister<u8>>> = Causal::default();
@@ -242,7 +242,7 @@ mod wire {
     type Triples = OrMap<u64, (OrSet<u8>, EwFlag, DwFlag)>;
 
     #[test]
-    fn it_comes_back_from_both_encodings() {
+    fn round_trips_in_both_encodings() {
         let alice = replica("alice");
         let bob = replica("bob");
         let mut map: Causal<Counters> = Causal::default();
@@ -254,18 +254,18 @@ mod wire {
             to_string(map.store()).expect("text"),
             r#"{"a":{"bob@1":[[1,1,1]]},"b":{"alice@1":[[1,1,2]]}}"#
         );
-        crate::composites::both_encodings(&map);
+        crate::composites::assert_round_trips(&map);
         let mut numbers: Causal<Triples> = Causal::default();
         numbers
             .update(alice, 7, |(set, ew, dw), writer| {
                 Ok::<_, Overflow>((set.add(writer, 1)?, ew.enable(writer)?, dw.disable(writer)?))
             })
             .expect("fits");
-        crate::composites::both_encodings(&numbers);
+        crate::composites::assert_round_trips(&numbers);
     }
 
     #[test]
-    fn what_no_replica_writes_is_refused() {
+    fn invalid_states_are_rejected() {
         for text in [
             r#"{"a": {}}"#,
             r#"{"a": {"n@1": [[1,1,1]]}, "a": {"n@1": [[2,2,1]]}}"#,

@@ -2,7 +2,7 @@
 
 use quipu_crdt::{Causal, Dot, Lattice, Overflow, ReplicaId, ResettableCounter};
 
-use crate::composites::orders;
+use crate::composites::permutations;
 use crate::replica;
 
 type Counter = Causal<ResettableCounter>;
@@ -80,18 +80,18 @@ fn every_order_of_reset_add_and_add_again_ends_in_the_same_value() {
     let again = at_alice.add(alice, 100).expect("fits");
     let concurrent = at_bob.add(bob, 20).expect("fits");
     let deltas = [&start, &reset, &again, &concurrent];
-    let meanwhile = |seen: u32| {
+    let expected_value = |seen: u32| {
         let has = |number: u32| seen >> number & 1 == 1;
         let first = if has(0) && !has(1) { 5 } else { 0 };
         first + if has(2) { 100 } else { 0 } + if has(3) { 20 } else { 0 }
     };
-    for order in orders(4) {
+    for order in permutations(4) {
         let mut state = Counter::default();
         let mut seen = 0;
         for number in order {
             state.join(deltas[number]);
             seen |= 1 << number;
-            assert_eq!(state.value(), meanwhile(seen), "{seen:b}");
+            assert_eq!(state.value(), expected_value(seen), "{seen:b}");
         }
     }
 }
@@ -142,7 +142,7 @@ mod wire {
     use super::*;
 
     #[test]
-    fn it_comes_back_from_both_encodings() {
+    fn round_trips_in_both_encodings() {
         let mut state = counter(replica("alice"), &[1, 1, 1, -4, 1]);
         state.join(&counter(replica("bob"), &[7]));
         let text = to_string(&state).expect("serialises");
@@ -158,7 +158,7 @@ mod wire {
     }
 
     #[test]
-    fn what_no_replica_writes_is_refused() {
+    fn invalid_states_are_rejected() {
         for text in [
             r#"{"n0@1": []}"#,
             r#"{"n0@1": [[1, 1, 0]]}"#,
@@ -194,9 +194,9 @@ mod wire {
         assert!(from_str::<Counter>(unseen).is_err());
     }
 
-    /// A few bytes may claim all possible steps. Nothing visits them one by one, and nothing wraps.
+    /// A few bytes can describe 2^64 - 1 steps. No operation may visit them one by one, or wrap.
     #[test]
-    fn a_claim_of_all_steps_is_taken_in_at_once() {
+    fn a_run_of_all_possible_steps_is_handled_as_one_range() {
         let full = |step: i64| {
             let rows =
                 ["a", "b", "c"].map(|name| format!(r#""{name}@1": [[1, {}, {step}]]"#, u64::MAX));

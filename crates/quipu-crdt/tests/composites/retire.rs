@@ -1,4 +1,4 @@
-//! Replicas that never write again: continuing under an ended id, and forgetting one.
+//! Retired replica ids: resuming one safely, and dropping one from the causal context with `forget`.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ fn replica_id(node: usize, incarnation: u64) -> ReplicaId {
 }
 
 /// The versions of all members but one.
-fn others(members: &[Set], but: usize) -> Vec<Version> {
+fn versions_of_others(members: &[Set], but: usize) -> Vec<Version> {
     let others = members.iter().enumerate().filter(|(at, _)| *at != but);
     others.map(|(_, member)| member.version()).collect()
 }
@@ -69,7 +69,7 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
     );
 }
 
-/// Each state has a twin that never forgets a replica. Both must have the same elements at all times.
+/// Each state is compared with a copy that never forgets a replica. Both must have the same elements at all times.
 #[test]
 fn forgetting_changes_no_element() {
     let mut forgotten = 0;
@@ -104,7 +104,7 @@ fn forgetting_changes_no_element() {
                 6 => incarnations[at] += 1,
                 _ => {
                     let node = rng.usize(..3);
-                    let versions = others(&members, at);
+                    let versions = versions_of_others(&members, at);
                     for ended in 1..incarnations[node] {
                         match members[at].forget(replica_id(node, ended), &versions) {
                             Ok(()) => forgotten += 1,
@@ -123,10 +123,11 @@ fn forgetting_changes_no_element() {
     );
 }
 
-/// Nodes lose changes and restart as new replicas. With `check`, they take their first id back as soon as no
-/// member knows more of it. Returns how often they did, and the number of elements that are lost when all
-/// members meet.
-fn restarts(seed: u64, check: bool) -> (usize, usize) {
+/// Simulates nodes that lose changes, restart as new incarnations, and later resume their first id. With `check`, a
+/// node resumes only if it has all changes of that id that any member knows.
+///
+/// Returns the number of resumptions, and the number of elements that are lost in the join of all members.
+fn simulate_restarts(seed: u64, check: bool) -> (usize, usize) {
     let mut rng = Rng::with_seed(seed);
     let mut members = vec![Set::default(); 3];
     let mut saved = members.clone();
@@ -153,8 +154,9 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
                 members[at].join(&state);
             }
             _ => {
-                let may = members[at].has_all_of(replica_id(at, 1), &others(&members, at));
-                if incarnations[at] > 1 && (may || !check) {
+                let is_safe =
+                    members[at].has_all_of(replica_id(at, 1), &versions_of_others(&members, at));
+                if incarnations[at] > 1 && (is_safe || !check) {
                     incarnations[at] = 1;
                     continued += 1;
                 }
@@ -174,7 +176,7 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
 fn an_ended_id_is_continued_without_losing_an_element() {
     let total = |check| {
         (0..500)
-            .map(|seed| restarts(seed, check))
+            .map(|seed| simulate_restarts(seed, check))
             .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
     };
     let (continued, lost) = total(true);

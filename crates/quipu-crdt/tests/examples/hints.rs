@@ -1,4 +1,4 @@
-//! The compiler's errors suggest a type for the place of one that does not fit.
+//! Checks that the compiler's error for a misused type suggests the right one.
 
 use std::env;
 use std::fs;
@@ -79,7 +79,7 @@ fn a_plain_counter_in_a_map_points_at_the_resettable_one() {
 }
 
 #[test]
-fn a_dot_store_alone_points_at_the_state_around_it() {
+fn a_bare_dot_store_points_at_causal() {
     let errors = errors("fn send<T: Lattice>(_: T) {} send(OrSet::<u8>::default());");
     assert!(errors.contains("`Causal<OrSet<String>>`"), "{errors}");
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 
-/// The code blocks in the first lines of an example: the command, and its output.
+/// The code blocks in the module comment of an example: the command, and its output.
 fn blocks(example: &str) -> Vec<String> {
     let source = fs::read_to_string(format!("{PACKAGE}/examples/{example}.rs")).expect("is there");
     let head = source.lines().map_while(|line| line.strip_prefix("//!"));
@@ -29,8 +29,8 @@ fn blocks(example: &str) -> Vec<String> {
         .collect()
 }
 
-/// The program of an example in a directory; arguments can follow. `cargo test` has built it beside this test, unless
-/// only this test was selected. Then the command line builds it.
+/// Builds the command that runs an example in `directory`, from the `cargo run` line in its comment. Uses the program
+/// that `cargo test` has built if that is up to date, and `cargo run` otherwise.
 fn command(line: &str, directory: &Path) -> Command {
     let test = env::current_exe().expect("this test");
     let profile = test.ancestors().nth(2).expect("target/debug/deps/examples");
@@ -38,31 +38,32 @@ fn command(line: &str, directory: &Path) -> Command {
     let example = example.unwrap_or_else(|| panic!("{line}"));
     let built = profile.join("examples").join(example);
 
-    let changed = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
+    let modified_at = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
     let source = Path::new(PACKAGE)
         .join("examples")
         .join(example)
         .with_extension("rs");
 
-    let mut command = if changed(&built) > changed(&source).max(changed(&hints::library())) {
-        Command::new(built)
-    } else {
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo
-            .args(["run", "--quiet", "--manifest-path"])
-            .arg(format!("{PACKAGE}/Cargo.toml"));
-        cargo
-            .arg("--target-dir")
-            .arg(profile.parent().expect("target"));
-        cargo.args(["--all-features", "--example", example, "--"]);
-        cargo
-    };
+    let mut command =
+        if modified_at(&built) > modified_at(&source).max(modified_at(&hints::library())) {
+            Command::new(built)
+        } else {
+            let mut cargo = Command::new(env!("CARGO"));
+            cargo
+                .args(["run", "--quiet", "--manifest-path"])
+                .arg(format!("{PACKAGE}/Cargo.toml"));
+            cargo
+                .arg("--target-dir")
+                .arg(profile.parent().expect("target"));
+            cargo.args(["--all-features", "--example", example, "--"]);
+            cargo
+        };
 
     command.current_dir(directory);
     command
 }
 
-fn assert_prints_its_first_lines(example: &str) {
+fn assert_prints_documented_output(example: &str) {
     let [line, printed] = &blocks(example)[..] else {
         panic!("{example}: a command, and what it prints")
     };
@@ -79,12 +80,12 @@ fn assert_prints_its_first_lines(example: &str) {
 
 #[test]
 fn three_phones_exchange_files() {
-    assert_prints_its_first_lines("phones");
+    assert_prints_documented_output("phones");
 }
 
 #[test]
 fn two_editors_show_one_text() {
-    assert_prints_its_first_lines("editors");
+    assert_prints_documented_output("editors");
 }
 
 /// A running counter service. Dropping this value kills it.
@@ -94,7 +95,8 @@ struct Service {
 }
 
 impl Service {
-    /// Starts a service. Its first line has the value of the counter and the address.
+    /// Starts a service, and returns it with the counter's value. The first line of its output has that value and the
+    /// address.
     fn start(directory: &Path, name: &str, port: &str, peer: Option<&str>) -> (Self, i64) {
         let lines = blocks("counter").swap_remove(0);
         let (line, _) = lines.split_once(" -- ").expect("has arguments");
@@ -130,9 +132,9 @@ impl Service {
         answer.trim().to_owned()
     }
 
-    /// Asks until the reply is this value.
+    /// Polls until the counter has this value. Panics after about ten seconds.
     #[expect(clippy::disallowed_methods, reason = "real processes need real time")]
-    fn comes_to(&self, value: &str) {
+    fn wait_for_value(&self, value: &str) {
         let is_there = (0..1_000).any(|_| {
             thread::sleep(Duration::from_millis(10));
             self.ask("") == value
@@ -160,9 +162,9 @@ fn a_killed_counter_service_continues_where_it_was() {
     let (east, _) = start("east", "0", None);
     let (west, _) = start("west", "0", Some(&east.address));
     assert_eq!(east.ask("5"), "5");
-    west.comes_to("5");
+    west.wait_for_value("5");
     assert_eq!(west.ask("-2"), "3");
-    east.comes_to("3");
+    east.wait_for_value("3");
     assert_eq!(east.ask("five"), "error: invalid digit found in string");
 
     // Killed after a reply, and while it writes a line of its log.
@@ -178,7 +180,7 @@ fn a_killed_counter_service_continues_where_it_was() {
     let (_, port) = address.rsplit_once(':').expect("host and port");
     let (east, value) = start("east", port, None);
     assert_eq!(value, 13, "what it had answered");
-    east.comes_to("113");
-    west.comes_to("113");
+    east.wait_for_value("113");
+    west.wait_for_value("113");
     assert_eq!(east.ask("1"), "114");
 }

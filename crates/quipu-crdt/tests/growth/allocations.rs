@@ -3,7 +3,7 @@
 use quipu_crdt::{GCounter, Lattice, NodeName, PnCounter, ReplicaId, VersionVector};
 
 /// The additional memory that `work` holds at its peak, in bytes.
-fn held_by<S>(prepare: impl Fn() -> S, work: impl Fn(&mut S)) -> u64 {
+fn peak_bytes<S>(prepare: impl Fn() -> S, work: impl Fn(&mut S)) -> u64 {
     let mut state = prepare();
     allocation_counter::measure(|| work(&mut state)).bytes_max
 }
@@ -20,7 +20,7 @@ fn a_change_a_delta_and_a_join_of_known_replicas_allocate_nothing() {
             VersionVector::default(),
         )
     };
-    let alone = held_by(nothing, |(up, both, known)| {
+    let alone = peak_bytes(nothing, |(up, both, known)| {
         up.increment(ids[7], 1).expect("fits");
         both.add(ids[7], -1).expect("fits");
         known.next_dot(ids[7]).expect("there is one");
@@ -35,7 +35,7 @@ fn a_change_a_delta_and_a_join_of_known_replicas_allocate_nothing() {
         both.add(*id, -5).expect("fits");
     }
     let twice = || ((up.clone(), both.clone()), (up.clone(), both.clone()));
-    let known_replicas = held_by(twice, |((up, both), (up_elsewhere, both_elsewhere))| {
+    let known_replicas = peak_bytes(twice, |((up, both), (up_elsewhere, both_elsewhere))| {
         for id in &ids {
             up_elsewhere.join(&up.increment(*id, 1).expect("fits"));
             both_elsewhere.join(&both.add(*id, 1).expect("fits"));

@@ -34,6 +34,7 @@ fn replica(number: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new("n"), number)
 }
 
+/// Runs `work`, and returns its result and the number of equality comparisons that it made.
 fn comparisons<T>(work: impl FnOnce() -> T) -> (T, u64) {
     let before = COMPARED.get();
     let result = work();
@@ -85,7 +86,7 @@ fn a_large_set_finds_elements_by_their_hashes() {
 }
 
 #[test]
-fn elements_under_two_dots_are_held_against_their_own_kind_only() {
+fn duplicate_elements_are_found_without_comparing_all_pairs() {
     let mut set = large();
     let mut elsewhere = Set::default();
     for element in 0..100 {

@@ -19,7 +19,8 @@ fn deltas<S: DotStore>(
         .expect("few changes")
 }
 
-/// Tests deltas of which every other one arrives first, and one more delta after n gaps that stay.
+/// Checks that joining n deltas costs O(n) if every other one arrives first, and that the cost of a delta does not grow
+/// with the number of open gaps.
 fn assert_gaps_are_cheap<S: DotStore>(
     name: &str,
     change: impl Fn(&mut S, &mut Writer<'_>, u64) -> Result<S, Overflow> + Copy,
@@ -28,12 +29,12 @@ fn assert_gaps_are_cheap<S: DotStore>(
     assert_growth(&work, "bytes allocated", Growth::Linear, 1_000, |count| {
         let deltas = deltas(count, change);
         let mut state = Causal::<S>::default();
-        let in_order = deltas
+        let arrivals = deltas
             .iter()
             .skip(1)
             .step_by(2)
             .chain(deltas.iter().step_by(2));
-        let cost = allocated(|| in_order.for_each(|delta| state.join(delta)));
+        let cost = allocated(|| arrivals.for_each(|delta| state.join(delta)));
         assert_eq!(state.context().ranges().count(), 1);
         cost
     });
@@ -43,9 +44,9 @@ fn assert_gaps_are_cheap<S: DotStore>(
         let deltas = deltas(2 * gaps, change);
         let mut state = Causal::<S>::default();
         deltas.iter().step_by(2).for_each(|delta| state.join(delta));
-        let midst = usize::try_from(gaps).expect("few");
+        let middle = usize::try_from(gaps).expect("few");
         allocated(|| {
-            deltas[midst..midst + 200]
+            deltas[middle..middle + 200]
                 .iter()
                 .skip(1)
                 .step_by(2)

@@ -6,17 +6,22 @@ use crate::table::{Growth, allocated, assert_growth, replica};
 
 type Doc = Causal<Document>;
 
-/// A list after `count` insertions, number i at the index `at(i)`, by the authors in turn. `show` receives
-/// each delta.
-fn filled(count: u64, authors: &[&str], at: fn(usize) -> usize, mut show: impl FnMut(&Doc)) -> Doc {
+/// Builds a list by `count` insertions. Insertion i is at the index `at(i)`, and the authors take turns. `on_delta`
+/// receives each delta.
+fn filled(
+    count: u64,
+    authors: &[&str],
+    at: fn(usize) -> usize,
+    mut on_delta: impl FnMut(&Doc),
+) -> Doc {
     let mut doc = Doc::default();
-    show(
+    on_delta(
         &doc.set(replica(authors[0]), &path!["list"], Json::list())
             .expect("writable"),
     );
     for number in 0..usize::try_from(count).expect("few") {
         let author = replica(authors[number % authors.len()]);
-        show(
+        on_delta(
             &doc.insert(author, &path!["list", at(number)], 0)
                 .expect("within the list"),
         );
@@ -38,8 +43,8 @@ fn assert_state_is_linear(order: &str, authors: &[&str], at: fn(usize) -> usize)
     );
 }
 
-/// Also checks that one more insertion sends the same number of bytes, however long the list is.
-fn assert_size_is_linear(order: &str, authors: &[&str], at: fn(usize) -> usize) {
+/// Checks that the encoded state grows linearly, and that the last delta hardly grows with the length of the list.
+fn assert_state_is_linear_and_delta_is_flat(order: &str, authors: &[&str], at: fn(usize) -> usize) {
     assert_state_is_linear(order, authors, at);
     assert_growth(
         &format!("list: {order}, last delta"),
@@ -56,17 +61,17 @@ fn assert_size_is_linear(order: &str, authors: &[&str], at: fn(usize) -> usize) 
 
 #[test]
 fn items_appended() {
-    assert_size_is_linear("n items appended", &["a"], |number| number);
+    assert_state_is_linear_and_delta_is_flat("n items appended", &["a"], |number| number);
 }
 
 #[test]
 fn items_inserted_in_the_middle() {
-    assert_size_is_linear("n items in the middle", &["a"], |number| number / 2);
+    assert_state_is_linear_and_delta_is_flat("n items in the middle", &["a"], |number| number / 2);
 }
 
 #[test]
 fn nested_pairs_of_markers() {
-    assert_size_is_linear("n nested markers, in pairs", &["a"], |number| {
+    assert_state_is_linear_and_delta_is_flat("n nested markers, in pairs", &["a"], |number| {
         number.div_ceil(2)
     });
 }
@@ -74,19 +79,19 @@ fn nested_pairs_of_markers() {
 /// Groups of three items. Each group goes between the first two items of the one before.
 #[test]
 fn nested_groups_of_three() {
-    assert_size_is_linear("n items in nested groups of 3", &["a"], |number| {
+    assert_state_is_linear_and_delta_is_flat("n items in nested groups of 3", &["a"], |number| {
         number / 3 + number % 3
     });
 }
 
 #[test]
 fn three_authors_inserting_in_the_middle_in_turn() {
-    assert_size_is_linear(
+    assert_state_is_linear_and_delta_is_flat(
         "n items in the middle, 3 authors",
         &["a", "b", "c"],
         |number| number / 2,
     );
-    assert_size_is_linear(
+    assert_state_is_linear_and_delta_is_flat(
         "n items at a quarter, 3 authors",
         &["a", "b", "c"],
         |number| number / 4,
@@ -96,13 +101,16 @@ fn three_authors_inserting_in_the_middle_in_turn() {
 #[test]
 fn ten_authors_inserting_in_turn() {
     let authors = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
-    assert_size_is_linear("n items in the middle, 10 authors", &authors, |number| {
-        number / 2
-    });
-    assert_size_is_linear("n items in front, 10 authors", &authors, |_| 0);
+    assert_state_is_linear_and_delta_is_flat(
+        "n items in the middle, 10 authors",
+        &authors,
+        |number| number / 2,
+    );
+    assert_state_is_linear_and_delta_is_flat("n items in front, 10 authors", &authors, |_| 0);
 }
 
-/// Each pair is a run of its own, in the middle of the one before. So each delta names all of them.
+/// Each pair is a run of its own, nested in the previous one. The path in a delta therefore names all earlier runs, and
+/// only the size of the state is checked.
 #[test]
 fn three_authors_inserting_pairs_in_the_middle_in_turn() {
     let authors = ["a", "a", "b", "b", "c", "c"];

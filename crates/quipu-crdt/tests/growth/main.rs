@@ -1,5 +1,5 @@
-//! Growth of costs. Each row doubles the size of some work four times, and prints the factors by which the
-//! cost grows.
+//! Tests of asymptotic cost. Each row of the table doubles the size of some work several times, and prints the factors
+//! by which the cost grows.
 //!
 //! Costs are counted, not timed: allocated bytes, comparisons of keys, bytes on the wire. A row fails if the
 //! cost at the largest size is more than its [`table::Growth`] allows. `cargo xtask growth` prints the table.

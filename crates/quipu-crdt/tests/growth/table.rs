@@ -14,9 +14,9 @@ pub(crate) enum Growth {
 }
 
 impl Growth {
-    /// The largest factor for all doublings together. Single ones are uneven, because tables and lists grow
-    /// in leaps.
-    fn factor_max(self, doublings: u32) -> f64 {
+    /// The largest allowed factor for all doublings together. Single doublings are uneven, because hash tables and
+    /// vectors grow in steps.
+    fn max_factor(self, doublings: u32) -> f64 {
         match self {
             // For three doublings: 8 for n, 10.4 for n log n from 1,000 on; 22.6 for n to the power of 1.5.
             Self::Linear => 1.5 * f64::from(1 << doublings),
@@ -58,7 +58,7 @@ pub(crate) fn assert_growth(
 
     let factor: f64 = factors.iter().product();
     assert!(
-        factor <= growth.factor_max(doublings()),
+        factor <= growth.max_factor(doublings()),
         "{factor:.1} times the cost is more than {growth:?}: {row}"
     );
 }

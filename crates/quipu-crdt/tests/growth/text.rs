@@ -54,7 +54,7 @@ fn both_write_at_the_end() {
 }
 
 #[test]
-fn both_write_inwards() {
+fn both_write_in_the_middle() {
     assert_joining_is_cheap("both inwards", |len, _| len / 2);
 }
 

@@ -1,4 +1,4 @@
-//! Synchronising by version: the encoded size of a version and of its answer.
+//! Synchronising by version: the encoded size of a version, and of the delta that answers it.
 
 use quipu_crdt::{Causal, Lattice, OrSet};
 

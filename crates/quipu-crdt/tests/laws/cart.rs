@@ -3,33 +3,37 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Cart, Causal, ReplicaId};
-use quipu_laws::{OperationId, Past};
+use quipu_laws::{OperationId, Past, Record};
 
 use crate::kind::{Args, Command, Kind, number, unknown};
-use crate::store::dots_agree;
+use crate::store::check_dots_agree;
 
 /// The quantity and the notes of each product.
 type Lines = BTreeMap<String, (u128, Vec<String>)>;
 
 /// True if the later command undoes the earlier one.
 fn undoes(later: Args, earlier: Args) -> bool {
-    let same = later[1] == earlier[1];
-    let all = later[0] == "checkout";
+    let is_same_product = later[1] == earlier[1];
+    let is_checkout = later[0] == "checkout";
     match earlier[0] {
-        "add" | "set" => all || same && matches!(later[0], "set" | "remove"),
-        "note" => all || same && matches!(later, ["note" | "remove", ..] | ["set", _, "0", _]),
+        "add" | "set" => is_checkout || is_same_product && matches!(later[0], "set" | "remove"),
+        "note" => {
+            is_checkout
+                || is_same_product && matches!(later, ["note" | "remove", ..] | ["set", _, "0", _])
+        }
         _ => false,
     }
 }
 
+/// The content that the cart should have after this past.
 fn lines(past: Past<'_, Command>) -> Lines {
     let mut added: BTreeMap<String, u128> = BTreeMap::new();
     let mut set: BTreeMap<String, u128> = BTreeMap::new();
     let mut notes: BTreeMap<String, Vec<String>> = BTreeMap::new();
 
-    // A command undoes those that were in force where it was made, if it was not refused.
+    // A command that was not refused undoes those that were in force where it was made.
     let standing = past
-        .filter(|record| record.told)
+        .filter(Record::has_delta)
         .standing(|later, earlier| undoes(later.0, earlier.0));
     for id in standing.iter() {
         let [verb, product, argument, _] = past.record(id).operation.0;
@@ -60,11 +64,11 @@ fn lines(past: Past<'_, Command>) -> Lines {
 }
 
 /// The checkouts whose orders are open, in the order of their replicas.
-fn open(past: Past<'_, Command>) -> Vec<OperationId> {
-    let effective = past.filter(|record| record.told);
+fn open_orders(past: Past<'_, Command>) -> Vec<OperationId> {
+    let effective = past.filter(Record::has_delta);
     let closed: Vec<OperationId> = effective
         .iter()
-        .filter_map(|(id, record)| closes(past, id, record.operation.0))
+        .filter_map(|(id, record)| closed_order(past, id, record.operation.0))
         .collect();
     let checkouts = effective
         .iter()
@@ -74,12 +78,12 @@ fn open(past: Past<'_, Command>) -> Vec<OperationId> {
     open
 }
 
-/// The checkout whose order this command closes.
-fn closes(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<OperationId> {
+/// The checkout whose order command `id` closes. `None` if it is another command, or if no order was open.
+fn closed_order(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<OperationId> {
     let ["close", index, ..] = args else {
         return None;
     };
-    let open = open(past.before(id));
+    let open = open_orders(past.before(id));
     open.get(number::<usize>(index).checked_rem(open.len())?)
         .copied()
 }
@@ -89,7 +93,7 @@ fn should_be_refused(past: Past<'_, Command>, id: OperationId) -> bool {
     match past.record(id).operation.0 {
         ["note", product, ..] => !lines(before).contains_key(product),
         ["checkout", ..] => lines(before).is_empty(),
-        ["close", ..] => open(before).is_empty(),
+        ["close", ..] => open_orders(before).is_empty(),
         _ => false,
     }
 }
@@ -144,15 +148,19 @@ impl Kind for Causal<Cart<String>> {
         (lines.collect(), ordered.collect())
     }
 
-    /// The quantity is the sum of the standing additions and the largest standing setting. An order holds the content
-    /// of the cart at the checkout, until it is closed.
+    /// A quantity is the sum of the `add` commands in force, plus the largest `set` in force. An order holds the
+    /// content of the cart at the checkout, until it is closed.
     fn specification(past: Past<'_, Command>) -> Self::View {
         for (id, record) in past.iter() {
-            assert_eq!(record.told, !should_be_refused(past, id), "{record:?}");
+            assert_eq!(
+                record.has_delta(),
+                !should_be_refused(past, id),
+                "{record:?}"
+            );
         }
         (
             lines(past),
-            open(past)
+            open_orders(past)
                 .into_iter()
                 .map(|id| lines(past.before(id)))
                 .collect(),
@@ -160,7 +168,7 @@ impl Kind for Causal<Cart<String>> {
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        dots_agree(self, other)
+        check_dots_agree(self, other)
     }
 }
 

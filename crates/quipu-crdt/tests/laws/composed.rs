@@ -1,4 +1,4 @@
-//! States made of states: each part shows the result of its own commands.
+//! A state composed with `lattice!`: each field must show the result of its own commands.
 
 use quipu_crdt::{Causal, GCounter, OrSet, ReplicaId, lattice};
 use quipu_laws::{History, OperationId, Operations, Past, Record};

@@ -10,11 +10,16 @@ use quipu_laws::{History, OperationId, Operations, Past};
 
 use crate::decoding::Euro;
 use crate::examine;
-use crate::kind::{Args, Command, Kind, Of, id_of, number, ordered_as_compared, unknown};
+use crate::kind::{Args, Command, Kind, KindReplica, check_partial_ord, id_of, number, unknown};
 use crate::store::Store;
 
-/// A delta holds the whole slot of its replica. The delta of an increment of 0 is empty.
-fn slot<T: Lattice>(history: &History<Command>, id: OperationId, delta: &T) -> Operations {
+/// The operations that a counter's delta covers: all of its replica so far, because it holds that replica's whole slot.
+/// The delta of an increment of 0 is empty, and covers none.
+fn covered_by_slot<T: Lattice>(
+    history: &History<Command>,
+    id: OperationId,
+    delta: &T,
+) -> Operations {
     if delta.is_bottom() {
         Operations::NONE
     } else {
@@ -22,7 +27,7 @@ fn slot<T: Lattice>(history: &History<Command>, id: OperationId, delta: &T) -> O
     }
 }
 
-/// The sum of the amounts that the commands add, less those that they take.
+/// The sum of the known increments minus the known decrements. `amount` parses the argument of a command.
 fn sum<T: TryFrom<i128>>(past: Past<'_, Command>, amount: fn(&str) -> i128) -> T {
     let amounts = past.iter().map(|(_, record)| match record.operation.0 {
         ["decrement", taken, ..] => -amount(taken),
@@ -60,11 +65,11 @@ macro_rules! counter {
                 id: OperationId,
                 delta: &Self,
             ) -> Operations {
-                slot(history, id, delta)
+                covered_by_slot(history, id, delta)
             }
 
             fn own_laws(&self, other: &Self) -> Result<(), String> {
-                ordered_as_compared(self, other)
+                check_partial_ord(self, other)
             }
         }
     };
@@ -115,7 +120,7 @@ impl Store for ResettableCounter {
     }
 
     /// Maps with more than eight keys have another representation.
-    fn more_in_maps() -> Vec<Command> {
+    fn unspecified_map_commands() -> Vec<Command> {
         Command::all("add-all 11 9 1, add-all 15 9 1, remove 17")
     }
 
@@ -136,7 +141,7 @@ impl Store for ResettableCounter {
     }
 
     /// The sum of the steps that no reset had seen. A step of 0 leaves nothing behind.
-    fn shown(in_force: &[Args]) -> Option<i128> {
+    fn expected_view(in_force: &[Args]) -> Option<i128> {
         let steps = in_force
             .iter()
             .filter(|args| args[0] == "add")
@@ -172,11 +177,11 @@ impl Kind for VersionVector {
     }
 
     fn covered_operations(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
-        slot(history, id, delta)
+        covered_by_slot(history, id, delta)
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        ordered_as_compared(self, other)
+        check_partial_ord(self, other)
     }
 }
 
@@ -187,10 +192,10 @@ tests!(amount_counter: AmountCounter<Euro>, script "amount-counter");
 tests!(resettable_counter: Causal<ResettableCounter>, script "resettable-counter"; compare);
 tests!(map_of_counters: Causal<OrMap<String, ResettableCounter>>; compare);
 
-/// Causal types have this test too.
+/// The `amnesia` test of `tests!` skips types that always join, so the counters get it here.
 #[test]
-fn a_forgetful_replica_is_found() {
-    examine::amnesia::<Of<GCounter>>("GCounter");
-    examine::amnesia::<Of<PnCounter>>("PnCounter");
-    examine::amnesia::<Of<BoundedCounter>>("BoundedCounter");
+fn a_replica_that_loses_changes_but_keeps_its_id_is_detected() {
+    examine::amnesia::<KindReplica<GCounter>>("GCounter");
+    examine::amnesia::<KindReplica<PnCounter>>("PnCounter");
+    examine::amnesia::<KindReplica<BoundedCounter>>("BoundedCounter");
 }

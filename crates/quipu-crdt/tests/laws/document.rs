@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{Causal, Document, DotStore, Json, ReplicaId, Step};
-use quipu_laws::Past;
+use quipu_laws::{Past, Record};
 use serde_json::Value;
 
 use crate::kind::{Args, Command, Kind, number, unknown};
-use crate::store::dots_agree;
+use crate::store::check_dots_agree;
 
-/// The location in the root that a command is about.
+/// The key of the root object that a command's path starts with. These keys have one letter.
 fn location(args: Args) -> &'static str {
     &args[1][..1]
 }
@@ -24,7 +24,7 @@ fn undoes(later: Args, earlier: Args) -> bool {
     writes && (later[1] == earlier[1] || later[1] == location(earlier))
 }
 
-/// The values at one location. They are side by side, because replicas may write different kinds at the same time.
+/// The values at one key of the root. It may hold several kinds at once, because replicas may write concurrently.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Location {
     ints: BTreeSet<i64>,
@@ -36,12 +36,12 @@ pub(crate) struct Location {
 
 type View = BTreeMap<String, Location>;
 
-/// *A location holds the operations that no received assignment or removal had seen, neither of the location nor of one
-/// around it. A container exists if its assignment or anything in it is left.*
+/// The expected view. A location holds the operations that no known assignment or removal of it or of its parent had
+/// seen. A container exists as long as its assignment or anything in it remains.
 fn view(past: Past<'_, Command>) -> View {
     let mut view = View::new();
     let standing = past
-        .filter(|record| record.told)
+        .filter(Record::has_delta)
         .standing(|later, earlier| undoes(later.0, earlier.0));
 
     for args in standing
@@ -89,6 +89,7 @@ fn ints(json: &Json) -> BTreeSet<i64> {
     }
 }
 
+/// Adds a value of the real document to `location`.
 fn read(json: &Json, location: &mut Location) {
     match json {
         Json::Conflict(values) => values.iter().for_each(|value| read(value, location)),
@@ -99,7 +100,7 @@ fn read(json: &Json, location: &mut Location) {
     }
 }
 
-/// A value in a script: JSON without spaces, or `counter`.
+/// Parses a value in a script: JSON without spaces, or `counter`.
 fn json(word: &str) -> Json {
     fn of(value: Value) -> Json {
         match value {
@@ -137,7 +138,7 @@ impl Kind for Causal<Document> {
     }
 
     /// Changes of nested lists, objects and counters.
-    fn more() -> Vec<Command> {
+    fn unspecified_commands() -> Vec<Command> {
         Command::all(concat!(
             r#"set a ["x","y"], set a.b ["x"], set a.b counter, set b {"a":[{"b":1}]}, set a.b {"a":1}, "#,
             r#"remove a.b, remove a.0, increment a.b -1, insert a.1 {"b":1}, insert a.b.0 [1], "#,
@@ -177,12 +178,12 @@ impl Kind for Causal<Document> {
     fn specification(past: Past<'_, Command>) -> View {
         for (id, record) in past.iter() {
             let refused = should_be_refused(&view(past.before(id)), record.operation.0);
-            assert_eq!(record.told, !refused, "{record:?}");
+            assert_eq!(record.has_delta(), !refused, "{record:?}");
         }
         view(past)
     }
 
-    fn is_sound(&self) -> Result<(), String> {
+    fn check_invariants(&self) -> Result<(), String> {
         let value = self.value();
         let resolved = self.value().resolved();
         let is_empty = DotStore::is_empty(self.store());
@@ -198,7 +199,7 @@ impl Kind for Causal<Document> {
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        dots_agree(self, other)
+        check_dots_agree(self, other)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use quipu_laws::{Bounds, Settings, Subject, Weights, assert_checked, assert_exhausted, check};
 
-use crate::kind::{Kind, Of};
+use crate::kind::{Kind, KindReplica};
 
 /// Two replicas, two operations of the first two kinds, two deliveries, a restart.
 const SHORT: Bounds = Bounds {
@@ -31,16 +31,16 @@ pub(crate) fn laws<S: Subject>(name: &str) {
 }
 
 /// Checks random executions with commands that have no specification, if the type has any.
-pub(crate) fn laws_alone<T: Kind>(name: &str) {
-    if !T::more().is_empty() {
-        laws::<Of<T, false>>(&format!("{name}, all commands"));
+pub(crate) fn laws_without_specification<T: Kind>(name: &str) {
+    if !T::unspecified_commands().is_empty() {
+        laws::<KindReplica<T, false>>(&format!("{name}, all commands"));
     }
 }
 
 /// Checks random executions in which replicas share ids, as after a restored backup or in a cloned directory.
 ///
-/// One name may then stand for two changes, and replicas need not converge. But the result of every join must be
-/// encodable and decodable. Otherwise one such replica makes everybody's saved states unreadable.
+/// Two changes may then have the same dot, and replicas need not converge. But the result of every join must be
+/// encodable and decodable. Otherwise one such replica makes the saved states of all replicas unreadable.
 pub(crate) fn shared_ids<T: Kind>(name: &str) {
     let few = Settings {
         executions: 25,
@@ -48,10 +48,10 @@ pub(crate) fn shared_ids<T: Kind>(name: &str) {
         ..Settings::default()
     };
     let settings = few.or_from_environment();
-    assert_checked::<Of<T, false>>(&format!("{name}, shared ids"), &settings);
+    assert_checked::<KindReplica<T, false>>(&format!("{name}, shared ids"), &settings);
 }
 
-/// Checks all short executions.
+/// Runs the exhaustive search with the default bounds. See [`search_within`].
 pub(crate) fn search<S: Subject>(name: &str) {
     search_within::<S>(
         name,
@@ -64,7 +64,7 @@ pub(crate) fn search<S: Subject>(name: &str) {
     );
 }
 
-/// Checks all executions within the bounds that the environment selects.
+/// Checks all executions within the `short` or the `long` bounds, or none, as `QUIPU_LAWS_SEARCH` selects.
 pub(crate) fn search_within<S: Subject>(name: &str, short: &[Bounds], long: &[Bounds]) {
     let chosen = std::env::var("QUIPU_LAWS_SEARCH");
     let bounds = match chosen.as_deref().unwrap_or("short") {
@@ -80,8 +80,8 @@ pub(crate) fn search_within<S: Subject>(name: &str, short: &[Bounds], long: &[Bo
 
 /// The negative control: a replica that has lost changes and continues under its old incarnation.
 ///
-/// It reuses names that others already know, and of two changes with one name, one is lost. The executions that find no
-/// mistake with new incarnations must find this one.
+/// It reuses dots that others already know, and of two changes with the same dot, one is lost. Asserts that random
+/// executions detect this.
 pub(crate) fn amnesia<S: Subject>(name: &str) {
     let settings = Settings {
         amnesia: true,

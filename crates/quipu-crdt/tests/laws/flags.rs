@@ -1,4 +1,4 @@
-//! Flags: on or off, by the commands that none had seen.
+//! Flags: the value follows from the commands that no later command had seen.
 
 use quipu_crdt::{Causal, DwFlag, EwFlag, OrMap, Writer};
 
@@ -29,7 +29,7 @@ impl Store for EwFlag {
     }
 
     /// On if there is an enable. A disable leaves nothing behind.
-    fn shown(in_force: &[Args]) -> Option<bool> {
+    fn expected_view(in_force: &[Args]) -> Option<bool> {
         in_force
             .iter()
             .any(|args| args[0] == "enable")
@@ -61,7 +61,7 @@ impl Store for DwFlag {
     }
 
     /// On if all are enables.
-    fn shown(in_force: &[Args]) -> Option<bool> {
+    fn expected_view(in_force: &[Args]) -> Option<bool> {
         (!in_force.is_empty()).then(|| in_force.iter().all(|args| args[0] == "enable"))
     }
 }

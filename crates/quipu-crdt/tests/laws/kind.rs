@@ -1,4 +1,6 @@
 //! The interface between the data types of this crate and their tests.
+//!
+//! Each type implements [`Kind`]: its commands, and their specification. [`KindReplica`] adapts it to `quipu-laws`.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Debug};
@@ -26,7 +28,7 @@ impl Command {
         Self(command)
     }
 
-    /// Commands with commas between them.
+    /// Parses a comma-separated list of commands.
     pub(crate) fn all(text: &'static str) -> Vec<Self> {
         text.split(", ")
             .filter(|one| !one.is_empty())
@@ -46,14 +48,14 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
     /// The value that a client sees.
     type View: PartialEq + Debug;
 
-    /// True if the laws of the join hold even if replicas share an id, so that one name stands for two changes.
+    /// True if the laws of the join hold even if replicas share an id, so that two changes have the same dot.
     const ALWAYS_JOINS: bool = true;
 
     /// The commands of random executions. Simple ones come first. The exhaustive search tries the first three.
     fn commands() -> Vec<Command>;
 
     /// Commands that [`Kind::specification`] does not know. They are tried where only laws and oracles are checked.
-    fn more() -> Vec<Command> {
+    fn unspecified_commands() -> Vec<Command> {
         Vec::new()
     }
 
@@ -71,8 +73,8 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
         Operations::one(id)
     }
 
-    /// Checks a state by itself.
-    fn is_sound(&self) -> Result<(), String> {
+    /// Checks the invariants of a single state.
+    fn check_invariants(&self) -> Result<(), String> {
         Ok(())
     }
 
@@ -82,8 +84,8 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
         Ok(())
     }
 
-    /// Carries out a command that may stand for several.
-    fn obey(&mut self, replica: ReplicaId, command: Command) -> Option<Self> {
+    /// Carries out the commands that [`expanded`] returns, and joins their deltas. `None` if any was refused.
+    fn perform_expanded(&mut self, replica: ReplicaId, command: Command) -> Option<Self> {
         let deltas = expanded(command)
             .into_iter()
             .map(|args| self.perform(replica, args));
@@ -91,7 +93,8 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
     }
 }
 
-/// The single commands of `add-all FIRST COUNT ARGUMENT`, which adds as many numbers; other commands as they are.
+/// Expands `add-all FIRST COUNT ARGUMENT` into one `add` for each of `COUNT` consecutive numbers. Returns any other
+/// command unchanged.
 pub(crate) fn expanded(Command(args): Command) -> Vec<Args> {
     static NUMBERS: LazyLock<Vec<String>> =
         LazyLock::new(|| (0..100).map(|number: u8| number.to_string()).collect());
@@ -105,6 +108,7 @@ pub(crate) fn expanded(Command(args): Command) -> Vec<Args> {
         .collect()
 }
 
+/// Parses an argument of a command, such as a number or a replica id. Panics if it is invalid.
 pub(crate) fn number<T: FromStr>(word: &str) -> T {
     word.parse()
         .unwrap_or_else(|_| panic!("`{word}` is not a number that fits here"))
@@ -114,15 +118,15 @@ pub(crate) fn unknown(args: Args) -> ! {
     panic!("this type cannot do `{:?}`", Command(args))
 }
 
-/// A replica of a type: the state and its id. One that is not `SPECIFIED` tries all commands, and only laws are
-/// checked.
+/// A replica of a [`Kind`], as a [`Subject`]. Unless it is `SPECIFIED`, it also tries the unspecified commands, and its
+/// view is not checked.
 #[derive(Clone)]
-pub(crate) struct Of<T, const SPECIFIED: bool = true> {
+pub(crate) struct KindReplica<T, const SPECIFIED: bool = true> {
     id: ReplicaId,
     state: T,
 }
 
-impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
+impl<T: Kind, const SPECIFIED: bool> Subject for KindReplica<T, SPECIFIED> {
     type Operation = Command;
     type Delta = T;
     type View = Option<T::View>;
@@ -141,12 +145,16 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
     }
 
     fn extra_operations() -> Vec<Command> {
-        let more = if SPECIFIED { Vec::new() } else { T::more() };
+        let more = if SPECIFIED {
+            Vec::new()
+        } else {
+            T::unspecified_commands()
+        };
         T::commands().into_iter().skip(3).chain(more).collect()
     }
 
     fn edit(&mut self, command: &Command) -> Option<T> {
-        self.state.obey(self.id, *command)
+        self.state.perform_expanded(self.id, *command)
     }
 
     fn receive(&mut self, delta: &T) {
@@ -198,7 +206,7 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
     }
 
     fn check_oracle(&self) -> Result<(), String> {
-        self.state.is_sound()
+        self.state.check_invariants()
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
@@ -211,7 +219,7 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
         if a.is_bottom() != (*a == T::default()) {
             return Err(format!("is {a:?} bottom: {}", a.is_bottom()));
         }
-        a_version_is_enough(a, b)?;
+        check_sync_by_version(a, b)?;
         a.own_laws(b)
     }
 
@@ -220,8 +228,8 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
     }
 }
 
-/// Checks that the reply to a peer's version is all that the peer lacks, and a part of this state.
-fn a_version_is_enough<T: Versioned + Debug>(state: &T, peer: &T) -> Result<(), String> {
+/// Checks that the delta since a peer's version contains all that the peer lacks, and nothing that `state` lacks.
+fn check_sync_by_version<T: Versioned + Debug>(state: &T, peer: &T) -> Result<(), String> {
     let missing = state.since(&peer.version());
     let enough = peer.clone().joined(&missing) == peer.clone().joined(state);
     if enough && state.includes(&missing) && state.since(&state.version()).is_bottom() {
@@ -241,8 +249,8 @@ pub(crate) fn id_of(replica: Replica) -> ReplicaId {
 
 /// The commands that are in force: those that no later command that undoes them had seen.
 ///
-/// This holds for observers that know everything that their commands had seen. For others, a command undoes only those
-/// that were in force where it was made. Commands that others had undone before are undone once these others arrive.
+/// That rule applies to a causally closed past. In a past with gaps, a command undoes only those that were in force
+/// where it was made: see [`Past::standing`].
 pub(crate) fn in_force(past: Past<'_, Command>, undoes: fn(Args, Args) -> bool) -> Vec<Args> {
     let standing = if past.is_causal() {
         let seen = |id, earlier: Args| past.seen_by(id, |later| undoes(later.0, earlier));
@@ -260,7 +268,7 @@ pub(crate) fn in_force(past: Past<'_, Command>, undoes: fn(Args, Args) -> bool) 
 }
 
 /// Checks that the [`PartialOrd`] of a type agrees with [`Lattice::compare`].
-pub(crate) fn ordered_as_compared<T: Lattice + PartialOrd + Debug>(
+pub(crate) fn check_partial_ord<T: Lattice + PartialOrd + Debug>(
     a: &T,
     b: &T,
 ) -> Result<(), String> {
@@ -273,7 +281,8 @@ pub(crate) fn ordered_as_compared<T: Lattice + PartialOrd + Debug>(
     }
 }
 
-/// Encodes and decodes a state in both encodings.
+/// Round-trips a state through JSON and through bytes. Checks that both results are equal and that the bytes are
+/// canonical, and returns the decoded state.
 pub(crate) fn recoded<T: Lattice + Encoded + Debug>(state: &T) -> Result<T, String> {
     let text = to_json(state);
     let from_text: T = from_json(text.as_bytes()).map_err(|error| format!("{text}: {error}"))?;

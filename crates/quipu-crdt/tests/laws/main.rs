@@ -3,12 +3,12 @@
 //! One file per family says which commands a type has, how they are carried out, and which value the type should show
 //! after a given history. From this, each type gets these tests:
 //! - `laws`: random executions, checked by the crate `quipu-laws`. `search`: all short executions.
-//! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a replica that must fail, because it
-//!   has forgotten its changes.
-//! - `oracle`: the same executions beside the definitions proved in Coq, see `tests/oracle`.
+//! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a negative control, in which a replica
+//!   loses changes but keeps its id.
+//! - `oracle`: executions that are compared with the definitions proved in Coq, see `tests/oracle`.
 //! - `vectors`: the script in `vectors/`. `corruption`: the decoders on corrupt states, see `decoding`.
 //!
-//! A failure prints a short story, and the command that repeats it. Three environment variables select other cases:
+//! A failure prints a short execution, and the command that repeats it. Three environment variables select other cases:
 //! - `QUIPU_LAWS_SEED=<number>`: the seed of the first execution.
 //! - `QUIPU_LAWS_EXECUTIONS=<number>`: the number of random executions for each type.
 //! - `QUIPU_LAWS_SEARCH=off|short|long`: the executions that are searched in full. `cargo xtask test --all`
@@ -16,26 +16,27 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-/// The tests of one type. `script` names its test vectors, and `compare` marks a type that has a twin in Coq.
+/// Defines the tests of one type. `script` names its test vectors, and `compare` marks a type that has a twin: an
+/// executable specification in Coq.
 macro_rules! tests {
     ($name:ident: $type:ty $(, script $script:literal)? $(; $compare:ident)?) => {
         mod $name {
             #[allow(clippy::wildcard_imports, reason = "the names in the type")]
             use super::*;
-            use crate::kind::{Kind, Of};
+            use crate::kind::{Kind, KindReplica};
             use crate::examine;
 
             const NAME: &str = stringify!($name);
 
             #[test]
             fn laws() {
-                examine::laws::<Of<$type>>(NAME);
-                examine::laws_alone::<$type>(NAME);
+                examine::laws::<KindReplica<$type>>(NAME);
+                examine::laws_without_specification::<$type>(NAME);
             }
 
             #[test]
             fn search() {
-                examine::search::<Of<$type>>(NAME);
+                examine::search::<KindReplica<$type>>(NAME);
             }
 
             #[test]
@@ -46,7 +47,7 @@ macro_rules! tests {
             #[test]
             fn amnesia() {
                 if !<$type>::ALWAYS_JOINS {
-                    examine::amnesia::<Of<$type>>(NAME);
+                    examine::amnesia::<KindReplica<$type>>(NAME);
                 }
             }
 

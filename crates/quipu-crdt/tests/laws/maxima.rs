@@ -1,4 +1,4 @@
-//! Counts over windows, and sketches.
+//! The windowed counter and the `HyperLogLog` sketch.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,8 @@ fn event(Command([_, amount, _, time]): Command) -> (u64, u64) {
     (number(amount), number::<u64>(time) / 10)
 }
 
-/// The operations of the whole history that were late where they were received: more than one bucket behind the newest
-/// bucket in which an event counts.
+/// The events of the whole history that were late at the replica that added them: more than one bucket behind the
+/// newest bucket in which it had counted an event.
 fn late(past: Past<'_, Command>) -> Operations {
     let mut late = Operations::NONE;
     for (id, record) in past.whole().iter() {
@@ -59,7 +59,7 @@ impl Kind for Windows {
         }
     }
 
-    /// Every window must have the sum of its buckets, as long as all of them are kept.
+    /// Also asserts that each window has the sum of its buckets, or is an error if one of them was dropped.
     fn view(&self) -> Self::View {
         let buckets: BTreeMap<u64, u128> = self.buckets().collect();
         let newest = buckets.last_key_value().map(|(begin, _)| *begin);
@@ -110,7 +110,7 @@ impl Kind for Windows {
     }
 }
 
-/// A sketch with few registers, so that elements meet in them. Up to 4 of them are listed.
+/// A sketch with only 64 registers, so that elements collide. Up to 4 set registers are stored as a sparse list.
 type Sketch = HyperLogLog<6, 7>;
 
 /// The register of a hash, and its rank: the position of the first 1 after the register's bits.

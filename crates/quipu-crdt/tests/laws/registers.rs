@@ -20,16 +20,16 @@ impl Store for MvRegister<String> {
         Command::all("write 1, write 2, clear, write 3")
     }
 
-    /// Writes over values that a client has read. At the replica to which the client passes them, some are present,
-    /// some were removed, and some have not arrived yet.
-    fn more() -> Vec<Command> {
+    /// Writes with an explicit read context, such as `0:2+1:1` (node and counter). At the writing replica, some of
+    /// these dots are live, some were removed, and some have not arrived yet.
+    fn unspecified_commands() -> Vec<Command> {
         Command::all(
             "write-over - 3, write-over 0:1 4, write-over 0:2+1:1 5, write-over 1:1+1:3+2:2 6, write-over 2:4 7",
         )
     }
 
-    /// The read writes may be under any key.
-    fn more_in_maps() -> Vec<Command> {
+    /// In a map, the read context may name writes under any key.
+    fn unspecified_map_commands() -> Vec<Command> {
         Command::all(
             "write-over 1 0:1 4, write-over 2 0:2+1:1 5, write-over 1 2:4 6, write-over 2 - 7",
         )
@@ -55,7 +55,7 @@ impl Store for MvRegister<String> {
         true
     }
 
-    fn shown(in_force: &[Args]) -> Option<Vec<String>> {
+    fn expected_view(in_force: &[Args]) -> Option<Vec<String>> {
         let writes = in_force.iter().filter(|args| args[0] == "write");
         let mut values: Vec<String> = writes.map(|args| args[1].to_owned()).collect();
         values.sort_unstable();
@@ -69,13 +69,13 @@ tests!(map_of_mv_registers: Causal<OrMap<String, MvRegister<String>>>; compare);
 
 /// A register whose client reads at one time, and writes at another with the context of its read.
 #[derive(Clone)]
-struct ReadAndWritten {
+struct RegisterWithReader {
     id: ReplicaId,
     register: Causal<MvRegister<String>>,
     read: ReadContext,
 }
 
-impl Subject for ReadAndWritten {
+impl Subject for RegisterWithReader {
     type Operation = Command;
     type Delta = Causal<MvRegister<String>>;
     type View = Vec<String>;
@@ -123,16 +123,16 @@ impl Subject for ReadAndWritten {
         let mut replaced: BTreeMap<OperationId, Operations> = BTreeMap::new();
         let mut last_read: BTreeMap<Replica, Operations> = BTreeMap::new();
         for (id, record) in past.whole().iter() {
-            let stood = standing(record.seen, &replaced);
-            let gone = match record.operation.0[0] {
+            let visible_writes = standing(record.seen, &replaced);
+            let overwritten = match record.operation.0[0] {
                 "read" => {
-                    last_read.insert(record.replica, stood);
+                    last_read.insert(record.replica, visible_writes);
                     Operations::NONE
                 }
-                "write" => stood,
+                "write" => visible_writes,
                 _ => last_read.get(&record.replica).copied().unwrap_or_default(),
             };
-            replaced.insert(id, gone);
+            replaced.insert(id, overwritten);
         }
         let standing = standing(past.operations(), &replaced);
         let args = standing.iter().map(|id| past.record(id).operation.0);
@@ -159,11 +159,11 @@ fn standing(operations: Operations, replaced: &BTreeMap<OperationId, Operations>
 
 #[test]
 fn a_write_replaces_what_was_read_and_nothing_else() {
-    examine::laws::<ReadAndWritten>("MvRegister read and written");
-    examine::search::<ReadAndWritten>("MvRegister read and written");
+    examine::laws::<RegisterWithReader>("MvRegister read and written");
+    examine::search::<RegisterWithReader>("MvRegister read and written");
 }
 
-/// The milliseconds by which a clock follows others after `try`.
+/// The maximum clock drift of the command `try`, in milliseconds. `set` allows any drift.
 const DRIFT: u64 = 1000;
 
 impl Kind for LwwRegister<String> {
@@ -195,8 +195,8 @@ impl Kind for LwwRegister<String> {
         self.value().cloned()
     }
 
-    /// The write with the largest time. The time of a write is that of its clock, but later than everything that its
-    /// writer had seen. It is refused if that is too far ahead.
+    /// The write with the largest timestamp wins. A timestamp is the writer's clock time, but later than every write
+    /// that the writer had seen. `try` is refused if such a write is more than [`DRIFT`] ahead.
     fn specification(past: Past<'_, Command>) -> Option<String> {
         let mut times: BTreeMap<OperationId, (u64, u32, Replica)> = BTreeMap::new();
         for (id, record) in past.whole().iter() {
@@ -210,7 +210,7 @@ impl Kind for LwwRegister<String> {
             let [verb, _, _, now] = record.operation.0;
             let now = number(now);
             let refused = verb == "try" && seen.is_some_and(|(millis, ..)| millis > now + DRIFT);
-            assert_eq!(record.told, !refused, "{record:?}");
+            assert_eq!(record.has_delta(), !refused, "{record:?}");
 
             let (millis, counter) = match seen {
                 Some((millis, counter, _)) if now <= millis => (millis, counter + 1),
@@ -230,7 +230,7 @@ impl Kind for LwwRegister<String> {
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        crate::kind::ordered_as_compared(self, other)
+        crate::kind::check_partial_ord(self, other)
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::{Causal, GSet, OrMap, OrSet, ReplicaId, ResettableCounter, RwSet, Writer};
 use quipu_laws::{Bounds, History, OperationId, Operations, Past};
 
-use crate::kind::{Args, Command, Kind, Of, ordered_as_compared, unknown};
+use crate::kind::{Args, Command, Kind, KindReplica, check_partial_ord, unknown};
 use crate::store::Store;
 
 impl Kind for GSet<String> {
@@ -47,7 +47,7 @@ impl Kind for GSet<String> {
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        ordered_as_compared(self, other)
+        check_partial_ord(self, other)
     }
 }
 
@@ -68,7 +68,7 @@ impl Store for OrSet<String> {
     }
 
     /// Sets of more than 32 elements, for which the store of dots takes another representation.
-    fn more() -> Vec<Command> {
+    fn unspecified_commands() -> Vec<Command> {
         Command::all("add-all 10 33, add-all 50 33, remove 12, add 25, add 26, remove 21")
     }
 
@@ -97,7 +97,7 @@ impl Store for OrSet<String> {
     }
 
     /// An element is in the set if there is an add of it that no remove had seen. A remove leaves nothing behind.
-    fn shown(in_force: &[Args]) -> Option<BTreeSet<String>> {
+    fn expected_view(in_force: &[Args]) -> Option<BTreeSet<String>> {
         Some(elements(in_force, "add")).filter(|elements| !elements.is_empty())
     }
 }
@@ -109,7 +109,7 @@ impl Store for RwSet<String> {
         Command::all("add 1, remove 1, add 2, remove 2, add 3, remove 3")
     }
 
-    fn more() -> Vec<Command> {
+    fn unspecified_commands() -> Vec<Command> {
         Command::all("add-all 10 33, add-all 50 33, remove 12, add 25, add 26, remove 21")
     }
 
@@ -137,8 +137,8 @@ impl Store for RwSet<String> {
         later[1] == earlier[1]
     }
 
-    /// An element is in the set if all last commands on it are adds. A remove is remembered.
-    fn shown(in_force: &[Args]) -> Option<BTreeSet<String>> {
+    /// An element is in the set if all commands in force on it are adds. A remove stays in the store as a tombstone.
+    fn expected_view(in_force: &[Args]) -> Option<BTreeSet<String>> {
         let left = &elements(in_force, "add") - &elements(in_force, "remove");
         (!in_force.is_empty()).then_some(left)
     }
@@ -152,7 +152,7 @@ tests!(map_of_rw_sets: Causal<OrMap<String, RwSet<String>>>);
 tests!(map_of_maps: Causal<OrMap<String, OrMap<String, OrSet<String>>>>; compare);
 tests!(map_of_pairs: Causal<OrMap<String, (OrSet<String>, ResettableCounter)>>);
 
-/// The type whose core all causal types share is searched further.
+/// `OrSet` exercises the core that all causal types share, so the long search uses larger bounds for it.
 #[test]
 fn longer_executions_of_a_set_with_a_restart() {
     let bounds = Bounds {
@@ -160,5 +160,5 @@ fn longer_executions_of_a_set_with_a_restart() {
         restarts: 1,
         ..Bounds::new(4, 2)
     };
-    crate::examine::search_within::<Of<Causal<OrSet<String>>>>("OrSet", &[], &[bounds]);
+    crate::examine::search_within::<KindReplica<Causal<OrSet<String>>>>("OrSet", &[], &[bounds]);
 }

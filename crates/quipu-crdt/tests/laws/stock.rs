@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use quipu_crdt::{BoundedCounter, Lattice, ReplicaId, RightsError};
 use quipu_laws::{History, OperationId, Operations, Past};
 
-use crate::kind::{Args, Command, Kind, id_of, number, ordered_as_compared, unknown};
+use crate::kind::{Args, Command, Kind, check_partial_ord, id_of, number, unknown};
 
 /// Each replica's rights after the commands of this past that were not refused.
 fn rights(past: Past<'_, Command>) -> BTreeMap<ReplicaId, i128> {
     let mut rights: BTreeMap<ReplicaId, i128> = BTreeMap::new();
-    for (_, record) in past.iter().filter(|(_, record)| record.told) {
+    for (_, record) in past.iter().filter(|(_, record)| record.has_delta()) {
         let mine = rights.entry(id_of(record.replica)).or_default();
         match record.operation.0 {
             ["increment", amount, ..] => *mine += number::<i128>(amount),
@@ -24,7 +24,7 @@ fn rights(past: Past<'_, Command>) -> BTreeMap<ReplicaId, i128> {
     rights
 }
 
-/// A command is refused exactly if its replica held too few rights, or gave to itself.
+/// A command is refused if and only if its replica held too few rights, or transferred to itself.
 fn should_be_refused(past: Past<'_, Command>, id: OperationId) -> bool {
     let record = past.record(id);
     let replica = id_of(record.replica);
@@ -87,7 +87,11 @@ impl Kind for BoundedCounter {
 
     fn specification(past: Past<'_, Command>) -> Self::View {
         for (id, record) in past.iter() {
-            assert_eq!(record.told, !should_be_refused(past, id), "{record:?}");
+            assert_eq!(
+                record.has_delta(),
+                !should_be_refused(past, id),
+                "{record:?}"
+            );
         }
         let held = rights(past).into_iter().filter(|(_, rights)| *rights != 0);
         let held: BTreeMap<_, _> = held
@@ -112,7 +116,7 @@ impl Kind for BoundedCounter {
         if self.oversold() > 0 || missing.oversold() > 0 {
             return Err(format!("sold twice: {self:?}, {missing:?} for {other:?}"));
         }
-        ordered_as_compared(self, other)
+        check_partial_ord(self, other)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Dot stores: by themselves, in maps and in pairs.
 //!
-//! One specification covers all of them: the value is the result of those commands that no later one had seen that
-//! undoes them.
+//! One specification covers all of them. A command is *in force* unless a later command that undoes it had seen it, and
+//! the value is computed from the commands in force.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -14,21 +14,23 @@ use crate::kind::{Args, Command, Kind, in_force};
 
 /// A dot store under test.
 pub(crate) trait Store: DotStore + Encoded + Debug + 'static {
+    /// The value that a client sees.
     type View: Default + PartialEq + Debug;
 
     /// See [`Kind::commands`].
     fn commands() -> Vec<Command>;
 
-    /// See [`Kind::more`].
-    fn more() -> Vec<Command> {
+    /// See [`Kind::unspecified_commands`].
+    fn unspecified_commands() -> Vec<Command> {
         Vec::new()
     }
 
-    /// The same for maps of such stores.
-    fn more_in_maps() -> Vec<Command> {
+    /// The unspecified commands of a map whose values are such stores.
+    fn unspecified_map_commands() -> Vec<Command> {
         Vec::new()
     }
 
+    /// Carries out a command and returns the delta's store, or `None` if it was refused.
     fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self>;
 
     fn view(&self) -> Self::View;
@@ -36,8 +38,9 @@ pub(crate) trait Store: DotStore + Encoded + Debug + 'static {
     /// True if the later command undoes the earlier one, which it had seen.
     fn undoes(later: Args, earlier: Args) -> bool;
 
-    /// The value after these commands, none of which was undone; `None` if they leave nothing behind.
-    fn shown(in_force: &[Args]) -> Option<Self::View>;
+    /// The value that these commands in force should produce. `None` if the store should be empty, so that a map drops
+    /// its key.
+    fn expected_view(in_force: &[Args]) -> Option<Self::View>;
 }
 
 impl<S: Store> Kind for Causal<S> {
@@ -49,8 +52,8 @@ impl<S: Store> Kind for Causal<S> {
         S::commands()
     }
 
-    fn more() -> Vec<Command> {
-        S::more()
+    fn unspecified_commands() -> Vec<Command> {
+        S::unspecified_commands()
     }
 
     fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
@@ -65,22 +68,22 @@ impl<S: Store> Kind for Causal<S> {
     }
 
     fn specification(past: Past<'_, Command>) -> S::View {
-        S::shown(&in_force(past, S::undoes)).unwrap_or_default()
+        S::expected_view(&in_force(past, S::undoes)).unwrap_or_default()
     }
 
-    /// Evaluates the assertions about the value.
-    fn is_sound(&self) -> Result<(), String> {
+    /// Calls [`Store::view`] for the assertions in it.
+    fn check_invariants(&self) -> Result<(), String> {
         self.view();
         Ok(())
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
-        dots_agree(self, other)
+        check_dots_agree(self, other)
     }
 }
 
-/// Checks that all methods of a store tell of the same dots.
-pub(crate) fn dots_agree<S: DotStore + Debug>(
+/// Checks that all methods of the store of `state` agree on its dots. The context of `other` serves as their argument.
+pub(crate) fn check_dots_agree<S: DotStore + Debug>(
     state: &Causal<S>,
     other: &Causal<S>,
 ) -> Result<(), String> {
@@ -99,8 +102,9 @@ pub(crate) fn dots_agree<S: DotStore + Debug>(
     }
 }
 
-/// A command on the value of a key: `add 1` becomes `add KEY 1`. Removals become `take`, because `remove` removes keys.
-fn at(key: &'static str, Command([verb, one, other, _]): Command) -> Command {
+/// Turns a command on a value into a command on a map: `add 1` becomes `add KEY 1`. The verb `remove` becomes `take`,
+/// because a map's `remove` removes a key.
+fn at_key(key: &'static str, Command([verb, one, other, _]): Command) -> Command {
     Command([
         if verb == "remove" { "take" } else { verb },
         key,
@@ -109,8 +113,8 @@ fn at(key: &'static str, Command([verb, one, other, _]): Command) -> Command {
     ])
 }
 
-/// The command on the value, and `None` for commands on the map.
-fn inner(args: Args) -> Option<Args> {
+/// The inverse of [`at_key`]. Returns `None` for commands on the map itself.
+fn value_command(args: Args) -> Option<Args> {
     match args {
         ["clear", "", ..] | ["remove", _, "", _] => None,
         ["take", _, one, other] => Some(["remove", one, other, ""]),
@@ -124,19 +128,26 @@ impl<S: Store> Store for OrMap<String, S> {
     fn commands() -> Vec<Command> {
         let commands = S::commands();
         let (first, rest) = commands.split_first().unwrap();
-        let mut commands = vec![at("1", *first), Command::new("remove 1"), at("2", *first)];
-        commands.extend(rest.iter().flat_map(|one| [at("1", *one), at("2", *one)]));
+        let mut commands = vec![
+            at_key("1", *first),
+            Command::new("remove 1"),
+            at_key("2", *first),
+        ];
+        commands.extend(
+            rest.iter()
+                .flat_map(|one| [at_key("1", *one), at_key("2", *one)]),
+        );
         commands.extend(Command::all("remove 2, clear"));
         commands
     }
 
-    fn more() -> Vec<Command> {
-        S::more_in_maps()
+    fn unspecified_commands() -> Vec<Command> {
+        S::unspecified_map_commands()
     }
 
     fn perform(&mut self, writer: &mut Writer<'_>, args: Args) -> Option<Self> {
         let key = args[1];
-        match inner(args) {
+        match value_command(args) {
             Some(change) => {
                 let change = |value: &mut S, writer: &mut Writer<'_>| {
                     value.perform(writer, change).ok_or(())
@@ -160,24 +171,24 @@ impl<S: Store> Store for OrMap<String, S> {
     }
 
     fn undoes(later: Args, earlier: Args) -> bool {
-        let (Some(old), same_key) = (inner(earlier), later[1] == earlier[1]) else {
+        let (Some(old), same_key) = (value_command(earlier), later[1] == earlier[1]) else {
             return false;
         };
-        inner(later).map_or(same_key || later[1].is_empty(), |new| {
+        value_command(later).map_or(same_key || later[1].is_empty(), |new| {
             same_key && S::undoes(new, old)
         })
     }
 
-    fn shown(in_force: &[Args]) -> Option<Self::View> {
+    fn expected_view(in_force: &[Args]) -> Option<Self::View> {
         let mut by_key: BTreeMap<&str, Vec<Args>> = BTreeMap::new();
         for args in in_force {
-            if let Some(change) = inner(*args) {
+            if let Some(change) = value_command(*args) {
                 by_key.entry(args[1]).or_default().push(change);
             }
         }
         let shown = by_key
             .into_iter()
-            .filter_map(|(key, changes)| Some((key.to_owned(), S::shown(&changes)?)));
+            .filter_map(|(key, changes)| Some((key.to_owned(), S::expected_view(&changes)?)));
         Some(shown.collect::<Self::View>()).filter(|view| !view.is_empty())
     }
 }
@@ -221,13 +232,16 @@ impl<A: Store, B: Store> Store for (A, B) {
             }
     }
 
-    fn shown(in_force: &[Args]) -> Option<Self::View> {
+    fn expected_view(in_force: &[Args]) -> Option<Self::View> {
         let part = |side| -> Vec<Args> {
             let mine = in_force.iter().filter(|args| args[0] == side);
             mine.map(|[_, verb, one, other]| [*verb, *one, *other, ""])
                 .collect()
         };
-        match (A::shown(&part("left")), B::shown(&part("right"))) {
+        match (
+            A::expected_view(&part("left")),
+            B::expected_view(&part("right")),
+        ) {
             (None, None) => None,
             (a, b) => Some((a.unwrap_or_default(), b.unwrap_or_default())),
         }

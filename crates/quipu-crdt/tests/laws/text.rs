@@ -1,4 +1,5 @@
-//! Text. Its oracles are a plain implementation, an editor that follows, and the order of the characters in a state.
+//! Text. It has three oracles: the simple implementation [`Plain`], an editor's buffer that applies the reported edits,
+//! and the order that `written.rs` computes from the encoded state.
 
 use quipu_crdt::text::plain::Plain;
 use quipu_crdt::text::{Edit, Offset, Unit};
@@ -7,10 +8,10 @@ use quipu_laws::{Past, Replica, Subject};
 
 use crate::examine;
 use crate::kind::{Args, Command, Kind, id_of, number, recoded, unknown};
-use crate::written::shown;
+use crate::written::expected_text;
 
 impl Kind for Text {
-    /// The history does not say which characters a deletion takes, so oracles check the value.
+    /// The history does not say which characters a deletion removes, so oracles check the value instead.
     type View = ();
 
     fn commands() -> Vec<Command> {
@@ -20,7 +21,7 @@ impl Kind for Text {
         )
     }
 
-    /// Positions beyond the end are the end.
+    /// Positions beyond the end are clamped to the end.
     fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
         let len = self.len(Unit::Chars);
         let position = |word: &str| Offset::Chars(number::<usize>(word).min(len));
@@ -35,10 +36,10 @@ impl Kind for Text {
 
     fn specification(_: Past<'_, Command>) {}
 
-    /// The text must be that of its characters, whatever they are.
-    fn is_sound(&self) -> Result<(), String> {
+    /// The visible text must match the order computed from the encoded characters, even if replicas share ids.
+    fn check_invariants(&self) -> Result<(), String> {
         let ours = self.to_string();
-        let expected = shown(self);
+        let expected = expected_text(self);
         if ours == expected {
             Ok(())
         } else {
@@ -47,19 +48,20 @@ impl Kind for Text {
     }
 }
 
-/// A text, its plain twin, and the copy of an editor that is told only the edits.
+/// A text, the same text in the reference implementation, and an editor's buffer that receives only the reported edits.
 #[derive(Clone)]
-struct Typist {
+struct TextWithOracles {
     id: ReplicaId,
     text: Text,
     plain: Plain,
     editor: Vec<u16>,
     /// The position after the last edit.
-    last: usize,
+    cursor: usize,
 }
 
-impl Typist {
-    fn take(&mut self, text: &Text, plain: &Plain) {
+impl TextWithOracles {
+    /// Joins a state or delta into both texts, and applies the resulting edits to the editor's buffer.
+    fn join(&mut self, text: &Text, plain: &Plain) {
         for edit in self.text.apply(text, Unit::Utf16) {
             match edit {
                 Edit::Insert { at, text } => drop(self.editor.splice(at..at, text.encode_utf16())),
@@ -69,7 +71,7 @@ impl Typist {
         self.plain.join(plain);
     }
 
-    /// A position in one of the three units, which take turns.
+    /// Converts a character index to an offset. The unit depends on the index, so that all three units are tested.
     fn offset(&self, chars: usize) -> Offset {
         let text = self.text.to_string();
         let before: String = text.chars().take(chars).collect();
@@ -81,7 +83,7 @@ impl Typist {
     }
 }
 
-impl Subject for Typist {
+impl Subject for TextWithOracles {
     type Operation = Command;
     type Delta = (Text, Plain);
     type View = ();
@@ -96,7 +98,7 @@ impl Subject for Typist {
             text,
             plain,
             editor: Vec::new(),
-            last: 0,
+            cursor: 0,
         }
     }
 
@@ -104,7 +106,8 @@ impl Subject for Typist {
         Command::all("insert 0 a, insert 1 b, delete 0 1")
     }
 
-    /// `type` continues after the last edit of the replica, and `forget` drops the content of deleted text.
+    /// `type` inserts at the cursor, `type-back` does so without moving it, `erase` is a backspace, and `forget` drops
+    /// the content of deleted text.
     fn extra_operations() -> Vec<Command> {
         let typed = Command::all("type x, type yz, type é, type-back b, erase, erase, forget");
         Text::commands().into_iter().skip(3).chain(typed).collect()
@@ -112,13 +115,13 @@ impl Subject for Typist {
 
     fn edit(&mut self, command: &Command) -> Option<Self::Delta> {
         let len = self.text.len(Unit::Chars);
-        let last = self.last.min(len);
+        let cursor = self.cursor.min(len);
         let position = |word: &str| number::<usize>(word).min(len);
         let (from, to, text) = match command.0 {
             ["insert", at, text, _] => (position(at), position(at), text),
             ["delete", from, to, _] => (position(from), position(to), ""),
-            ["type" | "type-back", text, ..] => (last, last, text),
-            ["erase", ..] => (last.saturating_sub(1), last, ""),
+            ["type" | "type-back", text, ..] => (cursor, cursor, text),
+            ["erase", ..] => (cursor.saturating_sub(1), cursor, ""),
             _ => {
                 self.text = self.text.without_deleted_text();
                 return None;
@@ -143,7 +146,7 @@ impl Subject for Typist {
             )
         };
 
-        self.last = from
+        self.cursor = from
             + if command.0[0] == "type-back" {
                 0
             } else {
@@ -154,11 +157,11 @@ impl Subject for Typist {
     }
 
     fn receive(&mut self, (text, plain): &Self::Delta) {
-        self.take(text, plain);
+        self.join(text, plain);
     }
 
     fn pull(&mut self, other: &Self) {
-        self.take(&other.text, &other.plain);
+        self.join(&other.text, &other.plain);
     }
 
     fn view(&self) {}
@@ -230,13 +233,13 @@ impl Subject for Typist {
 
 #[test]
 fn a_text_obeys_its_laws() {
-    examine::laws::<Typist>("Text");
-    examine::search::<Typist>("Text");
+    examine::laws::<TextWithOracles>("Text");
+    examine::search::<TextWithOracles>("Text");
 }
 
 #[test]
 fn amnesia() {
-    examine::amnesia::<Typist>("Text");
+    examine::amnesia::<TextWithOracles>("Text");
 }
 
 #[test]

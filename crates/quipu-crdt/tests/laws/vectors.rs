@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::json::to_value;
 use crate::kind::{Command, Kind, recoded};
 
-/// The file of a type.
+/// The path of a type's script (`txt`) or result file (`json`).
 pub(crate) fn path(name: &str, extension: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("vectors")
@@ -20,7 +20,8 @@ pub(crate) fn path(name: &str, extension: &str) -> PathBuf {
         .with_extension(extension)
 }
 
-/// Runs the script of a type, and compares the states with those written down.
+/// Runs the script of a type, and compares the states with its result file. With `QUIPU_VECTORS=write`, rewrites that
+/// file instead.
 pub(crate) fn check<T: Kind>(name: &str) {
     let script: &str = fs::read_to_string(path(name, "txt"))
         .expect("each type has a script")
@@ -50,7 +51,8 @@ pub(crate) fn check<T: Kind>(name: &str) {
     }
 }
 
-/// Runs a script on one type and returns the expected content of its result file.
+/// Runs a script and returns the result of each step. A step is `REPLICA COMMAND`, or `REPLICA < SOURCE...`, which
+/// joins the states of replicas or deltas by their number.
 fn run<T: Kind>(steps: impl Iterator<Item = &'static str>) -> Vec<Value> {
     let mut replicas: BTreeMap<ReplicaId, T> = BTreeMap::new();
     let mut deltas: Vec<T> = Vec::new();

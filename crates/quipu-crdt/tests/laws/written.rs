@@ -1,5 +1,5 @@
-//! Computes the order of a text from the characters in its readable encoding. This works for any content,
-//! including content that no single author can have written.
+//! Computes the order of a text from the characters in its JSON encoding, independently of the library. This works for
+//! any content, including content that only replicas with a shared id can produce.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ struct Character {
 }
 
 /// The visible text that the characters of `text` should make.
-pub(crate) fn shown(text: &Text) -> String {
+pub(crate) fn expected_text(text: &Text) -> String {
     let written: Written = from_value(to_value(text)).expect("the readable encoding");
     let is_deleted = |(replica, seq): &Id| {
         written
@@ -43,11 +43,11 @@ pub(crate) fn shown(text: &Text) -> String {
             .any(|(of, start, end)| of == replica && (*start..*end).contains(seq))
     };
     let mut walk = Walk {
-        characters: placed(characters(&written.runs)),
-        passed: BTreeMap::new(),
+        characters: retain_placeable(characters(&written.runs)),
+        visited: BTreeMap::new(),
     };
-    walk.right_of(None);
-    let mut order: Vec<(usize, Id)> = walk.passed.iter().map(|(id, rank)| (*rank, *id)).collect();
+    walk.visit_right_children(None);
+    let mut order: Vec<(usize, Id)> = walk.visited.iter().map(|(id, rank)| (*rank, *id)).collect();
     order.sort_unstable();
     let visible = order
         .iter()
@@ -83,7 +83,7 @@ fn characters(runs: &[Run]) -> BTreeMap<Id, Character> {
 }
 
 /// Keeps the characters whose origins are all present, directly and transitively. Drops cycles too.
-fn placed(all: BTreeMap<Id, Character>) -> BTreeMap<Id, Character> {
+fn retain_placeable(all: BTreeMap<Id, Character>) -> BTreeMap<Id, Character> {
     let mut placed = BTreeSet::new();
     loop {
         let is_there = |origin: Option<Id>| origin.is_none_or(|id| placed.contains(&id));
@@ -100,23 +100,23 @@ fn placed(all: BTreeMap<Id, Character>) -> BTreeMap<Id, Character> {
     }
 }
 
-/// A walk from the end to the beginning. The characters after a given one are passed before its children are
-/// sorted.
+/// A reverse in-order traversal of the tree of characters. The characters to the right of a node are visited before its
+/// children are sorted, because the order of the children depends on theirs.
 struct Walk {
     characters: BTreeMap<Id, Character>,
-    /// The order in which the characters were passed.
-    passed: BTreeMap<Id, usize>,
+    /// The position of each visited character, counted from the end of the text.
+    visited: BTreeMap<Id, usize>,
 }
 
 impl Walk {
     /// True if the character is a left child of its right origin: both have the same left origin.
-    fn hangs_left(&self, character: &Character) -> bool {
+    fn is_left_child(&self, character: &Character) -> bool {
         character
             .right
             .is_some_and(|right| self.characters[&right].left == character.left)
     }
 
-    fn of(&self, matches: impl Fn(&Character) -> bool) -> Vec<(Id, Character)> {
+    fn matching(&self, matches: impl Fn(&Character) -> bool) -> Vec<(Id, Character)> {
         self.characters
             .iter()
             .filter(|(_, one)| matches(one))
@@ -124,9 +124,10 @@ impl Walk {
             .collect()
     }
 
-    fn right_of(&mut self, parent: Option<Id>) {
-        let children = self.of(|one| one.left == parent && !self.hangs_left(one));
-        let rank = |id: Id| self.passed.get(&id).copied();
+    /// Visits the subtrees of the right children of `parent`, the last one first. `None` is the root.
+    fn visit_right_children(&mut self, parent: Option<Id>) {
+        let children = self.matching(|one| one.left == parent && !self.is_left_child(one));
+        let rank = |id: Id| self.visited.get(&id).copied();
         // The farther right origin comes first. One that is not after the whole right subtree comes last.
         let distance = |one: &Character| match one.right {
             None => (false, 0),
@@ -141,21 +142,21 @@ impl Walk {
             .collect();
         order.sort_unstable();
         for (_, id) in order.into_iter().rev() {
-            self.right_of(Some(id));
-            self.passed.insert(id, self.passed.len());
-            self.left_of(id);
+            self.visit_right_children(Some(id));
+            self.visited.insert(id, self.visited.len());
+            self.visit_left_children(id);
         }
     }
 
-    fn left_of(&mut self, parent: Id) {
+    fn visit_left_children(&mut self, parent: Id) {
         for (id, _) in self
-            .of(|one| one.right == Some(parent) && self.hangs_left(one))
+            .matching(|one| one.right == Some(parent) && self.is_left_child(one))
             .into_iter()
             .rev()
         {
-            self.right_of(Some(id));
-            self.passed.insert(id, self.passed.len());
-            self.left_of(id);
+            self.visit_right_children(Some(id));
+            self.visited.insert(id, self.visited.len());
+            self.visit_left_children(id);
         }
     }
 }

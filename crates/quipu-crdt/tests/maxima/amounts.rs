@@ -39,7 +39,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn text_comes_back(minor in any::<i128>()) {
+    fn text_round_trips(minor in any::<i128>()) {
         prop_assert_eq!(eur(&Amount::<Eur>::from_minor(minor).to_string()).minor(), minor);
         prop_assert_eq!(Amount::<Yen>::from_minor(minor).to_string().parse(), Ok(Amount::<Yen>::from_minor(minor)));
         prop_assert_eq!(Amount::<Fine>::from_minor(minor).to_string().parse(), Ok(Amount::<Fine>::from_minor(minor)));
@@ -57,8 +57,8 @@ proptest! {
         let amount = Amount::<Eur>::from_minor(minor);
         let parts: Vec<_> = amount.split(NonZeroU32::new(parts).expect("above zero")).collect();
         prop_assert_eq!(Amount::checked_sum(parts.iter().copied()), Ok(amount));
-let min = parts.iter().min().expect("one");
-let max = parts.iter().max().expect("one");
+        let min = parts.iter().min().expect("one");
+        let max = parts.iter().max().expect("one");
         prop_assert!(max.minor() - min.minor() <= 1);
     }
 
@@ -110,7 +110,7 @@ fn amounts_are_read_with_up_to_all_decimals_and_written_with_all() {
 }
 
 #[test]
-fn what_is_no_amount_is_named() {
+fn parse_errors_name_the_reason() {
     for text in [
         "", "-", ".", "12.", ".5", "1e5", "1,5", "+1", " ", "EUR", "EUR 1", "1.2.3", "--1", "0x10",
         "\u{661}", "NaN", "1.-5",
@@ -198,7 +198,7 @@ fn arithmetic_that_does_not_fit_is_an_error() {
 }
 
 #[test]
-fn splits_give_what_is_left_to_the_largest_remainders_earlier_ones_first() {
+fn splits_use_the_largest_remainder_method() {
     let minor = |parts: Vec<Amount<Eur>>| parts.into_iter().map(Amount::minor).collect::<Vec<_>>();
     let three = NonZeroU32::new(3).expect("above zero");
     assert_eq!(minor(eur("-0.05").split(three).collect()), [-2, -2, -1]);

@@ -1,4 +1,4 @@
-//! States that no replica has are rejected.
+//! Decoders reject states that no replica can reach, and states with other type parameters.
 
 use quipu_crdt::wire::{self, DecodeError};
 use quipu_crdt::{AmountCounter, HyperLogLog, Lattice, LwwRegister, WindowedCounter};
@@ -18,14 +18,14 @@ impl quipu_crdt::Unit for Mill {
     const SCALE: u8 = 3;
 }
 
-fn refused<T: DeserializeOwned>(texts: impl IntoIterator<Item = Value>) {
+fn assert_rejected<T: DeserializeOwned>(texts: impl IntoIterator<Item = Value>) {
     for text in texts {
         assert!(serde_json::from_value::<T>(text.clone()).is_err(), "{text}");
     }
 }
 
 #[test]
-fn a_windowed_counter_that_no_replica_has_is_refused() {
+fn an_unreachable_windowed_counter_is_rejected() {
     let with = |buckets: &str| {
         let text =
             format!(r#"{{"width":10,"window":3,"lateness":1,"buckets":{buckets},"late":{{}}}}"#);
@@ -52,7 +52,7 @@ fn a_windowed_counter_that_no_replica_has_is_refused() {
 
     let with_width = |width: u64, window: u64, lateness: u64| json!({ "width": width, "window": window, "lateness": lateness, "buckets": {}, "late": {} });
     let empty = json!({});
-    refused::<Windows>([
+    assert_rejected::<Windows>([
         with_width(11, 3, 1),
         with_width(10, 4, 1),
         with_width(10, 3, 0),
@@ -61,7 +61,7 @@ fn a_windowed_counter_that_no_replica_has_is_refused() {
 }
 
 #[test]
-fn a_sketch_that_no_replica_has_is_refused() {
+fn an_unreachable_sketch_is_rejected() {
     let listed =
         |entries: Value| json!({ "precision": 4, "key": 7, "registers": { "listed": entries } });
     let all = |ranks: &[u8]| json!({ "precision": 4, "key": 7, "registers": { "all": ranks } });
@@ -72,7 +72,7 @@ fn a_sketch_that_no_replica_has_is_refused() {
         assert_eq!(serde_json::to_value(&sketch).expect("is text"), text);
     }
 
-    refused::<Tiny>([
+    assert_rejected::<Tiny>([
         listed(json!([[3, 0]])),
         listed(json!([[3, 62]])),
         listed(json!([[16, 1]])),
@@ -106,14 +106,14 @@ fn a_sketch_that_no_replica_has_is_refused() {
 }
 
 #[test]
-fn a_register_that_no_replica_has_is_refused() {
+fn an_unreachable_register_is_rejected() {
     let with = |time: Value| json!({ "time": time, "replica": "n0@1", "value": 3 });
     assert!(serde_json::from_value::<LwwRegister<u8>>(with(json!([5, 0]))).is_ok());
     assert!(
         serde_json::from_value::<LwwRegister<u8>>(Value::Null)
             .is_ok_and(|register| register.is_bottom())
     );
-    refused::<LwwRegister<u8>>([
+    assert_rejected::<LwwRegister<u8>>([
         with(json!([5])),
         with(json!([5, 4_294_967_296_u64])),
         with(json!([-5, 0])),

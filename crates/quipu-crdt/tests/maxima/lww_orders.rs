@@ -1,4 +1,4 @@
-//! All order types of three registers.
+//! The lattice laws of the last-writer-wins register, for every relative order of the fields of three registers.
 //!
 //! A join of last-writer-wins registers only compares milliseconds, counter, replica and value. So whether a
 //! law holds for three registers depends only on the order of their fields. Every order of three numbers,
@@ -7,7 +7,7 @@
 
 use quipu_crdt::{Lattice, LwwRegister};
 
-use crate::laws;
+use crate::assert_lattice_laws;
 
 /// The empty register, and every register with fields from 0 to 2, ascending.
 fn registers() -> Vec<LwwRegister<u8>> {
@@ -35,7 +35,7 @@ fn all_order_types_of_three_registers_obey_the_laws() {
                 "the later in the order of the fields"
             );
             for c in &registers {
-                laws(a, b, c);
+                assert_lattice_laws(a, b, c);
                 triples += 1;
             }
         }

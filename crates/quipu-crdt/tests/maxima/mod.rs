@@ -12,7 +12,7 @@ mod windows;
 use proptest::prelude::ProptestConfig;
 use proptest::test_runner::RngSeed;
 
-/// Some hundred cases, the same in each run unless `PROPTEST_RNG_SEED` selects others.
+/// Runs 300 cases, the same in each run unless `PROPTEST_RNG_SEED` selects others.
 fn config() -> ProptestConfig {
     let mut config = ProptestConfig {
         cases: 300,

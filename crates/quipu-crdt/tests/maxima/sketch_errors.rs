@@ -1,4 +1,5 @@
-//! The error of estimates: the theory, 1.04 / sqrt(registers), at every size from 10 to 10^8, over 200 seeds.
+//! Checks that the error of `HyperLogLog` matches the theory, 1.04 / sqrt(registers), at sizes from 10 to 10^8, over
+//! 200 seeds.
 //!
 //! Up to 10^5, elements are added. Above that, this would take minutes, so registers are drawn from their
 //! exact distribution instead. In a sketch of n elements, a register changes after g elements that change
@@ -29,6 +30,8 @@ impl Errors {
         self.errors.push(sketch.estimate() / self.size as f64 - 1.0);
     }
 
+    /// Compares the errors with the theory, and returns a line for the report.
+    ///
     /// Checks that the root mean square is at most that of the theory, and that the mean is close to 0. With
     /// 200 seeds, the former is known to 1 / sqrt(2 * 200) = 5 %, and the latter to 1 / sqrt(200) = 7 % of the
     /// standard error. The tolerance is three times that.
@@ -78,7 +81,7 @@ fn the_error_of_added_elements_is_within_theory() {
 fn the_error_of_drawn_registers_is_within_theory() {
     let mut sizes = Errors::at([1000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000]);
     for seed in 0..SEEDS {
-        let mut drawn = Drawn::new(seed);
+        let mut drawn = SimulatedSketch::new(seed);
         for errors in &mut sizes {
             drawn.grow_to(errors.size);
             errors.record(&drawn.sketch);
@@ -90,7 +93,7 @@ fn the_error_of_drawn_registers_is_within_theory() {
 }
 
 /// A sketch of random elements. Only the elements that change it are drawn.
-struct Drawn {
+struct SimulatedSketch {
     sketch: HyperLogLog,
     /// The registers of each rank.
     by_rank: Vec<Vec<u64>>,
@@ -106,7 +109,7 @@ const BITS: usize = 64 - 11;
 const FULL: usize = BITS + 1;
 const UNITS: f64 = REGISTERS as f64 * (1_u64 << BITS) as f64;
 
-impl Drawn {
+impl SimulatedSketch {
     fn new(seed: u64) -> Self {
         let mut by_rank = vec![Vec::new(); FULL + 1];
         by_rank[0] = (0..REGISTERS as u64).collect();
@@ -124,7 +127,7 @@ impl Drawn {
 
     fn grow_to(&mut self, elements: u64) {
         while self.next <= elements {
-            self.change();
+            self.raise_register();
             self.draw_next();
         }
     }
@@ -146,12 +149,12 @@ impl Drawn {
         self.next = self.next.saturating_add(1).saturating_add(unchanged as u64);
     }
 
-    /// Draws the register that changes, by the probabilities of the ranks, and its new rank.
-    fn change(&mut self) {
-        let mut left = (u128::from(self.bits()) * self.chance) >> 64;
+    /// Draws the register that changes and its new rank, and adds a hash with that effect to the sketch.
+    fn raise_register(&mut self) {
+        let mut point = (u128::from(self.bits()) * self.chance) >> 64;
         let mut from = 0;
-        while left >= self.by_rank[from].len() as u128 * chance(from) {
-            left -= self.by_rank[from].len() as u128 * chance(from);
+        while point >= self.by_rank[from].len() as u128 * chance(from) {
+            point -= self.by_rank[from].len() as u128 * chance(from);
             from += 1;
         }
         let position = usize::try_from(self.bits() % self.by_rank[from].len() as u64)
@@ -163,7 +166,7 @@ impl Drawn {
         self.sketch.add_hash(register << BITS | (1 << BITS) >> rank);
     }
 
-    /// `SplitMix64`.
+    /// Returns 64 random bits, by `SplitMix64`.
     fn bits(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.random;
@@ -211,7 +214,7 @@ fn the_smallest_and_the_largest_precision_estimate_within_theory_as_well() {
 }
 
 #[test]
-fn nothing_is_estimated_as_nothing_and_all_bits_as_the_largest_number() {
+fn an_empty_sketch_estimates_zero_and_a_full_one_saturates() {
     let mut sketch = HyperLogLog::<4>::default();
     assert_eq!((sketch.estimate().to_bits(), sketch.value()), (0, 0));
     (0..16).for_each(|register| {

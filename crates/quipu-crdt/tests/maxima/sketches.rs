@@ -6,11 +6,11 @@ use proptest::prelude::*;
 use quipu_crdt::{HyperLogLog, Lattice};
 use serde_json::{Value, json};
 
-use crate::laws;
+use crate::assert_lattice_laws;
 use crate::maxima::config;
 
-/// The estimate must be that of the definition however the registers were reached, and must not change in any
-/// bit after decoding.
+/// Asserts that the estimate matches [`defined_estimate`] of the registers, and is bit for bit the same after encoding
+/// and decoding.
 fn assert_estimates_its_registers<const P: u8, const K: u64>(sketch: &HyperLogLog<P, K>) {
     let expected = defined_estimate(&registers_of(sketch), P.into());
     let estimate = sketch.estimate();
@@ -93,7 +93,7 @@ proptest! {
             sketch
         });
         for (x, y, z) in [(&a, &b, &c), (&c, &a, &b), (&b, &c, &a)] {
-            laws(x, y, z);
+            assert_lattice_laws(x, y, z);
             let expected = registers_of(x).into_iter().zip(registers_of(y)).map(|(x, y)| x.max(y));
             let joined = x.clone().joined(y);
             prop_assert!(registers_of(&joined).into_iter().eq(expected));
@@ -112,13 +112,14 @@ proptest! {
             (index, registers[index])
         }
         let hash = hash >> shift;
-        prop_assert_eq!(one::<4>(hash), expected(hash, 4));
-        prop_assert_eq!(one::<11>(hash), expected(hash, 11));
-        prop_assert_eq!(one::<18>(hash), expected(hash, 18));
+        prop_assert_eq!(one::<4>(hash), register_and_rank(hash, 4));
+        prop_assert_eq!(one::<11>(hash), register_and_rank(hash, 11));
+        prop_assert_eq!(one::<18>(hash), register_and_rank(hash, 18));
     }
 }
 
-fn expected(hash: u64, precision: usize) -> (usize, usize) {
+/// The register and the rank of a hash, computed from its binary digits as a string.
+fn register_and_rank(hash: u64, precision: usize) -> (usize, usize) {
     let bits = format!("{hash:064b}");
     let index = usize::from_str_radix(&bits[..precision], 2).expect("binary");
     (
@@ -208,7 +209,8 @@ fn the_order_of_adding_leaves_no_trace() {
     }
 }
 
-/// The last registers belong at the end of a table, and continue at its beginning.
+/// The sparse representation is a hash table. Entries for the last registers collide at its end, and wrap around to its
+/// beginning.
 #[test]
 fn registers_that_crowd_at_the_end_are_found() {
     let hash = |register: u64, rank: u64| register << (64 - 18) | 1 << (64 - 18 - rank);
@@ -240,9 +242,9 @@ fn registers_that_crowd_at_the_end_are_found() {
     assert_eq!(raised, 1000_usize.div_ceil(7));
 }
 
-/// Tests some full registers, which no number of elements reaches, and at the end only full ones.
+/// Tests registers at the maximum rank, which no realistic number of elements reaches.
 #[test]
-fn full_registers_are_estimated_by_what_they_stand_for() {
+fn full_registers_are_estimated_by_the_definition() {
     fn at<const P: u8>() {
         let mut sketch = HyperLogLog::<P>::default();
         for register in 0..1_u64 << P {
@@ -265,7 +267,7 @@ fn full_registers_are_estimated_by_what_they_stand_for() {
 }
 
 #[test]
-fn adding_what_is_known_returns_nothing() {
+fn adding_a_known_element_returns_an_empty_delta() {
     let mut sketch = <HyperLogLog>::default();
     assert!(!sketch.add(b"ann").is_bottom());
     assert!(sketch.add(b"ann").is_bottom());
@@ -297,7 +299,8 @@ fn states_look_as_documented() {
     sketch.add_hash(0x5 << 60);
     let written = json!({ "precision": 4, "key": 9, "registers": { "listed": [[3, 1], [5, 61]] } });
     assert_eq!(serde_json::to_value(&sketch).expect("is text"), written);
-    // Precision, key, list, two entries: three left out and rank 1 are 3 * 64 + 1 = 193; then one left out, 64 + 61.
+    // The bytes are the precision, the key, the tag of a list, and two entries. An entry is 64 times the number of
+    // skipped registers, plus the rank: 3 * 64 + 1 = 193, and 1 * 64 + 61 = 125.
     assert_eq!(
         postcard::to_allocvec(&sketch).expect("is bytes"),
         [4, 9, 0, 2, 0xc1, 1, 125]

@@ -2,15 +2,15 @@
 
 use quipu_crdt::{Added, Forgotten, Lattice, Overflow, TooFarAhead, WindowedCounter};
 
-use crate::{laws, replica};
+use crate::{assert_lattice_laws, replica};
 
 /// Buckets of 10, windows of 3, lateness of 1: four buckets are kept.
 type Small = WindowedCounter<10, 3, 1>;
 
 const NOT_AFTER: u64 = 150;
 
-/// All states of up to one event a bucket, in seven buckets, after dropping. Among three of them, buckets can
-/// drop one another in every possible way.
+/// Enumerates all states with at most one event in each of seven buckets. A join drops old buckets, and the triples of
+/// these states cover every way in which that can happen.
 #[test]
 fn joins_with_dropping_are_exhaustively_associative() {
     let mut states: Vec<Small> = Vec::new();
@@ -37,7 +37,7 @@ fn joins_with_dropping_are_exhaustively_associative() {
                 assert_eq!(left, right, "{a:?}, {b:?}, {c:?}");
                 triples += 1;
             }
-            laws(a, b, a);
+            assert_lattice_laws(a, b, a);
         }
     }
 
@@ -45,13 +45,13 @@ fn joins_with_dropping_are_exhaustively_associative() {
         "exhausted: {triples} triples of {} windowed states, 7 buckets of which 4 are kept",
         states.len()
     );
-    // The empty state, or a newest bucket of number n and any of the up to three before it: 1 + 1 + 2 + 4 + 4
-    // * 8.
+    // There is the empty state, and each newest bucket with any subset of the up to three buckets before it. That makes
+    // 1 + 1 + 2 + 4 + 4 * 8 states.
     assert_eq!(states.len(), 40);
 }
 
 #[test]
-fn whether_an_event_is_late_is_decided_by_the_one_that_takes_it() {
+fn the_replica_that_adds_an_event_decides_whether_it_is_late() {
     let n0 = replica("n0");
     let n1 = replica("n1");
     let [mut at_n0, mut at_n1] = [Small::default(), Small::default()];
@@ -97,7 +97,7 @@ fn an_event_from_the_future_closes_no_window() {
 }
 
 #[test]
-fn the_ends_of_time_and_of_counting_are_errors_or_exact() {
+fn maximal_times_and_counts_are_exact_or_errors() {
     let n0 = replica("n0");
     let mut counter = WindowedCounter::<1, 2, 0>::default();
     let _ = counter

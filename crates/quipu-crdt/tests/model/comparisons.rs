@@ -15,7 +15,7 @@ fn hash_of<T: Hash>(value: &T) -> u64 {
 
 /// Checks that each of `states` is equal to its counterpart in `again` and to no other, and that the same
 /// holds for their hashes.
-fn all_differ<T: Eq + Hash + Debug>(states: &[T], again: &[T]) {
+fn assert_equal_only_to_counterpart<T: Eq + Hash + Debug>(states: &[T], again: &[T]) {
     for (at, one) in states.iter().enumerate() {
         for (other_at, other) in again.iter().enumerate() {
             assert_eq!(one == other, at == other_at, "{one:?} and {other:?}");
@@ -28,7 +28,7 @@ fn all_differ<T: Eq + Hash + Debug>(states: &[T], again: &[T]) {
     }
 }
 
-/// Adds the numbers up to `count`, 1 by one replica and the rest by another.
+/// A set of the numbers from 1 to `count`. One replica adds 1, and another adds the rest.
 fn set(count: u64) -> Causal<OrSet<u64>> {
     let mut set = Causal::<OrSet<u64>>::default();
     for element in 1..=count {
@@ -62,7 +62,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
         }
         context
     };
-    all_differ(&contexts(false), &contexts(true));
+    assert_equal_only_to_counterpart(&contexts(false), &contexts(true));
 
     // Tests both representations of the store, reached by growing and by shrinking.
     let counts = [0, 1, 2, 3, 31, 32, 33, 34, 100];
@@ -72,8 +72,8 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
         ((count + 1)..=120).for_each(|element| drop(set.remove(replica(1), &element)));
         set.store().clone()
     };
-    all_differ(&counts.map(grown), &counts.map(shrunk));
-    all_differ(
+    assert_equal_only_to_counterpart(&counts.map(grown), &counts.map(shrunk));
+    assert_equal_only_to_counterpart(
         &counts.map(set),
         &counts.map(|count| Causal::<OrSet<u64>>::default().joined(&set(count))),
     );
@@ -88,7 +88,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
             |count| [(1, 7), (1, 8), (2, 7)].map(|(who, value)| function(who, count, value));
         [1, 2, 33, 40].map(of_size).concat()
     };
-    all_differ(&functions(), &functions());
+    assert_equal_only_to_counterpart(&functions(), &functions());
 }
 
 #[test]
@@ -112,9 +112,9 @@ fn contexts_are_ordered_by_inclusion() {
 
 /// A number with one of three hashes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Alike(u64);
+struct CollidingHash(u64);
 
-impl Hash for Alike {
+impl Hash for CollidingHash {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.0 % 3).hash(state);
     }
@@ -122,30 +122,33 @@ impl Hash for Alike {
 
 #[test]
 fn elements_with_the_same_hash_stay_distinct() {
-    let mut set = Causal::<OrSet<Alike>>::default();
+    let mut set = Causal::<OrSet<CollidingHash>>::default();
     for element in 0..120 {
-        assert!(!set.contains(&Alike(element)), "{element}");
-        set.add(replica(element % 2), Alike(element))
+        assert!(!set.contains(&CollidingHash(element)), "{element}");
+        set.add(replica(element % 2), CollidingHash(element))
             .expect("few changes");
-        assert!(set.contains(&Alike(element)), "{element}");
+        assert!(set.contains(&CollidingHash(element)), "{element}");
         assert_eq!(set.len() as u64, element + 1);
     }
 
-    let again = Causal::<OrSet<Alike>>::default()
-        .add(replica(2), Alike(5))
+    let again = Causal::<OrSet<CollidingHash>>::default()
+        .add(replica(2), CollidingHash(5))
         .expect("fits");
     set.join(&again);
-    assert_eq!((set.len(), set.dots_of(&Alike(5)).count()), (120, 2));
+    assert_eq!(
+        (set.len(), set.dots_of(&CollidingHash(5)).count()),
+        (120, 2)
+    );
 
     for element in (0..120).filter(|element| element % 2 == 0) {
-        set.remove(replica(0), &Alike(element));
-        assert!(!set.contains(&Alike(element)), "{element}");
+        set.remove(replica(0), &CollidingHash(element));
+        assert!(!set.contains(&CollidingHash(element)), "{element}");
     }
 
     let rest: Vec<u64> = set
         .value()
         .into_iter()
-        .map(|Alike(element)| *element)
+        .map(|CollidingHash(element)| *element)
         .collect();
     assert_eq!(
         rest,

@@ -1,4 +1,4 @@
-//! Compares causal contexts with sets of dots, at both ends of the numbers.
+//! Compares causal contexts with plain sets of dots, for counters near 1 and near `u64::MAX`.
 
 use fastrand::Rng;
 use quipu_crdt::{CausalContext, Lattice};

@@ -1,4 +1,4 @@
-//! The add-wins set and [`DotFun`], in executions.
+//! Compares the add-wins set and [`DotFun`] with the model in `reference.rs`, in random executions.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -101,14 +101,14 @@ impl Set for DotFun<u64> {
     }
 }
 
-/// The same state in both representations.
+/// The same state in the real type and in the reference model.
 #[derive(Clone)]
-struct Both<S: Set> {
+struct WithReference<S: Set> {
     real: Causal<S>,
     reference: Reference,
 }
 
-impl<S: Set> Both<S> {
+impl<S: Set> WithReference<S> {
     fn join(&mut self, other: &Self) {
         self.real.join(&other.real);
         self.reference.join(&other.reference);
@@ -122,7 +122,8 @@ impl<S: Set> Both<S> {
         self.real.store().check(&self.reference);
     }
 
-    fn check_beside(&self, other: &Self) {
+    /// Checks the methods that take a second state, such as `join`, `difference` and `since`, against the reference.
+    fn check_with_peer(&self, other: &Self) {
         let real = &self.real;
         let reference = &self.reference;
         assert_eq!(*real == other.real, *reference == other.reference);
@@ -131,7 +132,7 @@ impl<S: Set> Both<S> {
             reference.includes(&other.reference)
         );
 
-        let lacking = Both {
+        let lacking = WithReference {
             real: other.real.difference(real),
             reference: other.reference.difference(reference),
         };
@@ -174,7 +175,7 @@ impl<S: Set> Both<S> {
     }
 }
 
-impl<S: Set> Default for Both<S> {
+impl<S: Set> Default for WithReference<S> {
     fn default() -> Self {
         Self {
             real: Causal::default(),
@@ -185,8 +186,8 @@ impl<S: Set> Default for Both<S> {
 
 struct Execution<S: Set> {
     rng: Rng,
-    replicas: Vec<Both<S>>,
-    deltas: Vec<Both<S>>,
+    replicas: Vec<WithReference<S>>,
+    deltas: Vec<WithReference<S>>,
     /// The number of different elements to choose from.
     elements: u64,
 }
@@ -194,8 +195,10 @@ struct Execution<S: Set> {
 impl<S: Set> Execution<S> {
     fn run(seed: u64) {
         let mut rng = Rng::with_seed(seed);
-        let replicas =
-            vec![Both::default(); rng.usize(2..=if seed.is_multiple_of(4) { 40 } else { 5 })];
+        let replicas = vec![
+            WithReference::default();
+            rng.usize(2..=if seed.is_multiple_of(4) { 40 } else { 5 })
+        ];
         let elements = *rng.choice(&[6, 60, 100_000]).expect("one of three");
         let mut execution = Self {
             rng,
@@ -208,13 +211,13 @@ impl<S: Set> Execution<S> {
             execution.replicas[at].check();
             if execution.rng.u8(..) < 25 {
                 let other = execution.rng.usize(..execution.replicas.len());
-                execution.replicas[at].check_beside(&execution.replicas[other]);
+                execution.replicas[at].check_with_peer(&execution.replicas[other]);
                 execution.replicas[at].check_wire();
             }
         }
     }
 
-    /// Makes a random step at one replica.
+    /// Picks a replica, makes a random step, and returns the replica's index.
     fn step(&mut self) -> usize {
         let at = self.rng.usize(..self.replicas.len());
         match self.rng.u8(..100) {
@@ -226,7 +229,7 @@ impl<S: Set> Execution<S> {
                 let real = S::clear(&mut here.real, id);
                 let seen: Dots = here.reference.alive.keys().copied().collect();
                 here.reference.alive.clear();
-                self.deltas.push(Both {
+                self.deltas.push(WithReference {
                     real,
                     reference: Reference {
                         seen,
@@ -254,6 +257,7 @@ impl<S: Set> Execution<S> {
         at
     }
 
+    /// Makes `times` random adds and removes at a replica. Of a batch, only a few deltas are kept for delivery.
     fn edit(&mut self, at: usize, times: usize) {
         let id = replica(at as u64);
         let adds_in_ten = self.rng.u8(1..10);
@@ -263,7 +267,7 @@ impl<S: Set> Execution<S> {
             let known = self.rng.usize(..here.reference.alive.len().max(1));
             let delta = if self.rng.u8(..10) < adds_in_ten {
                 let element = self.rng.u64(..self.elements);
-                Both {
+                WithReference {
                     real: S::add(&mut here.real, id, element),
                     reference: here.reference.add(id, element),
                 }
@@ -276,7 +280,7 @@ impl<S: Set> Execution<S> {
                     .copied()
                     .unwrap_or_default();
                 let real = S::remove(&mut here.real, id, element);
-                Both {
+                WithReference {
                     real,
                     reference: here.reference.remove(element),
                 }
@@ -291,17 +295,17 @@ impl<S: Set> Execution<S> {
 }
 
 #[test]
-fn a_set_is_what_the_reference_says() {
+fn or_set_matches_the_reference() {
     (0..25).for_each(Execution::<OrSet<u64>>::run);
 }
 
 #[test]
-fn a_function_from_dots_is_what_the_reference_says() {
+fn dot_fun_matches_the_reference() {
     (0..25).for_each(Execution::<DotFun<u64>>::run);
 }
 
 #[test]
-fn what_is_not_alive_cannot_be_taken_out() {
+fn removing_an_absent_dot_changes_nothing() {
     for count in [2, 100] {
         let mut store = DotFun::default();
         (1..=count).for_each(|counter| store.insert(dot(replica(1), 2 * counter), counter));

@@ -1,4 +1,4 @@
-//! The reference: every rule of a causal set in a line or two, dot by dot.
+//! The reference model: an add-wins set that stores every dot individually, with the textbook rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
@@ -85,7 +85,7 @@ pub(crate) fn dot(replica: ReplicaId, counter: u64) -> Dot {
     Dot::new(replica, NonZeroU64::new(counter).expect("counted from 1"))
 }
 
-/// The names are not in the order of the numbers.
+/// The replica with this number. The order of the ids deliberately differs from that of the numbers.
 pub(crate) fn replica(number: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new(&format!("n{}", number * 7 % 40)), number)
 }

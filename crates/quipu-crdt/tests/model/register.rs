@@ -17,7 +17,7 @@ fn siblings(writers: std::ops::Range<u64>) -> Register {
 }
 
 #[test]
-fn any_number_of_siblings_stands_until_it_is_read_and_replaced() {
+fn any_number_of_siblings_is_kept_until_read_and_replaced() {
     for count in [1, 2, 16, 31, 32, 33, 128] {
         let mut left = siblings(0..count);
         let mut right = siblings(count..2 * count);

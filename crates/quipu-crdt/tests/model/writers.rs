@@ -13,7 +13,8 @@ enum Step {
     ForgetInPart(Dot),
 }
 
-/// Some dots of the writer's own, one of them after a gap, and one dot of another replica.
+/// The steps to choose from. They create a dot, or remove one of the writer's own dots, an unseen dot after a gap, or a
+/// dot of another replica.
 fn steps(own: ReplicaId) -> Vec<Step> {
     let dots = [
         dot(own, 1),
@@ -27,9 +28,9 @@ fn steps(own: ReplicaId) -> Vec<Step> {
     steps
 }
 
-/// The dots of the change, as a set.
+/// Runs the steps on a writer, and returns the dots that it should have recorded.
 fn perform(writer: &mut Writer<'_>, script: &[Step]) -> Dots {
-    let mut noted = Dots::new();
+    let mut recorded = Dots::new();
     for step in script {
         let dot = match *step {
             Step::Make => writer.dot().expect("few changes"),
@@ -43,13 +44,13 @@ fn perform(writer: &mut Writer<'_>, script: &[Step]) -> Dots {
                 dot
             }
         };
-        noted.insert(dot);
+        recorded.insert(dot);
     }
-    noted
+    recorded
 }
 
 #[test]
-fn a_delta_claims_what_was_made_and_removed_in_any_order_and_no_more() {
+fn a_delta_covers_exactly_the_dots_created_and_removed() {
     let own = replica(1);
     let steps = steps(own);
     let choices = steps.len();
@@ -60,11 +61,11 @@ fn a_delta_claims_what_was_made_and_removed_in_any_order_and_no_more() {
         let before: Dots = (1..=4).map(|counter| dot(own, counter)).collect();
         let mut seen = context_of(&before);
         let mut writer = Writer::new(&mut seen, own);
-        let noted = perform(&mut writer, &script);
-        assert_eq!(dots_of(&writer.finish()), noted, "{script:?}");
+        let recorded = perform(&mut writer, &script);
+        assert_eq!(dots_of(&writer.finish()), recorded, "{script:?}");
         assert_eq!(
             dots_of(&seen),
-            before.union(&noted).copied().collect::<Dots>(),
+            before.union(&recorded).copied().collect::<Dots>(),
             "{script:?}"
         );
     }
@@ -72,7 +73,7 @@ fn a_delta_claims_what_was_made_and_removed_in_any_order_and_no_more() {
 
 /// A removal may arrive before the change that it removes.
 #[test]
-fn what_is_removed_before_it_arrives_stays_away() {
+fn an_add_that_arrives_after_its_removal_stays_removed() {
     let alice = replica(1);
     let bob = replica(2);
     let added = Causal::<OrSet<u8>>::default().add(alice, 1).expect("fits");

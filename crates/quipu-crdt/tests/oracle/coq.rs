@@ -1,7 +1,7 @@
-//! Runs the definitions that Coq has extracted to `proofs/specification.json`.
+//! An interpreter for the definitions that Coq has extracted to `proofs/specification.json`.
 //!
 //! Coq writes plain lambda terms: variables, functions, application, `match`, `let`, `fix` and constructors, without
-//! types and proofs. Coq has checked that the terms are typed and end, so anything unexpected is a panic.
+//! types and proofs. Coq has checked that the terms are well typed and terminate, so anything unexpected panics.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ static DEFINITIONS: LazyLock<BTreeMap<String, Expression>> = LazyLock::new(|| {
         }
     }
     for value in definitions.values_mut() {
-        value.number(&mut Vec::new());
+        value.resolve_variables(&mut Vec::new());
     }
     definitions
 });
@@ -62,7 +62,7 @@ pub(crate) enum Expression {
         name: String,
         /// The number of variables bound after this one.
         #[serde(skip)]
-        outwards: usize,
+        de_bruijn_index: usize,
     },
     #[serde(rename = "expr:global")]
     Global {
@@ -97,7 +97,7 @@ pub(crate) enum Expression {
     Fix {
         funcs: Vec<Fixed>,
         #[serde(rename = "for")]
-        meant: usize,
+        selected: usize,
     },
 }
 
@@ -119,11 +119,14 @@ enum Pattern {
 }
 
 impl Expression {
-    /// Numbers the variables outwards. `scope` holds the names of those that are bound around this expression.
-    fn number(&mut self, scope: &mut Vec<String>) {
+    /// Sets the de Bruijn index of each local variable. `scope` holds the names that are bound around this expression.
+    fn resolve_variables(&mut self, scope: &mut Vec<String>) {
         match self {
-            Self::Local { name, outwards } => {
-                *outwards = scope
+            Self::Local {
+                name,
+                de_bruijn_index,
+            } => {
+                *de_bruijn_index = scope
                     .iter()
                     .rev()
                     .position(|bound| bound == name)
@@ -131,46 +134,51 @@ impl Expression {
             }
             Self::Global { .. } => {}
             Self::Apply { func, args } => {
-                func.number(scope);
+                func.resolve_variables(scope);
                 for argument in args {
-                    argument.number(scope);
+                    argument.resolve_variables(scope);
                 }
             }
-            Self::Lambda { argnames, body } => body.number_under(argnames, scope),
+            Self::Lambda { argnames, body } => body.resolve_variables_under(argnames, scope),
             Self::Case { expr, cases } => {
-                expr.number(scope);
+                expr.resolve_variables(scope);
                 for Case { pat, body } in cases {
                     match pat {
-                        Pattern::Wild => body.number(scope),
+                        Pattern::Wild => body.resolve_variables(scope),
                         Pattern::Variable { name } => {
-                            body.number_under(std::slice::from_ref(name), scope);
+                            body.resolve_variables_under(std::slice::from_ref(name), scope);
                         }
-                        Pattern::Constructor { argnames, .. } => body.number_under(argnames, scope),
+                        Pattern::Constructor { argnames, .. } => {
+                            body.resolve_variables_under(argnames, scope);
+                        }
                     }
                 }
             }
-            Self::Constructor { args, .. } => args.iter_mut().for_each(|part| part.number(scope)),
+            Self::Constructor { args, .. } => args
+                .iter_mut()
+                .for_each(|part| part.resolve_variables(scope)),
             Self::Let {
                 name,
                 nameval,
                 body,
             } => {
-                nameval.number(scope);
-                body.number_under(std::slice::from_ref(name), scope);
+                nameval.resolve_variables(scope);
+                body.resolve_variables_under(std::slice::from_ref(name), scope);
             }
             Self::Fix { funcs, .. } => {
                 let names: Vec<String> =
                     funcs.iter().map(|function| function.name.clone()).collect();
                 for function in funcs {
-                    function.value.number_under(&names, scope);
+                    function.value.resolve_variables_under(&names, scope);
                 }
             }
         }
     }
 
-    fn number_under(&mut self, bound: &[String], scope: &mut Vec<String>) {
+    /// Like [`Self::resolve_variables`], with the names in `bound` added to the scope.
+    fn resolve_variables_under(&mut self, bound: &[String], scope: &mut Vec<String>) {
         scope.extend_from_slice(bound);
-        self.number(scope);
+        self.resolve_variables(scope);
         scope.truncate(scope.len() - bound.len());
     }
 }
@@ -191,11 +199,13 @@ fn definition(name: &str) -> &'static Expression {
         .unwrap_or_else(|| panic!("there is no definition `{name}`"))
 }
 
-/// The value of an expression. The loop takes the place of recursion where nothing is left to do after it.
+/// Evaluates an expression. Expressions in tail position continue the loop instead of recursing.
 fn run(mut expression: &'static Expression, mut scope: Scope) -> Value {
     loop {
         match expression {
-            Expression::Local { outwards, .. } => return look_up(&scope, *outwards),
+            Expression::Local {
+                de_bruijn_index, ..
+            } => return look_up(&scope, *de_bruijn_index),
             Expression::Global { name, value } => {
                 (expression, scope) = (*value.get_or_init(|| definition(name)), None);
             }
@@ -208,19 +218,21 @@ fn run(mut expression: &'static Expression, mut scope: Scope) -> Value {
                     given: vec![],
                 }));
             }
-            Expression::Fix { funcs, meant } => return recursive(funcs, *meant, &scope),
-            Expression::Constructor { name, args } => return Value::data(name, all(args, &scope)),
+            Expression::Fix { funcs, selected } => return recursive(funcs, *selected, &scope),
+            Expression::Constructor { name, args } => {
+                return Value::data(name, run_all(args, &scope));
+            }
             Expression::Let { nameval, body, .. } => {
                 scope = bind(scope.clone(), run(nameval, scope));
                 expression = body;
             }
             Expression::Case { expr, cases } => {
-                (expression, scope) = choose(cases, &run(expr, scope.clone()), scope);
+                (expression, scope) = match_case(cases, &run(expr, scope.clone()), scope);
             }
             Expression::Apply { func, args } => {
-                let arguments = all(args, &scope);
+                let arguments = run_all(args, &scope);
                 // Most calls pass all arguments to a definition.
-                if let Some((parameters, body)) = defined(func)
+                if let Some((parameters, body)) = global_function(func)
                     && parameters == arguments.len()
                 {
                     scope = arguments.into_iter().fold(None, bind);
@@ -237,8 +249,8 @@ fn run(mut expression: &'static Expression, mut scope: Scope) -> Value {
     }
 }
 
-/// The number of parameters and the body of a function that is a definition.
-fn defined(function: &'static Expression) -> Option<(usize, &'static Expression)> {
+/// The number of parameters and the body of `function`, if it names a top-level function.
+fn global_function(function: &'static Expression) -> Option<(usize, &'static Expression)> {
     let Expression::Global { name, value } = function else {
         return None;
     };
@@ -248,17 +260,17 @@ fn defined(function: &'static Expression) -> Option<(usize, &'static Expression)
     Some((argnames.len(), body))
 }
 
-fn all(expressions: &'static [Expression], scope: &Scope) -> Vec<Value> {
+fn run_all(expressions: &'static [Expression], scope: &Scope) -> Vec<Value> {
     expressions
         .iter()
         .map(|expression| run(expression, scope.clone()))
         .collect()
 }
 
-fn recursive(funcs: &'static [Fixed], meant: usize, scope: &Scope) -> Value {
+fn recursive(funcs: &'static [Fixed], selected: usize, scope: &Scope) -> Value {
     Value::Function(Rc::new(Function::Fix {
         funcs,
-        meant,
+        selected,
         scope: scope.clone(),
     }))
 }
@@ -273,7 +285,8 @@ fn apply(function: Value, arguments: Vec<Value>) -> Value {
     }
 }
 
-/// The body of a function with its arguments bound, or the value if there are too few or too many of them.
+/// Applies a function. Returns `Ok` with the body and scope that remain to be evaluated, if the number of arguments is
+/// exact. Otherwise returns `Err` with the finished value, which is not a failure.
 fn enter(
     function: Value,
     mut arguments: Vec<Value>,
@@ -291,13 +304,13 @@ fn enter(
         } => {
             arguments.splice(0..0, given.iter().cloned());
             if arguments.len() < parameters {
-                let waiting = Function::Plain {
+                let partial = Function::Plain {
                     parameters,
                     body,
                     scope: scope.clone(),
                     given: arguments,
                 };
-                return Err(Value::Function(Rc::new(waiting)));
+                return Err(Value::Function(Rc::new(partial)));
             }
             let rest = arguments.split_off(parameters);
             let scope = arguments.into_iter().fold(scope.clone(), bind);
@@ -309,12 +322,12 @@ fn enter(
         }
         Function::Fix {
             funcs,
-            meant,
+            selected,
             ref scope,
         } => {
             let siblings = (0..funcs.len()).map(|one| recursive(funcs, one, scope));
             enter(
-                run(&funcs[meant].value, siblings.fold(scope.clone(), bind)),
+                run(&funcs[selected].value, siblings.fold(scope.clone(), bind)),
                 arguments,
             )
         }
@@ -322,7 +335,7 @@ fn enter(
 }
 
 /// The first matching branch, with its variables bound.
-fn choose(cases: &'static [Case], value: &Value, scope: Scope) -> (&'static Expression, Scope) {
+fn match_case(cases: &'static [Case], value: &Value, scope: Scope) -> (&'static Expression, Scope) {
     let (constructor, fields) = value.parts();
     for Case { pat, body } in cases {
         match pat {

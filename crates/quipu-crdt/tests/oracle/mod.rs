@@ -1,4 +1,4 @@
-//! Compares the data types with their executable specification in Coq: see `proofs/Twin*.v`.
+//! Compares each data type with its *twin*: its executable specification in Coq, in `proofs/Twin*.v`.
 //!
 //! Random executions change, join, send, encode, decode, lose and restore two states side by side: that of the Rust
 //! type, and that of its twin, which `coq.rs` computes. After every step they must be equal **in full**: contexts and
@@ -16,7 +16,7 @@ use quipu_crdt::{CausalContext, Dot, NodeName, ReadContext, ReplicaId};
 use quipu_laws::{Past, Replica, Settings, Subject, Weights, assert_checked};
 
 use crate::kind::{Args, Command, Kind, expanded, id_of, recoded};
-use value::{Shape, Value};
+use value::{ToCoq, Value};
 
 /// A type with a twin.
 pub(crate) trait Twin: Kind {
@@ -27,10 +27,10 @@ pub(crate) trait Twin: Kind {
     const CAN_REFUSE: bool = false;
 
     /// Compares the whole state with that of the twin.
-    fn agrees(&self, twin: &Value) -> Result<(), String>;
+    fn check_matches_twin(&self, twin: &Value) -> Result<(), String>;
 
-    /// The value that a client sees, like the twin's `..._value`.
-    fn shown(&self) -> Value;
+    /// The value that a client sees, in the representation that the twin's `..._value` returns.
+    fn view_as_coq(&self) -> Value;
 }
 
 /// Compares a type with its twin in random executions. Those with large states are few and short, because the twin is
@@ -48,15 +48,15 @@ pub(crate) fn compare<T: Twin>() {
         ..Settings::default()
     };
     let name = format!("{}, beside its twin", T::TWIN);
-    assert_checked::<Beside<T>>(&name, &settings.clone().or_from_environment());
-    if T::more().iter().any(is_large) {
+    assert_checked::<WithTwin<T>>(&name, &settings.clone().or_from_environment());
+    if T::unspecified_commands().iter().any(is_large) {
         let few = Settings {
             executions: 2,
             steps: 20,
             replicas: 2,
             ..settings
         };
-        assert_checked::<Beside<T, true>>(&format!("{name}, large"), &few);
+        assert_checked::<WithTwin<T, true>>(&format!("{name}, large"), &few);
     }
 }
 
@@ -64,9 +64,10 @@ fn is_large(command: &Command) -> bool {
     command.0[0] == "add-all"
 }
 
-/// A state, and that of its twin. `LARGE` ones grow by many elements at once.
+/// A replica's state together with that of its twin. With `LARGE`, the commands include those that add many elements at
+/// once.
 #[derive(Clone)]
-struct Beside<T, const LARGE: bool = false> {
+struct WithTwin<T, const LARGE: bool = false> {
     id: ReplicaId,
     state: T,
     twin: Value,
@@ -74,35 +75,36 @@ struct Beside<T, const LARGE: bool = false> {
     mismatch: Option<String>,
 }
 
-impl<T: Twin, const LARGE: bool> Beside<T, LARGE> {
-    fn ask(definition: &str, arguments: Vec<Value>) -> Value {
+impl<T: Twin, const LARGE: bool> WithTwin<T, LARGE> {
+    /// Calls the twin's definition with this suffix, such as `or_set_join` for `join`.
+    fn call_twin(definition: &str, arguments: Vec<Value>) -> Value {
         coq::call(&format!("{}_{definition}", T::TWIN), arguments)
     }
 
     fn join_twin(&mut self, other: &Value) {
-        self.twin = Self::ask("join", vec![self.twin.clone(), other.clone()]);
+        self.twin = Self::call_twin("join", vec![self.twin.clone(), other.clone()]);
     }
 
     /// Makes the same change at the twin and returns its delta, or `None` if the twin refuses it.
     fn edit_twin(&mut self, command: Command) -> Option<Value> {
-        let mut deltas = Self::ask("bottom", vec![]);
+        let mut deltas = Self::call_twin("bottom", vec![]);
         for args in expanded(command) {
             let (definition, mut arguments) = twin_call(T::TWIN, self.id, args);
             arguments.push(self.twin.clone());
-            let answer = Self::ask(definition, arguments);
+            let answer = Self::call_twin(definition, arguments);
             let delta = match answer.parts() {
                 ("None", _) if T::CAN_REFUSE => return None,
                 ("Some", [delta]) if T::CAN_REFUSE => delta.clone(),
                 _ => answer,
             };
             self.join_twin(&delta);
-            deltas = Self::ask("join", vec![deltas, delta]);
+            deltas = Self::call_twin("join", vec![deltas, delta]);
         }
         Some(deltas)
     }
 }
 
-impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
+impl<T: Twin, const LARGE: bool> Subject for WithTwin<T, LARGE> {
     type Operation = Command;
     type Delta = (T, Value);
     /// The value is compared with the twin: see [`Subject::check_oracle`].
@@ -112,7 +114,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
         Self {
             id: id_of(replica),
             state: T::default(),
-            twin: Self::ask("bottom", vec![]),
+            twin: Self::call_twin("bottom", vec![]),
             mismatch: None,
         }
     }
@@ -120,7 +122,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     fn alphabet() -> Vec<Command> {
         let (large, mut all): (Vec<_>, Vec<_>) = T::commands()
             .into_iter()
-            .chain(T::more())
+            .chain(T::unspecified_commands())
             .partition(is_large);
         if LARGE {
             all = [&large[..], &large, &all].concat();
@@ -138,7 +140,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     }
 
     fn edit(&mut self, command: &Command) -> Option<Self::Delta> {
-        let delta = self.state.obey(self.id, *command);
+        let delta = self.state.perform_expanded(self.id, *command);
         let twin_delta = self.edit_twin(*command);
         if delta.is_some() != twin_delta.is_some() {
             self.mismatch = Some(format!(
@@ -166,11 +168,11 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
         if let Some(mismatch) = &self.mismatch {
             return Err(mismatch.clone());
         }
-        self.state.agrees(&self.twin)?;
-        equal(
+        self.state.check_matches_twin(&self.twin)?;
+        check_equal(
             "it shows",
-            &self.state.shown(),
-            &Self::ask("value", vec![self.twin.clone()]),
+            &self.state.view_as_coq(),
+            &Self::call_twin("value", vec![self.twin.clone()]),
         )
     }
 
@@ -199,7 +201,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     }
 }
 
-fn equal<T: PartialEq + Debug>(what: &str, ours: &T, by_the_twin: &T) -> Result<(), String> {
+fn check_equal<T: PartialEq + Debug>(what: &str, ours: &T, by_the_twin: &T) -> Result<(), String> {
     if ours == by_the_twin {
         Ok(())
     } else {
@@ -207,7 +209,8 @@ fn equal<T: PartialEq + Debug>(what: &str, ours: &T, by_the_twin: &T) -> Result<
     }
 }
 
-/// The definition that a command stands for, and its arguments before the state.
+/// Translates a command to the suffix of the twin's definition and its arguments, without the final argument, the
+/// state.
 fn twin_call(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<Value>) {
     let me = number(replica).value();
     let integer = |word: &str| word.parse::<i64>().expect("a number").value();
@@ -218,7 +221,7 @@ fn twin_call(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<V
             ("transfer", vec![me, to.value(), amount.value()])
         }
         ("sketch", ["hash", register, rank, _]) => ("add", vec![register.value(), rank.value()]),
-        // The twin knows no elements.
+        // The twin does not hash elements. It has no definition of this name, so `alphabet` drops the command.
         ("sketch", _) => ("element", vec![]),
         ("lww_register", ["set", value, "at", now]) => {
             ("set", vec![me, now.value(), value.value()])
@@ -237,12 +240,12 @@ fn twin_call(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<V
             "write_over",
             vec![
                 me,
-                dots(read).map(pair).collect::<Vec<_>>().value(),
+                dots(read).map(coq_dot).collect::<Vec<_>>().value(),
                 value.value(),
             ],
         ),
         ("register_map", ["write-over", key, read, value]) => {
-            let read: Vec<_> = dots(read).map(pair).collect();
+            let read: Vec<_> = dots(read).map(coq_dot).collect();
             (
                 "write_over",
                 vec![key.value(), me, read.value(), value.value()],
@@ -274,7 +277,7 @@ fn twin_call(twin: &str, replica: ReplicaId, args: Args) -> (&'static str, Vec<V
     }
 }
 
-/// The dots in a list such as `0:2+1:1`: changes of the first incarnations of nodes, by their numbers.
+/// Parses a list of dots such as `0:2+1:1`, or `-` for none. Each is a node, in its first incarnation, and a counter.
 pub(crate) fn dots(read: &str) -> impl Iterator<Item = Dot> {
     read.split('+').filter(|dot| *dot != "-").map(|dot| {
         let (node, counter) = dot.split_once(':').expect("a node and a number");
@@ -290,7 +293,7 @@ pub(crate) fn read_context(read: &str) -> ReadContext {
     dots(read).collect::<CausalContext>().into()
 }
 
-/// The number that a replica has in the specification, in the same order.
+/// The number that stands for a replica in Coq. The mapping preserves the order of replicas.
 fn number(replica: ReplicaId) -> u64 {
     let node: u64 = replica.node.as_str()[1..]
         .parse()
@@ -298,7 +301,7 @@ fn number(replica: ReplicaId) -> u64 {
     node << 4 | replica.incarnation
 }
 
-/// A dot in the specification's form.
-fn pair(dot: Dot) -> (u64, u64) {
+/// Converts a dot to the pair that stands for it in Coq.
+fn coq_dot(dot: Dot) -> (u64, u64) {
     (number(dot.replica), dot.counter.get())
 }

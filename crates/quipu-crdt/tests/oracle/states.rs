@@ -1,4 +1,4 @@
-//! The states of the types in the form of their twins.
+//! Converts the state of each type to the representation of its twin, so that the two can be compared.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use quipu_crdt::{
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::value::{Shape, Value};
-use super::{Twin, coq, equal, number, pair};
+use super::value::{ToCoq, Value};
+use super::{Twin, check_equal, coq, coq_dot, number};
 use crate::json::{from_value, to_value};
 use crate::kind::Kind;
 use crate::store::Store;
@@ -26,12 +26,12 @@ macro_rules! twin {
         impl Twin for $type {
             const TWIN: &'static str = $twin;
 
-            fn agrees(&self, twin: &Value) -> Result<(), String> {
+            fn check_matches_twin(&self, twin: &Value) -> Result<(), String> {
                 let $state = self;
-                equal("the state is", &$value.value(), twin)
+                check_equal("the state is", &$value.value(), twin)
             }
 
-            fn shown(&self) -> Value {
+            fn view_as_coq(&self) -> Value {
                 self.view().value()
             }
         }
@@ -47,13 +47,14 @@ twin!("lww_register" for LwwRegister<String>: |state| {
     time.zip(state.writer().map(number).zip(state.value().cloned()))
 });
 
+/// A row of a bounded counter: the rights created, consumed, and transferred to each other replica.
 type Row = (u64, u64, BTreeMap<ReplicaId, u64>);
 
 impl Twin for BoundedCounter {
     const TWIN: &'static str = "bounded_counter";
     const CAN_REFUSE: bool = true;
 
-    fn agrees(&self, twin: &Value) -> Result<(), String> {
+    fn check_matches_twin(&self, twin: &Value) -> Result<(), String> {
         let rows: BTreeMap<ReplicaId, Row> = through_json(self);
         let rows = rows.into_iter().map(|(id, (created, consumed, given))| {
             let given: Vec<_> = given
@@ -62,7 +63,7 @@ impl Twin for BoundedCounter {
                 .collect();
             (number(id), ((created, consumed), given))
         });
-        equal("the state is", &rows.collect::<Vec<_>>().value(), twin)?;
+        check_equal("the state is", &rows.collect::<Vec<_>>().value(), twin)?;
         for replica in self
             .replicas()
             .chain(["n0@1", "n1@1", "n2@1"].map(|id| id.parse().expect("an id")))
@@ -71,50 +72,51 @@ impl Twin for BoundedCounter {
                 "bounded_counter_rights",
                 vec![number(replica).value(), twin.clone()],
             );
-            equal("the rights are", &self.rights(replica).value(), &rights)?;
+            check_equal("the rights are", &self.rights(replica).value(), &rights)?;
         }
         Ok(())
     }
 
-    fn shown(&self) -> Value {
+    fn view_as_coq(&self) -> Value {
         self.value().value()
     }
 }
 
-/// A dot store in the twin's form.
-pub(crate) trait Live: Store<View: Shape> {
+/// A dot store that has a twin.
+pub(crate) trait TwinStore: Store<View: ToCoq> {
     const TWIN: &'static str;
 
     /// The twin of maps with such values, if there is one.
     const TWIN_OF_MAPS: &'static str = "";
 
+    /// The live dots and their values, in the twin's representation.
     fn live(&self) -> Value;
 }
 
-impl<S: Live> Twin for Causal<S> {
-    const TWIN: &'static str = <S as Live>::TWIN;
+impl<S: TwinStore> Twin for Causal<S> {
+    const TWIN: &'static str = <S as TwinStore>::TWIN;
 
     /// Compares the seen dots and the live values.
-    fn agrees(&self, twin: &Value) -> Result<(), String> {
-        let seen: Vec<(u64, u64)> = self.context().dots().map(pair).collect();
-        equal("the state is", &(seen, self.store().live()).value(), twin)
+    fn check_matches_twin(&self, twin: &Value) -> Result<(), String> {
+        let seen: Vec<(u64, u64)> = self.context().dots().map(coq_dot).collect();
+        check_equal("the state is", &(seen, self.store().live()).value(), twin)
     }
 
-    fn shown(&self) -> Value {
+    fn view_as_coq(&self) -> Value {
         self.view().value()
     }
 }
 
-/// Implements [`Live`] for a store that is written as a list of dots with their values.
+/// Implements [`TwinStore`] for a store that is written as a list of dots with their values.
 macro_rules! live {
     ($twin:literal $(and $maps:literal)? for $type:ty: |$written:ident: $form:ty| $value:expr) => {
-        impl Live for $type {
+        impl TwinStore for $type {
             const TWIN: &'static str = $twin;
             $(const TWIN_OF_MAPS: &'static str = $maps;)?
 
             fn live(&self) -> Value {
                 let written: Vec<(Dot, $form)> = through_json(self);
-                let entries = written.into_iter().map(|(dot, $written)| (pair(dot), $value));
+                let entries = written.into_iter().map(|(dot, $written)| (coq_dot(dot), $value));
                 entries.collect::<Vec<_>>().value()
             }
         }
@@ -136,20 +138,20 @@ enum Mark {
     Removed(String),
 }
 
-impl Live for EwFlag {
+impl TwinStore for EwFlag {
     const TWIN: &'static str = "ew_flag";
 
     fn live(&self) -> Value {
         let enables: Vec<Dot> = through_json(self);
         enables
             .into_iter()
-            .map(|dot| (pair(dot), ()))
+            .map(|dot| (coq_dot(dot), ()))
             .collect::<Vec<_>>()
             .value()
     }
 }
 
-impl Live for ResettableCounter {
+impl TwinStore for ResettableCounter {
     const TWIN: &'static str = "resettable_counter";
     const TWIN_OF_MAPS: &'static str = "counter_map";
 
@@ -166,7 +168,7 @@ impl Live for ResettableCounter {
     }
 }
 
-impl<S: Live> Live for OrMap<String, S> {
+impl<S: TwinStore> TwinStore for OrMap<String, S> {
     const TWIN: &'static str = S::TWIN_OF_MAPS;
     const TWIN_OF_MAPS: &'static str = "set_map_map";
 

@@ -12,8 +12,8 @@ use quipu_crdt::{ReplicaId, Text};
 use serde::Deserialize;
 
 use super::states::through_json;
-use super::value::{Shape, Value};
-use super::{Twin, equal, number};
+use super::value::{ToCoq, Value};
+use super::{Twin, check_equal, number};
 
 /// A character's id: its replica and its number there.
 type Id = (u128, u128);
@@ -41,7 +41,7 @@ fn id((replica, counter): (ReplicaId, u64)) -> Id {
     (number(replica).into(), counter.into())
 }
 
-/// Each character of a run but the first comes after the one before it.
+/// Splits a run into characters. The left origin of each character but the first is its predecessor.
 fn characters_of(run: &Run) -> impl Iterator<Item = Character> {
     let (replica, first) = id(run.id);
     let left = run.left.map(id);
@@ -114,7 +114,7 @@ fn left_of(nodes: &[Node], node: &Node) -> Option<Option<Id>> {
 impl Twin for Text {
     const TWIN: &'static str = "text";
 
-    fn agrees(&self, twin: &Value) -> Result<(), String> {
+    fn check_matches_twin(&self, twin: &Value) -> Result<(), String> {
         let ("Text", [inserted, deleted]) = twin.parts() else {
             panic!("{twin:?} is not a text")
         };
@@ -144,19 +144,19 @@ impl Twin for Text {
                 ours.3 = None;
             }
         }
-        equal("the characters are", &characters, &twin_characters)?;
+        check_equal("the characters are", &characters, &twin_characters)?;
 
         let ranges = written.deleted.iter();
         let gone = ranges
             .flat_map(|(id, first, end)| (*first..*end).map(|counter| (number(*id), counter)));
-        equal(
+        check_equal(
             "the deleted characters are",
             &gone.collect::<Vec<_>>().value(),
             deleted,
         )
     }
 
-    fn shown(&self) -> Value {
+    fn view_as_coq(&self) -> Value {
         self.to_string()
             .chars()
             .map(u64::from)

@@ -18,12 +18,13 @@ pub(crate) enum Function {
         parameters: usize,
         body: &'static Expression,
         scope: Scope,
+        /// The arguments of earlier partial applications.
         given: Vec<Value>,
     },
     /// One of several functions that call each other.
     Fix {
         funcs: &'static [Fixed],
-        meant: usize,
+        selected: usize,
         scope: Scope,
     },
 }
@@ -41,10 +42,10 @@ pub(crate) fn bind(outer: Scope, value: Value) -> Scope {
     Some(Rc::new(Bound { value, outer }))
 }
 
-/// The variable that was bound before `outwards` others.
-pub(crate) fn look_up(scope: &Scope, outwards: usize) -> Value {
+/// The value of the variable with this de Bruijn index. 0 is the innermost.
+pub(crate) fn look_up(scope: &Scope, de_bruijn_index: usize) -> Value {
     let mut bound = scope;
-    for _ in 0..outwards {
+    for _ in 0..de_bruijn_index {
         bound = &bound.as_ref().expect("a bound variable").outer;
     }
     bound.as_ref().expect("a bound variable").value.clone()
@@ -125,31 +126,31 @@ impl fmt::Debug for Value {
     }
 }
 
-/// A type of Rust that stands for a type of Coq: unsigned numbers for `N`, signed ones for `Z`, collections for lists.
-/// Text stands for the number in it, and sorted collections of text are sorted by their numbers.
-pub(crate) trait Shape {
+/// Converts a Rust value to a Coq value: unsigned numbers to `N`, signed numbers to `Z`, and collections to lists. A
+/// string is parsed as a number, and sets and maps of strings are sorted by these numbers.
+pub(crate) trait ToCoq {
     fn value(&self) -> Value;
 }
 
-impl Shape for Value {
+impl ToCoq for Value {
     fn value(&self) -> Value {
         self.clone()
     }
 }
 
-impl Shape for () {
+impl ToCoq for () {
     fn value(&self) -> Value {
         Value::data("Tt", vec![])
     }
 }
 
-impl Shape for bool {
+impl ToCoq for bool {
     fn value(&self) -> Value {
         Value::data(if *self { "True" } else { "False" }, vec![])
     }
 }
 
-/// `XI p` is twice p and 1, `XO p` is twice p, `XH` is 1.
+/// Encodes a number as Coq's `positive`: `XI p` is 2p + 1, `XO p` is 2p, and `XH` is 1.
 fn positive(number: u128) -> Value {
     match number {
         0 | 1 => Value::data("XH", vec![]),
@@ -160,7 +161,7 @@ fn positive(number: u128) -> Value {
     }
 }
 
-impl Shape for u128 {
+impl ToCoq for u128 {
     fn value(&self) -> Value {
         if *self == 0 {
             Value::data("N0", vec![])
@@ -170,7 +171,7 @@ impl Shape for u128 {
     }
 }
 
-impl Shape for i128 {
+impl ToCoq for i128 {
     fn value(&self) -> Value {
         match self.signum() {
             0 => Value::data("Z0", vec![]),
@@ -180,19 +181,19 @@ impl Shape for i128 {
     }
 }
 
-impl Shape for u64 {
+impl ToCoq for u64 {
     fn value(&self) -> Value {
         u128::from(*self).value()
     }
 }
 
-impl Shape for i64 {
+impl ToCoq for i64 {
     fn value(&self) -> Value {
         i128::from(*self).value()
     }
 }
 
-impl Shape for str {
+impl ToCoq for str {
     fn value(&self) -> Value {
         self.parse::<u128>()
             .unwrap_or_else(|_| panic!("`{self}` is not a number"))
@@ -200,19 +201,19 @@ impl Shape for str {
     }
 }
 
-impl Shape for String {
+impl ToCoq for String {
     fn value(&self) -> Value {
         self.as_str().value()
     }
 }
 
-impl<A: Shape, B: Shape> Shape for (A, B) {
+impl<A: ToCoq, B: ToCoq> ToCoq for (A, B) {
     fn value(&self) -> Value {
         Value::data("Pair", vec![self.0.value(), self.1.value()])
     }
 }
 
-impl<T: Shape> Shape for Option<T> {
+impl<T: ToCoq> ToCoq for Option<T> {
     fn value(&self) -> Value {
         match self {
             None => Value::data("None", vec![]),
@@ -221,7 +222,7 @@ impl<T: Shape> Shape for Option<T> {
     }
 }
 
-impl<T: Shape> Shape for Vec<T> {
+impl<T: ToCoq> ToCoq for Vec<T> {
     fn value(&self) -> Value {
         let end = Value::data("Nil", vec![]);
         self.iter().rev().fold(end, |rest, item| {
@@ -230,15 +231,15 @@ impl<T: Shape> Shape for Vec<T> {
     }
 }
 
-impl Shape for BTreeSet<String> {
+impl ToCoq for BTreeSet<String> {
     fn value(&self) -> Value {
-        let mut elements: Vec<Value> = self.iter().map(Shape::value).collect();
+        let mut elements: Vec<Value> = self.iter().map(ToCoq::value).collect();
         elements.sort_by_key(Value::number);
         elements.value()
     }
 }
 
-impl<T: Shape> Shape for BTreeMap<String, T> {
+impl<T: ToCoq> ToCoq for BTreeMap<String, T> {
     fn value(&self) -> Value {
         let mut entries: Vec<(Value, Value)> = self
             .iter()

@@ -1,4 +1,5 @@
-//! States that c777c60 wrote in CBOR. Binary formats that show lists have a form of their own there.
+//! States that the first release, c777c60, wrote in CBOR. Its encoding in self-describing binary formats differs from
+//! the current one.
 
 use quipu_crdt::{Causal, Document, OrSet};
 use serde::Deserialize;
@@ -6,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::samples::unhex;
 
-/// The form in which serde buffers the bytes, as the manual says.
+/// An untagged enum makes serde buffer the input. The manual recommends this for reading such states.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Stored<S> {

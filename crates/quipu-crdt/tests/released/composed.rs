@@ -1,10 +1,10 @@
-//! Types that came with a41cb8c: versions, and states made of several states.
+//! Types that release a41cb8c added: versions, and composed states.
 
 use quipu_crdt::{Causal, GCounter, Lattice, OrSet, ReplicaId, Text, Version, lattice};
 use serde::{Deserialize, Serialize};
 
 use super::samples::{Kind, Plain, Wired};
-use super::subjects::{Dice, Subject};
+use super::subjects::{StableRng, Subject};
 
 lattice! {
     /// A struct of states.
@@ -17,18 +17,18 @@ lattice! {
 }
 
 impl Subject for Shop {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        match dice.below(3) {
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        match rng.below(3) {
             0 => Self {
-                visits: self.visits.vary(by, dice),
+                visits: self.visits.mutate(by, rng),
                 ..Self::default()
             },
             1 => Self {
-                shelf: self.shelf.vary(by, dice),
+                shelf: self.shelf.mutate(by, rng),
                 ..Self::default()
             },
             _ => Self {
-                note: self.note.vary(by, dice),
+                note: self.note.mutate(by, rng),
                 ..Self::default()
             },
         }
@@ -45,10 +45,10 @@ impl Subject for Shop {
 }
 
 impl<A: Subject, B: Subject> Subject for (A, B) {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        match dice.below(2) {
-            0 => (self.0.vary(by, dice), B::default()),
-            _ => (A::default(), self.1.vary(by, dice)),
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        match rng.below(2) {
+            0 => (self.0.mutate(by, rng), B::default()),
+            _ => (A::default(), self.1.mutate(by, rng)),
         }
     }
 
@@ -57,14 +57,14 @@ impl<A: Subject, B: Subject> Subject for (A, B) {
     }
 }
 
-/// A state and a version of it. The version shows in what a peer would receive.
+/// A state and an earlier version of it. The version is observed through the delta since that version.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Known {
+pub(crate) struct StateWithVersion {
     state: Causal<OrSet<String>>,
     version: Version,
 }
 
-impl Lattice for Known {
+impl Lattice for StateWithVersion {
     fn join(&mut self, other: &Self) {
         self.state.join(&other.state);
     }
@@ -85,13 +85,13 @@ impl Lattice for Known {
     }
 }
 
-impl Subject for Known {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        if dice.below(3) == 0 {
+impl Subject for StateWithVersion {
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        if rng.below(3) == 0 {
             self.version = self.state.version();
         }
         Self {
-            state: self.state.vary(by, dice),
+            state: self.state.mutate(by, rng),
             version: Version::default(),
         }
     }
@@ -109,6 +109,6 @@ pub(crate) fn kinds() -> [Kind; 3] {
     [
         Kind::of::<Shop, Wired>("lattice!"),
         Kind::of::<(GCounter, Causal<OrSet<String>>), Wired>("a pair"),
-        Kind::of::<Known, Plain>("Version"),
+        Kind::of::<StateWithVersion, Plain>("Version"),
     ]
 }

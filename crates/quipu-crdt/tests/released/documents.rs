@@ -5,44 +5,44 @@ use std::fmt::Write as _;
 
 use quipu_crdt::{Document, DocumentError, Float, Json, Step, Writer};
 
-use super::subjects::{Dice, Store};
+use super::subjects::{StableRng, Store};
 
 impl Store for Document {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
         let value = self.value();
-        if dice.below(2) == 0 {
-            return insert_in_turn(self, &value, writer, dice).unwrap_or_default();
+        if rng.below(2) == 0 {
+            return insert_into_shared_list(self, &value, writer, rng).unwrap_or_default();
         }
 
         let mut path = Vec::new();
         let mut target = &value;
-        while let Some(step) = step_into(target, dice) {
+        while let Some(step) = step_into(target, rng) {
             path.push(step.0);
             target = step.1;
-            if dice.below(3) == 0 {
+            if rng.below(3) == 0 {
                 break;
             }
         }
 
-        let new = json(dice, 2);
+        let new = random_json(rng, 2);
         let within: Vec<Step<'_>> = path.iter().map(|step| step.as_step()).collect();
         let end = [
             &within[..],
-            &[dice.pick(&[
+            &[rng.pick(&[
                 Step::At(0),
                 Step::At(1),
-                Step::At(len(target)),
+                Step::At(list_len(target)),
                 Step::Key("a"),
                 Step::Key("ß"),
             ])],
         ]
         .concat();
 
-        match dice.below(9) {
+        match rng.below(9) {
             0 => self.remove(writer, &within),
             1 => self.set(writer, &within, &new),
-            2 => self.increment(writer, &within, dice.step()),
-            3 | 4 => self.set(writer, &[Step::Key(dice.pick(&["a", "list", "7"]))], &new),
+            2 => self.increment(writer, &within, rng.step()),
+            3 | 4 => self.set(writer, &[Step::Key(rng.pick(&["a", "list", "7"]))], &new),
             _ => self
                 .insert(writer, &end, &new)
                 .or_else(|_| self.set(writer, &end, &new)),
@@ -51,16 +51,17 @@ impl Store for Document {
     }
 
     fn show(&self) -> String {
-        plain(&self.value())
+        format_value(&self.value())
     }
 }
 
-/// Inserts at the places of a list where replicas meet.
-fn insert_in_turn(
+/// Inserts at an end or near the middle of the list `list`, where concurrent insertions are likely to collide. Creates
+/// the list instead if there is none.
+fn insert_into_shared_list(
     document: &mut Document,
     value: &Json,
     writer: &mut Writer<'_>,
-    dice: &mut Dice,
+    rng: &mut StableRng,
 ) -> Result<Document, DocumentError> {
     let Json::Object(fields) = value else {
         unreachable!("a document is an object")
@@ -69,24 +70,24 @@ fn insert_in_turn(
         return document.set(writer, &[Step::Key("list")], &Json::list());
     };
     let middle = items.len() / 2;
-    let at = dice
+    let at = rng
         .pick(&[0, middle, middle, middle, middle + 1, items.len()])
         .min(items.len());
     document.insert(
         writer,
         &[Step::Key("list"), Step::At(at)],
-        &Json::Int(dice.step()),
+        &Json::Int(rng.step()),
     )
 }
 
 /// A step that owns its key.
 #[derive(Clone)]
-enum OwnStep {
+enum OwnedStep {
     Key(String),
     At(usize),
 }
 
-impl OwnStep {
+impl OwnedStep {
     fn as_step(&self) -> Step<'_> {
         match self {
             Self::Key(key) => Step::Key(key),
@@ -95,7 +96,7 @@ impl OwnStep {
     }
 }
 
-fn len(value: &Json) -> usize {
+fn list_len(value: &Json) -> usize {
     if let Json::List(items) = value {
         items.len()
     } else {
@@ -103,42 +104,53 @@ fn len(value: &Json) -> usize {
     }
 }
 
-fn step_into<'a>(value: &'a Json, dice: &mut Dice) -> Option<(OwnStep, &'a Json)> {
+/// Picks a random child of a list or object. Returns `None` for a leaf.
+fn step_into<'a>(value: &'a Json, rng: &mut StableRng) -> Option<(OwnedStep, &'a Json)> {
     match value {
         Json::List(items) if !items.is_empty() => {
-            let index = dice.below(items.len());
-            Some((OwnStep::At(index), &items[index]))
+            let index = rng.below(items.len());
+            Some((OwnedStep::At(index), &items[index]))
         }
         Json::Object(fields) if !fields.is_empty() => {
-            let (key, value) = fields.iter().nth(dice.below(fields.len()))?;
-            Some((OwnStep::Key(key.clone()), value))
+            let (key, value) = fields.iter().nth(rng.below(fields.len()))?;
+            Some((OwnedStep::Key(key.clone()), value))
         }
-        Json::Conflict(values) => values.first().and_then(|first| step_into(first, dice)),
+        Json::Conflict(values) => values.first().and_then(|first| step_into(first, rng)),
         _ => None,
     }
 }
 
-fn json(dice: &mut Dice, depth: usize) -> Json {
-    match dice.below(if depth == 0 { 6 } else { 10 }) {
+fn random_json(rng: &mut StableRng, depth: usize) -> Json {
+    match rng.below(if depth == 0 { 6 } else { 10 }) {
         0 => Json::Null,
-        1 => Json::Bool(dice.below(2) == 0),
-        2 => Json::Int(dice.step()),
-        3 => Float::new(dice.pick(&[0.0, -0.0, 0.1, 1e300, f64::MIN_POSITIVE, f64::INFINITY]))
+        1 => Json::Bool(rng.below(2) == 0),
+        2 => Json::Int(rng.step()),
+        3 => Float::new(rng.pick(&[0.0, -0.0, 0.1, 1e300, f64::MIN_POSITIVE, f64::INFINITY]))
             .map_or(Json::Null, Json::Float),
-        4 => Json::Text(dice.word()),
-        5 => Json::Counter(dice.step().into()),
-        6..9 => Json::List((0..dice.below(5)).map(|_| json(dice, depth - 1)).collect()),
+        4 => Json::Text(rng.word()),
+        5 => Json::Counter(rng.step().into()),
+        6..9 => Json::List(
+            (0..rng.below(5))
+                .map(|_| random_json(rng, depth - 1))
+                .collect(),
+        ),
         _ => Json::Object(
-            (0..dice.below(3))
-                .map(|_| (dice.word(), json(dice, depth - 1)))
+            (0..rng.below(3))
+                .map(|_| (rng.word(), random_json(rng, depth - 1)))
                 .collect::<BTreeMap<_, _>>(),
         ),
     }
 }
 
 /// A value of a document as text.
-fn plain(value: &Json) -> String {
-    let all = |values: &[Json]| values.iter().map(plain).collect::<Vec<_>>().join(", ");
+fn format_value(value: &Json) -> String {
+    let all = |values: &[Json]| {
+        values
+            .iter()
+            .map(format_value)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     match value {
         Json::Null => "null".into(),
         Json::Bool(value) => value.to_string(),
@@ -152,7 +164,7 @@ fn plain(value: &Json) -> String {
             fields
                 .iter()
                 .fold("{".to_owned(), |mut text, (key, value)| {
-                    let _ = write!(text, "{key:?}: {}, ", plain(value));
+                    let _ = write!(text, "{key:?}: {}, ", format_value(value));
                     text
                 })
                 + "}"

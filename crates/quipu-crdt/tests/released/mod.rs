@@ -1,6 +1,7 @@
 //! States that released versions wrote must stay readable, with the values that those versions read.
 //!
-//! A set never changes. This adds the one of the current library:
+//! Each file `<commit>.z` is a *set*: the samples that one release recorded. A set never changes. This command adds the
+//! set of the current commit:
 //!
 //! ```sh
 //! QUIPU_RECORD=release cargo test -p quipu-crdt --all-features --test laws every_released_state
@@ -24,10 +25,10 @@ use std::process::Command;
 use quipu_crdt::{Causal, Document};
 use samples::{Kind, Sample, unhex};
 
-/// The histories in a new set.
+/// The number of random histories of each type in a new set.
 const HISTORIES: u64 = 6;
 
-/// All types, with those that the first release lacks.
+/// All recorded types, including those that the first release lacks.
 fn kinds() -> Vec<Kind> {
     let mut kinds = samples::kinds();
     kinds.extend(composed::kinds());
@@ -64,7 +65,7 @@ fn directory() -> PathBuf {
 }
 
 #[test]
-fn every_released_state_is_read_as_then() {
+fn every_released_state_decodes_to_its_recorded_value() {
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
         record();
     }
@@ -99,6 +100,7 @@ fn every_released_state_is_read_as_then() {
     }
 }
 
+/// Records the set of the current commit. Panics if it exists.
 fn record() {
     let commit = Command::new("git")
         .args(["rev-parse", "--short=7", "HEAD"])

@@ -1,4 +1,4 @@
-//! Programs written for the first release, as far as later ones once refused them.
+//! Uses of the first release's API that a later release once broke.
 
 use quipu_crdt::text::{Anchor, Bias, Offset, Unit, anchor_without_before};
 use quipu_crdt::{Causal, CausalContext, Lattice, OrSet, ReplicaId, Text, UnseenDot};
@@ -21,12 +21,12 @@ fn a_state_is_made_of_its_parts() {
         Causal::from_parts((*set).clone(), CausalContext::default()),
         Err(UnseenDot(dot))
     );
-    // A removal that was seen stays one.
+    // A dot that is in the context but not in the store counts as removed.
     let removed = Causal::from_parts(OrSet::default(), set.context().clone()).unwrap();
     assert!(set.joined(&removed).is_empty());
 }
 
-/// A file that keeps any causal type.
+/// A user's struct that is generic over the dot store, without a bound on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 struct Saved<S> {
     state: Causal<S>,

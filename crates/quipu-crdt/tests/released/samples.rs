@@ -1,4 +1,4 @@
-//! Recorded states: how a release writes them, and what it reads from them.
+//! Records and reads *samples*: encoded states, each with the values that its release read from it.
 //!
 //! This file is compiled with the library of every recorded release, so it uses only what all of them have.
 
@@ -15,14 +15,14 @@ use quipu_crdt::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::subjects::{Dice, Eur, Subject};
+use super::subjects::{Eur, StableRng, Subject};
 
 /// A state in all encodings, with what its release read from it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Sample {
     /// The type, by its name in [`kinds`].
     pub(crate) kind: String,
-    /// States of one history can be joined.
+    /// The seed of the random history. States of one history can be joined.
     pub(crate) history: u64,
     /// `wire::encode`, if the type has it, in hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -151,18 +151,18 @@ fn ids() -> [ReplicaId; 6] {
     .map(|(name, incarnation)| ReplicaId::new(NodeName::new(name), incarnation))
 }
 
-/// States and deltas of a random history.
+/// Runs a random history, and returns the empty state and a few of the last states and deltas.
 fn history<S: Subject>(seed: u64) -> Vec<S> {
-    let mut dice = Dice(seed);
-    let many = dice.pick(&[1, 2, 3, 6]);
+    let mut rng = StableRng(seed);
+    let many = rng.pick(&[1, 2, 3, 6]);
     let mut replicas = vec![S::default(); many];
     let mut states = vec![S::default()];
 
-    for _ in 0..dice.pick(&[3, 10, 40, 150]) {
-        let at = dice.below(many);
-        let peer = dice.below(many);
-        let delta = replicas[at].vary(ids()[at], &mut dice);
-        match dice.below(6) {
+    for _ in 0..rng.pick(&[3, 10, 40, 150]) {
+        let at = rng.below(many);
+        let peer = rng.below(many);
+        let delta = replicas[at].mutate(ids()[at], &mut rng);
+        match rng.below(6) {
             0 => replicas[peer].join(&delta),
             1 => {
                 let lacking = replicas[at].difference(&replicas[peer]);
@@ -173,7 +173,7 @@ fn history<S: Subject>(seed: u64) -> Vec<S> {
                 let whole = replicas[at].clone();
                 replicas[peer].join(&whole);
             }
-            3 if dice.below(3) == 0 => states.push(delta),
+            3 if rng.below(3) == 0 => states.push(delta),
             _ => {}
         }
     }
@@ -202,13 +202,15 @@ fn record<S: Subject + Serialize + DeserializeOwned, C: Codec<S>>(
     states.iter().zip(reads).map(sample).collect()
 }
 
+/// Computes the [`Read`] of each state of one history.
 fn observe<S: Subject>(states: &[S]) -> Vec<Read> {
     let mut all = S::default();
     let read = |state: &S| {
         all.join(state);
         let mut changed = state.clone();
-        let mut dice = Dice(1);
-        (0..4).for_each(|_| drop(changed.vary(ReplicaId::new(NodeName::new("new"), 1), &mut dice)));
+        let mut rng = StableRng(1);
+        (0..4)
+            .for_each(|_| drop(changed.mutate(ReplicaId::new(NodeName::new("new"), 1), &mut rng)));
         Read {
             value: state.show(),
             joined: all.show(),
@@ -242,10 +244,11 @@ fn decode<S: DeserializeOwned + PartialEq, C: Codec<S>>(sample: &Sample) -> Resu
     Ok(state)
 }
 
-/// Anchors with the bytes of the texts in which they are resolved. `joined` has the positions in later texts.
+/// Records anchors. In these samples, `wire` holds the text in which the anchor is resolved, and `read` is as
+/// [`resolve`] describes.
 fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     let texts = history::<Text>(seed);
-    let mut dice = Dice(seed);
+    let mut rng = StableRng(seed);
     let mut samples = Vec::new();
 
     for text in texts.iter().filter(|text| !text.is_empty()) {
@@ -257,7 +260,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
             (len, Bias::Right),
         ]
         .into_iter()
-        .chain((0..4).map(|_| (dice.below(len + 1), dice.pick(&[Bias::Left, Bias::Right]))))
+        .chain((0..4).map(|_| (rng.below(len + 1), rng.pick(&[Bias::Left, Bias::Right]))))
         {
             let anchor = text
                 .anchor(Offset::Chars(position), bias)
@@ -276,6 +279,8 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     samples
 }
 
+/// Resolves an anchor in `text` (`value`), after deleting its neighbours and after then prepending text (`joined`), and
+/// after inserting at the anchor (`changed`).
 fn resolve(text: &Text, anchor: Anchor) -> Read {
     let positions = |text: &Text| {
         format!(
@@ -285,20 +290,20 @@ fn resolve(text: &Text, anchor: Anchor) -> Read {
     };
 
     let mut changed = text.clone();
-    let mut less = text.clone();
+    let mut shortened = text.clone();
     let by = ReplicaId::new(NodeName::new("new"), 1);
     let position = text.resolve(anchor, Unit::Chars).unwrap_or_default();
     let end = text.len(Unit::Chars);
 
-    // The characters beside the anchor go, and then something comes to the beginning of the text.
-    let _ = less.delete(
+    // Delete the characters on both sides of the anchor. Later, insert at the beginning of the text.
+    let _ = shortened.delete(
         by,
         Offset::Chars(position.saturating_sub(1))..Offset::Chars((position + 1).min(end)),
     );
     let _ = changed.insert(by, Offset::Chars(position), "new");
-    let mut seen = positions(&less);
-    let _ = less.insert(by, Offset::Chars(0), "in front");
-    let _ = write!(seen, " {}", positions(&less));
+    let mut seen = positions(&shortened);
+    let _ = shortened.insert(by, Offset::Chars(0), "in front");
+    let _ = write!(seen, " {}", positions(&shortened));
 
     Read {
         value: positions(text),
@@ -320,17 +325,17 @@ fn read_anchors(samples: &[Sample]) -> Result<Vec<Read>, String> {
     samples.iter().map(read).collect()
 }
 
-/// Names of replicas and changes, times, and what a reader of a register has seen.
+/// Small values that users store beside states: replica ids, dots, timestamps, a read context and a bias.
 type Names = (Vec<ReplicaId>, Vec<Dot>, Vec<Hlc>, ReadContext, Bias);
 
 fn record_names(name: &'static str, seed: u64) -> Vec<Sample> {
-    let mut dice = Dice(seed);
+    let mut rng = StableRng(seed);
     let numbers = [1, 2, (1 << 53) - 1, 1 << 53, u64::MAX];
-    let dots = ids().map(|id| Dot::new(id, dice.pick(&numbers).try_into().expect("not 0")));
-    let times = numbers.map(|millis| Hlc::from((millis, dice.pick(&[0, 7, u32::MAX]))));
+    let dots = ids().map(|id| Dot::new(id, rng.pick(&numbers).try_into().expect("not 0")));
+    let times = numbers.map(|millis| Hlc::from((millis, rng.pick(&[0, 7, u32::MAX]))));
     let read = ReadContext::from(
         dots.into_iter()
-            .take(dice.below(7))
+            .take(rng.below(7))
             .collect::<CausalContext>(),
     );
 
@@ -339,7 +344,7 @@ fn record_names(name: &'static str, seed: u64) -> Vec<Sample> {
         dots.into(),
         times.into(),
         read,
-        dice.pick(&[Bias::Left, Bias::Right]),
+        rng.pick(&[Bias::Left, Bias::Right]),
     );
 
     let postcard = postcard::to_allocvec(&names);

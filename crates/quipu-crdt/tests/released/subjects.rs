@@ -11,11 +11,11 @@ use quipu_crdt::{
     WindowedCounter, Writer, text,
 };
 
-/// A generator that gives the same numbers in every release.
+/// A linear congruential generator, so that the numbers are the same in every release.
 #[derive(Clone)]
-pub(crate) struct Dice(pub(crate) u64);
+pub(crate) struct StableRng(pub(crate) u64);
 
-impl Dice {
+impl StableRng {
     pub(crate) fn below(&mut self, end: usize) -> usize {
         self.0 = self
             .0
@@ -28,6 +28,7 @@ impl Dice {
         from[self.below(from.len())].clone()
     }
 
+    /// Draws an amount, often one that JavaScript cannot represent.
     fn amount(&mut self) -> u64 {
         self.pick(&[
             0,
@@ -42,6 +43,7 @@ impl Dice {
         ])
     }
 
+    /// Draws a signed amount.
     pub(crate) fn step(&mut self) -> i64 {
         let step = self.pick(&[
             0,
@@ -76,7 +78,7 @@ impl Dice {
 /// A type with recorded states.
 pub(crate) trait Subject: Lattice {
     /// Makes a random change and returns the delta, or an empty one if the change is refused.
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self;
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self;
 
     /// The value, as text that is the same in every release.
     fn show(&self) -> String;
@@ -86,7 +88,7 @@ fn list<T: Debug>(items: impl IntoIterator<Item = T>) -> String {
     format!("{:?}", items.into_iter().collect::<Vec<_>>())
 }
 
-/// The name of a replica or dot, as every release prints it.
+/// Formats pairs whose first part, a replica or a dot, is printed with `Display`, which is the same in every release.
 fn names<T: ToString, V: Debug>(pairs: impl IntoIterator<Item = (T, V)>) -> String {
     list(
         pairs
@@ -96,8 +98,8 @@ fn names<T: ToString, V: Debug>(pairs: impl IntoIterator<Item = (T, V)>) -> Stri
 }
 
 impl Subject for GCounter {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        self.increment(by, dice.amount()).unwrap_or_default()
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        self.increment(by, rng.amount()).unwrap_or_default()
     }
 
     fn show(&self) -> String {
@@ -106,8 +108,8 @@ impl Subject for GCounter {
 }
 
 impl Subject for PnCounter {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        self.add(by, dice.step()).unwrap_or_default()
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        self.add(by, rng.step()).unwrap_or_default()
     }
 
     fn show(&self) -> String {
@@ -116,8 +118,8 @@ impl Subject for PnCounter {
 }
 
 impl Subject for VersionVector {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        let dots = (0..=dice.below(3)).map(|_| self.next_dot(by).map(Self::up_to));
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        let dots = (0..=rng.below(3)).map(|_| self.next_dot(by).map(Self::up_to));
         dots.filter_map(Result::ok).last().unwrap_or_default()
     }
 
@@ -127,8 +129,8 @@ impl Subject for VersionVector {
 }
 
 impl Subject for CausalContext {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        let dots = (0..=dice.below(3)).map(|_| self.next_dot(by).map(Self::of));
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        let dots = (0..=rng.below(3)).map(|_| self.next_dot(by).map(Self::of));
         dots.filter_map(Result::ok).last().unwrap_or_default()
     }
 
@@ -141,13 +143,13 @@ impl Subject for CausalContext {
 }
 
 impl Subject for BoundedCounter {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        let amount = dice.amount();
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        let amount = rng.amount();
         let others = self.replicas().collect::<Vec<_>>();
-        match dice.below(4) {
+        match rng.below(4) {
             0 => self.decrement(by, amount).unwrap_or_default(),
             1 if !others.is_empty() => self
-                .transfer(by, dice.pick(&others), amount)
+                .transfer(by, rng.pick(&others), amount)
                 .unwrap_or_default(),
             _ => self.increment(by, amount).unwrap_or_default(),
         }
@@ -164,10 +166,10 @@ impl Subject for BoundedCounter {
 }
 
 impl Subject for WindowedCounter<1000, 5, 7> {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        let time = self.watermark().unwrap_or(1_700_000_000_000) + 500 * dice.below(5) as u64;
-        let time = dice.pick(&[time, time, time.saturating_sub(9000)]);
-        self.add(by, time, dice.amount(), u64::MAX)
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        let time = self.watermark().unwrap_or(1_700_000_000_000) + 500 * rng.below(5) as u64;
+        let time = rng.pick(&[time, time, time.saturating_sub(9000)]);
+        self.add(by, time, rng.amount(), u64::MAX)
             .map_or_else(|_| Self::default(), Added::into_delta)
     }
 
@@ -190,8 +192,8 @@ impl Unit for Eur {
 }
 
 impl Subject for AmountCounter<Eur> {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        self.add(by, Amount::from_minor(dice.step().into()))
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        self.add(by, Amount::from_minor(rng.step().into()))
             .unwrap_or_default()
     }
 
@@ -201,10 +203,10 @@ impl Subject for AmountCounter<Eur> {
 }
 
 impl Subject for HyperLogLog {
-    fn vary(&mut self, _: ReplicaId, dice: &mut Dice) -> Self {
-        let many = dice.pick(&[1, 1, 10, 2000]);
+    fn mutate(&mut self, _: ReplicaId, rng: &mut StableRng) -> Self {
+        let many = rng.pick(&[1, 1, 10, 2000]);
         (0..many).fold(Self::default(), |sum, _| {
-            sum.joined(&self.add_number(dice.amount() ^ dice.below(1 << 30) as u64))
+            sum.joined(&self.add_number(rng.amount() ^ rng.below(1 << 30) as u64))
         })
     }
 
@@ -214,8 +216,8 @@ impl Subject for HyperLogLog {
 }
 
 impl Subject for GSet<String> {
-    fn vary(&mut self, _: ReplicaId, dice: &mut Dice) -> Self {
-        self.insert(dice.word())
+    fn mutate(&mut self, _: ReplicaId, rng: &mut StableRng) -> Self {
+        self.insert(rng.word())
     }
 
     fn show(&self) -> String {
@@ -224,13 +226,13 @@ impl Subject for GSet<String> {
 }
 
 impl Subject for LwwRegister<String> {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        let now = self.timestamp().map_or(5000, |time| time.millis) + dice.below(2) as u64;
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        let now = self.timestamp().map_or(5000, |time| time.millis) + rng.below(2) as u64;
         self.set(
             by,
             &mut HybridClock::new(1 << 60),
-            dice.pick(&[now, now, now + (1 << 53)]),
-            dice.word(),
+            rng.pick(&[now, now, now + (1 << 53)]),
+            rng.word(),
         )
         .unwrap_or_default()
     }
@@ -246,15 +248,15 @@ impl Subject for LwwRegister<String> {
 }
 
 impl Subject for Text {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
         let len = self.len(text::Unit::Chars);
         let at = |position| text::Offset::Chars(position);
-        let from = dice.below(len + 1);
-        let many = dice.below(6);
-        match dice.below(4) {
+        let from = rng.below(len + 1);
+        let many = rng.below(6);
+        match rng.below(4) {
             0 => self.delete(by, at(from)..at((from + many).min(len))),
             1 => self.delete(by, at(len.saturating_sub(many))..at(len)),
-            _ => self.insert(by, at(dice.pick(&[from, len])), &dice.word()),
+            _ => self.insert(by, at(rng.pick(&[from, len])), &rng.word()),
         }
         .unwrap_or_default()
     }
@@ -266,14 +268,14 @@ impl Subject for Text {
 
 /// A dot store, which becomes a state with a causal context.
 pub(crate) trait Store: DotStore {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self;
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self;
 
     fn show(&self) -> String;
 }
 
 impl<S: Store> Subject for Causal<S> {
-    fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        self.apply(by, |store, writer| store.vary(writer, dice))
+    fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
+        self.apply(by, |store, writer| store.mutate(writer, rng))
     }
 
     fn show(&self) -> String {
@@ -282,10 +284,10 @@ impl<S: Store> Subject for Causal<S> {
 }
 
 impl Store for ResettableCounter {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(6) {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(6) {
             0 => self.reset(writer),
-            _ => self.add(writer, dice.step()).unwrap_or_default(),
+            _ => self.add(writer, rng.step()).unwrap_or_default(),
         }
     }
 
@@ -295,11 +297,11 @@ impl Store for ResettableCounter {
 }
 
 impl<T: Element> Store for OrSet<T> {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(12) {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(12) {
             0 => self.clear(writer),
-            1..5 => self.remove(writer, &T::roll(dice)),
-            _ => self.add(writer, T::roll(dice)).unwrap_or_default(),
+            1..5 => self.remove(writer, &T::random(rng)),
+            _ => self.add(writer, T::random(rng)).unwrap_or_default(),
         }
     }
 
@@ -314,26 +316,26 @@ impl<T: Element> Store for OrSet<T> {
 
 /// An element of a set, or a key of a map.
 pub(crate) trait Element: Clone + Ord + std::hash::Hash + Debug {
-    fn roll(dice: &mut Dice) -> Self;
+    fn random(rng: &mut StableRng) -> Self;
 }
 
 impl Element for String {
-    fn roll(dice: &mut Dice) -> Self {
-        dice.word()
+    fn random(rng: &mut StableRng) -> Self {
+        rng.word()
     }
 }
 
 impl Element for u64 {
-    fn roll(dice: &mut Dice) -> Self {
-        dice.amount()
+    fn random(rng: &mut StableRng) -> Self {
+        rng.amount()
     }
 }
 
 impl Store for RwSet<String> {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(3) {
-            0 => self.remove(writer, dice.word()).unwrap_or_default(),
-            _ => self.add(writer, dice.word()).unwrap_or_default(),
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(3) {
+            0 => self.remove(writer, rng.word()).unwrap_or_default(),
+            _ => self.add(writer, rng.word()).unwrap_or_default(),
         }
     }
 
@@ -343,8 +345,8 @@ impl Store for RwSet<String> {
 }
 
 impl Store for EwFlag {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(3) {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(3) {
             0 => self.disable(writer),
             _ => self.enable(writer).unwrap_or_default(),
         }
@@ -356,8 +358,8 @@ impl Store for EwFlag {
 }
 
 impl Store for DwFlag {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        let change = if dice.below(3) == 0 {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        let change = if rng.below(3) == 0 {
             self.disable(writer)
         } else {
             self.enable(writer)
@@ -371,10 +373,10 @@ impl Store for DwFlag {
 }
 
 impl Store for MvRegister<String> {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(8) {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(8) {
             0 => self.clear(writer),
-            _ => self.write(writer, dice.word()).unwrap_or_default(),
+            _ => self.write(writer, rng.word()).unwrap_or_default(),
         }
     }
 
@@ -384,14 +386,14 @@ impl Store for MvRegister<String> {
 }
 
 impl<K: Element, S: Store> Store for OrMap<K, S> {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(12) {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(12) {
             0 => self.clear(writer),
-            1..3 => self.remove(writer, &K::roll(dice)),
+            1..3 => self.remove(writer, &K::random(rng)),
             _ => {
-                let key = K::roll(dice);
+                let key = K::random(rng);
                 self.update(writer, key, |value, writer| {
-                    Ok::<_, ()>(value.vary(writer, dice))
+                    Ok::<_, ()>(value.mutate(writer, rng))
                 })
                 .unwrap_or_default()
             }
@@ -404,16 +406,16 @@ impl<K: Element, S: Store> Store for OrMap<K, S> {
 }
 
 impl Store for Cart<String> {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        let many = dice.pick(&[0, 1, 2, 3, u32::MAX]);
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        let many = rng.pick(&[0, 1, 2, 3, u32::MAX]);
         let orders: Vec<_> = self.orders().map(|(dot, _)| dot).collect();
-        match dice.below(9) {
-            0 => Ok(self.remove(writer, &dice.word())),
-            1 => self.set_quantity(writer, dice.word(), many),
-            2 => self.set_note(writer, dice.word(), dice.word()),
+        match rng.below(9) {
+            0 => Ok(self.remove(writer, &rng.word())),
+            1 => self.set_quantity(writer, rng.word(), many),
+            2 => self.set_note(writer, rng.word(), rng.word()),
             3 => self.checkout(writer),
-            4 if !orders.is_empty() => self.close(writer, dice.pick(&orders)),
-            _ => self.add(writer, dice.word(), many),
+            4 if !orders.is_empty() => self.close(writer, rng.pick(&orders)),
+            _ => self.add(writer, rng.word(), many),
         }
         .unwrap_or_default()
     }
@@ -434,10 +436,10 @@ impl Store for Cart<String> {
 }
 
 impl<A: Store, B: Store> Store for (A, B) {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        match dice.below(2) {
-            0 => (self.0.vary(writer, dice), B::default()),
-            _ => (A::default(), self.1.vary(writer, dice)),
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
+        match rng.below(2) {
+            0 => (self.0.mutate(writer, rng), B::default()),
+            _ => (A::default(), self.1.mutate(writer, rng)),
         }
     }
 
@@ -447,10 +449,10 @@ impl<A: Store, B: Store> Store for (A, B) {
 }
 
 impl Store for DotFun<String> {
-    fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
+    fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
         let dots: Vec<_> = self.iter().map(|(dot, _)| dot).collect();
-        if !dots.is_empty() && dice.below(3) == 0 {
-            let dot = dice.pick(&dots);
+        if !dots.is_empty() && rng.below(3) == 0 {
+            let dot = rng.pick(&dots);
             self.remove(dot);
             writer.forget(dot);
             return Self::default();
@@ -458,7 +460,7 @@ impl Store for DotFun<String> {
         let Ok(dot) = writer.dot() else {
             return Self::default();
         };
-        let word = dice.word();
+        let word = rng.word();
         self.insert(dot, word.clone());
         Self::of(dot, word)
     }

@@ -8,7 +8,7 @@ use quipu_crdt::{Lattice, ReplicaId, Text, wire};
 
 use crate::replica;
 
-/// A person with an editor. Each edit is a step of its own, unless `pause_ms` is lowered.
+/// A user's editor with an undo history. Each edit is an undo step of its own, unless `pause_ms` is lowered.
 struct Editor {
     id: ReplicaId,
     text: Text,
@@ -37,6 +37,7 @@ impl Editor {
         self.edit((from, to), from, to, content)
     }
 
+    /// Replaces `from..to` by `content`, and records the edit with the selection that preceded it. Returns the delta.
     fn edit(
         &mut self,
         (anchor, head): (usize, usize),
@@ -137,7 +138,7 @@ fn earlier_steps_follow_the_new_ids() {
 }
 
 #[test]
-fn a_word_that_two_delete_and_restore_is_there_twice() {
+fn a_word_that_two_users_delete_and_restore_appears_twice() {
     let mut alice = Editor::new("alice", "a cd tea");
     let mut bob = Editor::new("bob", "a cd tea");
     bob.text.join(&alice.replace(3, 3, "ol"));
@@ -242,7 +243,7 @@ fn random_edit(editor: &mut Editor, random: &mut fastrand::Rng) -> Text {
 }
 
 #[test]
-fn alone_undo_and_redo_walk_through_the_earlier_texts() {
+fn a_single_user_undoes_and_redoes_through_the_earlier_texts() {
     for seed in 0..300 {
         let mut alice = Editor::new("alice", "abab");
         let mut random = fastrand::Rng::with_seed(seed);

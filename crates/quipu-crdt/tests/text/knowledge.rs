@@ -1,4 +1,5 @@
-//! The changes that texts know, and those that one knows and another does not.
+//! Equality, versions and differences of texts. A change *waits* if it has arrived before a character that it depends
+//! on.
 
 use quipu_crdt::text::Offset;
 use quipu_crdt::{Lattice, Text};
@@ -15,13 +16,13 @@ fn delete(text: &mut Text, at: usize, count: usize) -> Text {
         .expect("within the text")
 }
 
-/// A text of one run, parts of which may be deleted and without text.
+/// Parses a text from its JSON encoding.
 fn from_json(json: &str) -> Text {
     serde_json::from_str(json).expect("well formed")
 }
 
 #[test]
-fn texts_that_say_different_things_are_not_equal() {
+fn texts_with_different_changes_are_not_equal() {
     let typed = |who: &str, what: &str, gone: usize| {
         let mut text = Text::default();
         insert(&mut text, who, 0, what);
@@ -81,7 +82,7 @@ fn texts_that_say_different_things_are_not_equal() {
 }
 
 #[test]
-fn what_is_beyond_a_version_is_no_more_than_that() {
+fn since_returns_exactly_the_changes_after_a_version() {
     let mut text = Text::default();
     let first = insert(&mut text, "m", 0, "ab");
     let version = text.version();
@@ -98,7 +99,7 @@ fn what_is_beyond_a_version_is_no_more_than_that() {
 }
 
 #[test]
-fn what_waits_counts_for_the_version() {
+fn waiting_changes_count_for_the_version() {
     let mut text = Text::default();
     let first = insert(&mut text, "m", 0, "ab");
     let between = insert(&mut text, "n", 2, "x");
@@ -118,7 +119,7 @@ fn what_waits_counts_for_the_version() {
 }
 
 #[test]
-fn a_run_without_text_that_is_known_in_part_brings_only_the_rest() {
+fn a_partly_known_run_with_dropped_content_is_synchronized() {
     let mut text = Text::default();
     let mut there = insert(&mut text, "m", 0, "abcd");
     insert(&mut text, "m", 4, "ef");

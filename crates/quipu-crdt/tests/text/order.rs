@@ -19,8 +19,8 @@ fn delete(text: &mut Text, who: &str, at: usize, count: usize) -> Text {
         .expect("within the text")
 }
 
-/// The number of stretches of one character.
-fn stretches(text: &str) -> usize {
+/// The number of maximal runs of equal letters. Other characters are ignored.
+fn count_letter_runs(text: &str) -> usize {
     let characters: Vec<char> = text
         .chars()
         .filter(|character| character.is_alphabetic())
@@ -28,8 +28,9 @@ fn stretches(text: &str) -> usize {
     characters.chunk_by(|one, next| one == next).count()
 }
 
-/// Two people start from the same text, make their changes, and join, in both orders of their ids.
-fn side_by_side(
+/// Two users edit copies of `start` concurrently and join them. Returns the resulting text for both orders of their
+/// ids.
+fn concurrent_results(
     start: &str,
     one: impl Fn(&mut Text, &str),
     other: impl Fn(&mut Text, &str),
@@ -48,13 +49,13 @@ fn side_by_side(
         .into()
 }
 
-fn typed(text: &mut Text, who: &str, at: usize, character: &str) {
+fn type_forwards(text: &mut Text, who: &str, at: usize, character: &str) {
     for by in 0..8 {
         insert(text, who, at + by, character);
     }
 }
 
-fn typed_backwards(text: &mut Text, who: &str, at: usize, character: &str) {
+fn type_backwards(text: &mut Text, who: &str, at: usize, character: &str) {
     for _ in 0..8 {
         insert(text, who, at, character);
     }
@@ -64,12 +65,12 @@ fn typed_backwards(text: &mut Text, who: &str, at: usize, character: &str) {
 fn concurrent_forward_typing_does_not_interleave() {
     for start in ["", "-", "--"] {
         for at in 0..=start.len() {
-            for text in side_by_side(
+            for text in concurrent_results(
                 start,
-                |text, who| typed(text, who, at, "a"),
-                |text, who| typed(text, who, at, "b"),
+                |text, who| type_forwards(text, who, at, "a"),
+                |text, who| type_forwards(text, who, at, "b"),
             ) {
-                assert_eq!(stretches(&text), 2, "{text}");
+                assert_eq!(count_letter_runs(&text), 2, "{text}");
             }
         }
     }
@@ -79,13 +80,13 @@ fn concurrent_forward_typing_does_not_interleave() {
 fn concurrent_backward_typing_does_not_interleave() {
     for start in ["", "-", "--"] {
         for at in 0..=start.len() {
-            let texts = side_by_side(
+            let texts = concurrent_results(
                 start,
-                |text, who| typed_backwards(text, who, at, "a"),
-                |text, who| typed_backwards(text, who, at, "b"),
+                |text, who| type_backwards(text, who, at, "a"),
+                |text, who| type_backwards(text, who, at, "b"),
             );
             for text in texts {
-                assert_eq!(stretches(&text), 2, "{text}");
+                assert_eq!(count_letter_runs(&text), 2, "{text}");
             }
         }
     }
@@ -93,29 +94,31 @@ fn concurrent_backward_typing_does_not_interleave() {
 
 #[test]
 fn forward_against_backward_is_not_mixed() {
-    for text in side_by_side(
+    for text in concurrent_results(
         "--",
-        |text, who| typed(text, who, 1, "a"),
-        |text, who| typed_backwards(text, who, 1, "b"),
+        |text, who| type_forwards(text, who, 1, "a"),
+        |text, who| type_backwards(text, who, 1, "b"),
     ) {
-        assert_eq!(stretches(&text), 2, "{text}");
+        assert_eq!(count_letter_runs(&text), 2, "{text}");
     }
 }
 
 #[test]
-fn one_who_prepends_in_two_sessions_is_not_split() {
-    // The second session is another incarnation of the same person. It puts its text in front of that of the
-    // first one.
+fn text_prepended_in_two_sessions_does_not_interleave() {
+    // The same user types in two sessions, under different replica ids. The second session inserts in front of the
+    // first.
     let two_sessions = |text: &mut Text, who: &str| {
-        typed(text, &format!("{who}1"), 1, "a");
-        typed(text, &format!("{who}2"), 1, "a");
+        type_forwards(text, &format!("{who}1"), 1, "a");
+        type_forwards(text, &format!("{who}2"), 1, "a");
     };
-    for text in side_by_side("--", two_sessions, |text, who| typed(text, who, 1, "b")) {
-        assert_eq!(stretches(&text), 2, "{text}");
+    for text in concurrent_results("--", two_sessions, |text, who| {
+        type_forwards(text, who, 1, "b");
+    }) {
+        assert_eq!(count_letter_runs(&text), 2, "{text}");
     }
 }
 
-/// All orders of a few changes.
+/// All permutations of the numbers below `count`.
 fn permutations(count: usize) -> Vec<Vec<usize>> {
     if count == 0 {
         return vec![Vec::new()];
@@ -148,7 +151,10 @@ fn six_changes_in_all_orders_make_one_state() {
         let mut text = Text::default();
         let mut shown = Vec::new();
         for number in &order {
-            crate::text::recorded::follow(&mut shown, &text.apply(&deltas[*number], Unit::Utf16));
+            crate::text::recorded::apply_edits(
+                &mut shown,
+                &text.apply(&deltas[*number], Unit::Utf16),
+            );
             assert_eq!(
                 String::from_utf16(&shown).expect("whole characters"),
                 text.to_string(),
@@ -205,7 +211,7 @@ fn a_contiguous_deletion_is_one_edit() {
 }
 
 #[test]
-fn what_another_deleted_stays_deleted() {
+fn a_concurrent_insertion_does_not_restore_deleted_text() {
     let mut here = Text::default();
     insert(&mut here, "m", 0, "abc");
     let mut there = here.clone();
@@ -399,7 +405,7 @@ fn an_anchor_at_the_beginning_stays_there_when_its_character_is_deleted() {
 }
 
 #[test]
-fn the_order_of_texts_is_that_of_knowledge() {
+fn texts_are_ordered_by_inclusion_of_their_changes() {
     let mut here = Text::default();
     insert(&mut here, "m", 0, "ab");
     let mut there = here.clone();
@@ -416,7 +422,7 @@ fn the_order_of_texts_is_that_of_knowledge() {
 }
 
 #[test]
-fn too_much_at_once_is_refused() {
+fn an_oversized_insertion_is_rejected() {
     let bytes = (1 << 28) + 1;
     let much = String::from_utf8(vec![0; bytes]).expect("zeros are characters");
     let mut text = Text::default();

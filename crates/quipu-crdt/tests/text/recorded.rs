@@ -3,7 +3,7 @@
 use quipu_crdt::text::{Edit, Offset, Unit};
 use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
 
-use crate::long;
+use crate::is_long_run;
 use crate::text::traces::{self, Patch, Trace};
 
 fn replica(agent: usize) -> ReplicaId {
@@ -27,8 +27,8 @@ fn edit(text: &mut Text, who: ReplicaId, patch: &Patch) -> Vec<Text> {
     deltas
 }
 
-/// Makes edits to a plain string, as an editor would.
-pub(crate) fn follow(shown: &mut Vec<u16>, edits: &[Edit]) {
+/// Applies edits to a UTF-16 buffer, as an editor would.
+pub(crate) fn apply_edits(shown: &mut Vec<u16>, edits: &[Edit]) {
     for edit in edits {
         match edit {
             Edit::Insert { at, text } => drop(shown.splice(*at..*at, text.encode_utf16())),
@@ -45,7 +45,7 @@ fn replay_sequential(name: &str) {
     for transaction in &trace.transactions {
         for patch in &transaction.patches {
             for delta in edit(&mut here, replica(0), patch) {
-                follow(&mut shown, &there.apply(&delta, Unit::Utf16));
+                apply_edits(&mut shown, &there.apply(&delta, Unit::Utf16));
             }
         }
     }
@@ -68,7 +68,7 @@ struct Agent {
 }
 
 impl Agent {
-    /// Joins these transactions and all that they had seen, in their order.
+    /// Joins the transactions in `upto` and all their ancestors that this agent lacks, in the order of the trace.
     fn merge(&mut self, upto: &[usize], trace: &Trace, deltas: &[Vec<Text>]) {
         let mut open = upto.to_vec();
         let mut missing = Vec::new();
@@ -82,7 +82,7 @@ impl Agent {
         for delta in missing.into_iter().flat_map(|number| &deltas[number]) {
             let bytes = postcard::to_allocvec(delta).expect("serialises");
             let delta = postcard::from_bytes(&bytes).expect("comes back");
-            follow(&mut self.shown, &self.text.apply(&delta, Unit::Utf16));
+            apply_edits(&mut self.shown, &self.text.apply(&delta, Unit::Utf16));
         }
     }
 }
@@ -150,7 +150,7 @@ fn full_histories_stay_small() {
         ("seph-blog1", 140_000),
         ("automerge-paper", 90_000),
     ];
-    for (name, max) in sessions.into_iter().take(if long() { 4 } else { 2 }) {
+    for (name, max) in sessions.into_iter().take(if is_long_run() { 4 } else { 2 }) {
         let trace = traces::read(&format!("sequential/{name}"));
         let mut text = Text::default();
         let mut bytes = 0;
@@ -201,7 +201,7 @@ fn sequential_sessions_end_with_the_recorded_text() {
         "rustcode",
         "automerge-paper",
     ];
-    for name in sessions.into_iter().take(if long() { 5 } else { 2 }) {
+    for name in sessions.into_iter().take(if is_long_run() { 5 } else { 2 }) {
         replay_sequential(&format!("sequential/{name}"));
     }
 }

@@ -1,4 +1,4 @@
-//! Texts that were saved and loaded.
+//! `Text::save` and `Text::load`: round trips, and corrupt files.
 
 use quipu_crdt::text::{Offset, Unit};
 use quipu_crdt::{Lattice, Text, wire};
@@ -34,8 +34,8 @@ fn texts() -> Vec<Text> {
     let mut gone = typed.clone();
     gone.delete(replica("m"), Offset::Chars(0)..Offset::Chars(5))
         .expect("within the text");
-    let mut placed = rich();
-    placed.join(&lost());
+    let mut with_unrelated = rich();
+    with_unrelated.join(&unrelated());
     vec![
         Text::default(),
         typed,
@@ -43,12 +43,12 @@ fn texts() -> Vec<Text> {
         shared(),
         rich(),
         rich().without_deleted_text(),
-        placed,
+        with_unrelated,
     ]
 }
 
-/// A text of another replica, on which nothing of [`rich`] builds.
-fn lost() -> Text {
+/// A text of a third replica. Nothing in [`rich`] depends on it.
+fn unrelated() -> Text {
     let mut text = Text::default();
     text.insert(replica("o"), Offset::Chars(0), "lost")
         .expect("at the start");
@@ -87,7 +87,7 @@ fn a_loaded_text_is_like_the_saved_one() {
         for text in [&mut here, &mut there] {
             text.insert(replica("n"), Offset::Chars(0), "more ")
                 .expect("at the start");
-            text.join(&lost());
+            text.join(&unrelated());
         }
         assert_eq!((&here, here.to_string()), (&there, there.to_string()));
         assert_eq!(read_before.joined(&here), there);
@@ -112,20 +112,20 @@ fn corruption_is_detected() {
     assert!(is_refused(&[&bytes[..], &[0]].concat()));
 }
 
-/// Somebody may make up a history and its digest. Then the visible text is all that can be used.
+/// A file may have an invalid history with a matching digest. Only its visible text can be used then.
 #[test]
-fn a_made_up_history_is_dropped_and_the_text_stays() {
-    let honest = shared();
+fn a_forged_history_is_dropped_and_the_visible_text_stays() {
+    let valid = shared();
     let mut dropped = 0;
-    let bytes = honest.save();
+    let bytes = valid.save();
     assert_eq!(bytes[DIGEST - 1], 3, "the form");
     for at in DIGEST + 8..bytes.len() {
         for change in [1, 2, 0x10, 0x80, 0xff] {
-            let mut made_up = bytes.clone();
-            made_up[at] ^= change;
-            let digest = xxh3_64(&made_up[DIGEST + 8..]).to_le_bytes();
-            made_up[DIGEST..DIGEST + 8].copy_from_slice(&digest);
-            let Ok(loaded) = Text::load(&made_up) else {
+            let mut forged = bytes.clone();
+            forged[at] ^= change;
+            let digest = xxh3_64(&forged[DIGEST + 8..]).to_le_bytes();
+            forged[DIGEST..DIGEST + 8].copy_from_slice(&digest);
+            let Ok(loaded) = Text::load(&forged) else {
                 continue;
             };
             let shown = loaded.to_string();
@@ -134,8 +134,8 @@ fn a_made_up_history_is_dropped_and_the_text_stays() {
                 .insert(replica("m"), Offset::Chars(0), "> ")
                 .expect("at the start");
             assert_eq!(edited.to_string(), format!("> {shown}"));
-            assert!(honest.clone().joined(&loaded).includes(&honest));
-            dropped += usize::from(wire::decode::<Text>(&made_up).is_err());
+            assert!(valid.clone().joined(&loaded).includes(&valid));
+            dropped += usize::from(wire::decode::<Text>(&forged).is_err());
         }
     }
     assert!(dropped > 10, "{dropped}");

@@ -27,7 +27,8 @@ pub(crate) fn recoded_binary(text: &Text) -> Text {
     back
 }
 
-/// A text of two replicas with everything that an encoding can hold: many pieces, deleted text, and waiting parts.
+/// A text of two replicas with everything that an encoding can hold: many runs, deleted text, and changes that wait for
+/// a missing one.
 pub(crate) fn rich() -> Text {
     let mut here = Text::default();
     let mut there = Text::default();
@@ -65,8 +66,9 @@ pub(crate) fn rich() -> Text {
     here
 }
 
-/// Checks that accepted bytes are a state that can be used.
-fn accepted(bytes: &[u8], honest: &Text) -> bool {
+/// Returns false if the bytes are rejected. Otherwise asserts that the decoded text round-trips and can be joined with
+/// `valid`.
+fn decodes_to_usable_text(bytes: &[u8], valid: &Text) -> bool {
     let Ok(text) = postcard::from_bytes::<Text>(bytes) else {
         return false;
     };
@@ -75,42 +77,36 @@ fn accepted(bytes: &[u8], honest: &Text) -> bool {
     assert_eq!(back, text);
     assert_eq!(text.clone().joined(&text), text);
     assert!(text.difference(&text).is_bottom());
-    let mut joined = honest.clone();
+    let mut joined = valid.clone();
     joined.apply(&text, Unit::Utf16);
-    text.joined(honest).to_string();
+    text.joined(valid).to_string();
     true
 }
 
 #[test]
 fn corrupt_bytes_are_rejected_or_are_a_text() {
-    let honest = rich();
-    let delta = honest.difference(&Text::default());
-    let typed = honest
+    let valid = rich();
+    let delta = valid.difference(&Text::default());
+    let typed = valid
         .clone()
         .insert(replica("m"), Offset::Chars(1), "é")
         .expect("within the text");
-    let gone = honest
+    let gone = valid
         .clone()
         .delete(replica("m"), Offset::Chars(0)..Offset::Chars(4))
         .expect("within the text");
 
     let mut refused = 0;
     let mut taken = 0;
-    for text in [
-        &honest,
-        &honest.without_deleted_text(),
-        &delta,
-        &typed,
-        &gone,
-    ] {
+    for text in [&valid, &valid.without_deleted_text(), &delta, &typed, &gone] {
         let bytes = postcard::to_allocvec(text).expect("serialises");
-        assert!(accepted(&bytes, &honest));
+        assert!(decodes_to_usable_text(&bytes, &valid));
         for at in 0..bytes.len() {
-            assert!(!accepted(&bytes[..at], &honest), "cut at {at}");
+            assert!(!decodes_to_usable_text(&bytes[..at], &valid), "cut at {at}");
             for change in [1, 2, 4, 0x10, 0x40, 0x80, 0xff] {
                 let mut corrupted = bytes.clone();
                 corrupted[at] ^= change;
-                if accepted(&corrupted, &honest) {
+                if decodes_to_usable_text(&corrupted, &valid) {
                     taken += 1;
                 } else {
                     refused += 1;
@@ -118,7 +114,7 @@ fn corrupt_bytes_are_rejected_or_are_a_text() {
             }
             let mut doubled = bytes.clone();
             doubled.insert(at, bytes[at]);
-            accepted(&doubled, &honest);
+            decodes_to_usable_text(&doubled, &valid);
         }
     }
 
@@ -129,7 +125,7 @@ fn corrupt_bytes_are_rejected_or_are_a_text() {
 }
 
 #[test]
-fn what_expands_too_much_is_written_as_it_is() {
+fn text_with_an_extreme_compression_ratio_is_stored_uncompressed() {
     let mut text = Text::default();
     text.insert(replica("m"), Offset::Chars(0), &"a".repeat(100_000))
         .expect("at the start");
@@ -197,7 +193,7 @@ fn the_readable_encoding_is_as_documented() {
 }
 
 #[test]
-fn dropped_text_that_waits_is_equal_to_kept_text_that_waits() {
+fn waiting_changes_are_equal_with_or_without_their_deleted_content() {
     let m = replica("m");
     let n = replica("n");
     let mut text = Text::default();
@@ -217,7 +213,7 @@ fn dropped_text_that_waits_is_equal_to_kept_text_that_waits() {
 }
 
 #[test]
-fn numbers_go_up_to_the_last() {
+fn character_ids_can_be_used_up_to_their_maximum() {
     let json = r#"{"runs":[{"id":["m@1",4294967290],"text":"abcd"}],"deleted":[["m@1",4294967291,4294967292]]}"#;
     let mut text: Text = serde_json::from_str(json).expect("well formed");
     assert_eq!(text.to_string(), "acd");

@@ -109,15 +109,15 @@ impl Decoder {
     /// Only decodes. Returns true if the bytes are a state.
     #[allow(dead_code, reason = "the fuzz targets look at no memory")]
     pub fn decode(&self, encoding: Encoding, bytes: &[u8]) -> bool {
-        (self.of_encoding(encoding).decode)(bytes)
+        (self.checks_for(encoding).decode)(bytes)
     }
 
     /// Decodes, and panics if a condition does not hold.
     pub fn check(&self, encoding: Encoding, bytes: &[u8]) {
-        (self.of_encoding(encoding).check)(bytes);
+        (self.checks_for(encoding).check)(bytes);
     }
 
-    fn of_encoding(&self, encoding: Encoding) -> &Checks {
+    fn checks_for(&self, encoding: Encoding) -> &Checks {
         match encoding {
             Encoding::Binary => &self.binary,
             Encoding::Json => &self.json,
@@ -134,7 +134,7 @@ pub fn envelope<T: Lattice + Encoded>() -> Vec<u8> {
         .collect()
 }
 
-/// Adds the envelope, so that a fuzzer need not find it for each type.
+/// Decodes the binary encoding. Prepends the envelope, so that a fuzzer need not find it for each type.
 fn from_binary<T: Lattice + Encoded>(bytes: &[u8]) -> Option<T> {
     let mut enveloped = envelope::<T>();
     enveloped.extend_from_slice(bytes);
@@ -144,6 +144,7 @@ fn from_binary<T: Lattice + Encoded>(bytes: &[u8]) -> Option<T> {
 /// Loads a saved text. Adds everything in front of its content, so that a fuzzer need not find the digest.
 fn from_saved(bytes: &[u8]) -> Option<Text> {
     let mut saved = envelope::<Text>();
+    // The length includes the tag of the saved format, 3, and the 8 bytes of the digest.
     let length = postcard::to_allocvec(&(bytes.len() + 9)).expect("a number is always written");
     saved.extend(
         length

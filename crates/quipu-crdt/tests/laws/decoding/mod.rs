@@ -18,17 +18,17 @@ use serde_json::Value;
 
 use crate::{json, vectors};
 
-/// The bytes that decoding may hold at once: for each byte of input, and in addition.
-const PER_BYTE: usize = 128;
-const ON_TOP: usize = 8 * 1024;
+/// The peak memory of decoding may be this many bytes for each byte of input, plus [`MAX_MEMORY_OVERHEAD`].
+const MAX_MEMORY_PER_INPUT_BYTE: usize = 128;
+const MAX_MEMORY_OVERHEAD: usize = 8 * 1024;
 
-/// Runs one input, first with an eye on the memory.
+/// Decodes one input and checks the peak memory. Then runs the decoder's checks on it.
 fn replay(decoder: &Decoder, encoding: Encoding, input: &[u8]) {
-    let taken = allocation_counter::measure(|| _ = decoder.decode(encoding, input)).bytes_max;
-    let allowed = (ON_TOP + PER_BYTE * (input.len() + 1)) as u64;
+    let peak = allocation_counter::measure(|| _ = decoder.decode(encoding, input)).bytes_max;
+    let allowed = (MAX_MEMORY_OVERHEAD + MAX_MEMORY_PER_INPUT_BYTE * (input.len() + 1)) as u64;
     assert!(
-        taken <= allowed,
-        "{taken} bytes held for an input of {}: {input:02x?}",
+        peak <= allowed,
+        "{peak} bytes held for an input of {}: {input:02x?}",
         input.len()
     );
     decoder.check(encoding, input);
@@ -48,7 +48,8 @@ fn the_corpus_makes_no_decoder_panic_or_take_much_memory() {
     assert!(inputs > 100, "only {inputs} inputs");
 }
 
-/// Damages the states of a type's test vectors: truncates them, and changes, repeats, removes and inserts bytes.
+/// Replays corrupt variants of the states in a type's test vectors. Bytes are truncated, changed, repeated, removed and
+/// inserted.
 pub(crate) fn corruption<T: Lattice + Encoded>(name: &str) {
     let text = fs::read_to_string(vectors::path(name, "json")).expect("readable");
     let vectors: Value = serde_json::from_str(&text).expect("a result file");
@@ -62,7 +63,7 @@ pub(crate) fn corruption<T: Lattice + Encoded>(name: &str) {
     }
 }
 
-/// Damages a state in both encodings. The binary one has no envelope.
+/// Replays corrupt variants of a state in both encodings. `binary` must not include the envelope.
 pub(crate) fn corrupt_state<T: Lattice + Encoded>(binary: &[u8], json: &[u8]) {
     let decoder = Decoder::of::<T>();
     corrupted(binary).for_each(|input| replay(&decoder, Encoding::Binary, &input));
@@ -77,7 +78,7 @@ fn unhex(text: &str) -> Vec<u8> {
 }
 
 /// The ways to corrupt the byte at a position.
-const DAMAGES: [fn(&mut Vec<u8>, usize); 8] = [
+const CORRUPTIONS: [fn(&mut Vec<u8>, usize); 8] = [
     |bytes, at| bytes.truncate(at),
     |bytes, at| bytes[at] ^= 1,
     |bytes, at| bytes[at] ^= 0x80,
@@ -97,15 +98,15 @@ const DAMAGES: [fn(&mut Vec<u8>, usize); 8] = [
 ];
 
 /// The largest number of corrupt positions in one state.
-const POSITIONS: usize = 200;
+const MAX_POSITIONS: usize = 200;
 
-/// The valid input, then the corrupt ones. The corruptions take turns.
-fn corrupted(honest: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
-    let positions = (0..honest.len()).step_by(honest.len() / POSITIONS + 1);
-    let made = positions.enumerate().map(|(turn, at)| {
-        let mut bytes = honest.to_vec();
-        DAMAGES[turn % DAMAGES.len()](&mut bytes, at);
+/// Yields the valid input, and then one corrupt variant for each sampled position. The kinds of corruption rotate.
+fn corrupted(valid: &[u8]) -> impl Iterator<Item = Vec<u8>> + '_ {
+    let positions = (0..valid.len()).step_by(valid.len() / MAX_POSITIONS + 1);
+    let variants = positions.enumerate().map(|(turn, at)| {
+        let mut bytes = valid.to_vec();
+        CORRUPTIONS[turn % CORRUPTIONS.len()](&mut bytes, at);
         bytes
     });
-    std::iter::once(honest.to_vec()).chain(made)
+    std::iter::once(valid.to_vec()).chain(variants)
 }

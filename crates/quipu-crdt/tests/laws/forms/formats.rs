@@ -1,4 +1,4 @@
-//! Formats that describe themselves.
+//! Self-describing serde formats, behind one trait.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -43,8 +43,8 @@ struct Flattened {
     state: AnyState,
 }
 
-/// Writes and reads a value. Returns false if serde cannot write it in this context.
-fn comes_back<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(
+/// Asserts that a value is unchanged after writing and reading. Returns false if serde cannot write it in this context.
+fn round_trips<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(
     name: &str,
     value: &T,
 ) -> bool {
@@ -58,14 +58,14 @@ fn comes_back<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(
 }
 
 /// The number of the five contexts in which serde cannot write the value.
-fn unwritable<F: Format>(name: &str, state: &AnyState) -> usize {
+fn count_unwritable_contexts<F: Format>(name: &str, state: &AnyState) -> usize {
     let state = || state.clone();
     let written = [
-        comes_back::<F, _>(name, &state()),
-        comes_back::<F, _>(name, &Tagged::State(state())),
-        comes_back::<F, _>(name, &TaggedField::State { state: state() }),
-        comes_back::<F, _>(name, &Untagged::State(state())),
-        comes_back::<F, _>(
+        round_trips::<F, _>(name, &state()),
+        round_trips::<F, _>(name, &Tagged::State(state())),
+        round_trips::<F, _>(name, &TaggedField::State { state: state() }),
+        round_trips::<F, _>(name, &Untagged::State(state())),
+        round_trips::<F, _>(
             name,
             &Flattened {
                 id: 7,
@@ -80,10 +80,10 @@ fn unwritable<F: Format>(name: &str, state: &AnyState) -> usize {
 /// write it: tagged enums and flattened fields cannot hold lists, text and numbers.
 fn check(name: &str, state: &AnyState, unwritable_contexts: usize) {
     let contexts = [
-        unwritable::<Json>(name, state),
-        unwritable::<Cbor>(name, state),
-        unwritable::<MessagePack>(name, state),
-        unwritable::<ReadableMessagePack>(name, state),
+        count_unwritable_contexts::<Json>(name, state),
+        count_unwritable_contexts::<Cbor>(name, state),
+        count_unwritable_contexts::<MessagePack>(name, state),
+        count_unwritable_contexts::<ReadableMessagePack>(name, state),
     ];
     assert_eq!(contexts, [unwritable_contexts; 4], "{name}");
 }

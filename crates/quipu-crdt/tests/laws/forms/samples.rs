@@ -20,8 +20,8 @@ use super::check;
 use crate::decoding::Euro;
 use crate::json::{from_value, to_value};
 
-/// JavaScript rounds whole numbers from here on.
-const ROUNDED: u64 = 1 << 53;
+/// JavaScript numbers cannot represent every integer above this one.
+const JS_INTEGER_LIMIT: u64 = 1 << 53;
 
 #[derive(Clone, Debug, PartialEq)]
 enum Wei {}
@@ -39,8 +39,8 @@ fn replicas() -> [ReplicaId; 2] {
     ]
 }
 
-/// A state, changed at two replicas that have exchanged everything.
-fn by_two<T: Lattice>(change: impl Fn(&mut T, ReplicaId)) -> T {
+/// Applies `change` at one replica, then concurrently at both, and returns their join.
+fn changed_by_two_replicas<T: Lattice>(change: impl Fn(&mut T, ReplicaId)) -> T {
     let [a, b] = replicas();
     let mut at_a = T::default();
     change(&mut at_a, a);
@@ -90,28 +90,30 @@ fn in_javascript(json: Value) -> Value {
 }
 
 #[test]
-fn counters_come_back() {
+fn counters_round_trip() {
     check_state(
         "GCounter",
-        &by_two(|state: &mut GCounter, by| _ = state.increment(by, ROUNDED + 1).unwrap()),
+        &changed_by_two_replicas(|state: &mut GCounter, by| {
+            _ = state.increment(by, JS_INTEGER_LIMIT + 1).unwrap();
+        }),
         0,
     );
     check_state(
         "PnCounter",
-        &by_two(|state: &mut PnCounter, by| _ = state.add(by, -i64::MAX).unwrap()),
+        &changed_by_two_replicas(|state: &mut PnCounter, by| _ = state.add(by, -i64::MAX).unwrap()),
         0,
     );
     check_state(
         "AmountCounter",
-        &by_two(|state: &mut AmountCounter<Euro>, by| {
+        &changed_by_two_replicas(|state: &mut AmountCounter<Euro>, by| {
             _ = state.add(by, "1.5".parse().unwrap()).unwrap();
         }),
         0,
     );
     check_state(
         "BoundedCounter",
-        &by_two(|state: &mut BoundedCounter, by| {
-            state.increment(by, ROUNDED + 3).unwrap();
+        &changed_by_two_replicas(|state: &mut BoundedCounter, by| {
+            state.increment(by, JS_INTEGER_LIMIT + 3).unwrap();
             state
                 .transfer(
                     by,
@@ -119,7 +121,7 @@ fn counters_come_back() {
                         incarnation: 5,
                         ..by
                     },
-                    ROUNDED + 1,
+                    JS_INTEGER_LIMIT + 1,
                 )
                 .unwrap();
         }),
@@ -127,7 +129,7 @@ fn counters_come_back() {
     );
     check_state(
         "WindowedCounter",
-        &by_two(|state: &mut WindowedCounter<10, 3, 1>, by| {
+        &changed_by_two_replicas(|state: &mut WindowedCounter<10, 3, 1>, by| {
             for time in [u64::MAX - 60, u64::MAX - 25, u64::MAX - 9] {
                 _ = state.add(by, time, 1, u64::MAX).unwrap();
             }
@@ -137,10 +139,10 @@ fn counters_come_back() {
 }
 
 #[test]
-fn sets_and_registers_come_back() {
+fn sets_and_registers_round_trip() {
     check_state(
         "VersionVector",
-        &by_two(|state: &mut VersionVector, by| _ = state.next_dot(by).unwrap()),
+        &changed_by_two_replicas(|state: &mut VersionVector, by| _ = state.next_dot(by).unwrap()),
         0,
     );
 
@@ -157,7 +159,7 @@ fn sets_and_registers_come_back() {
         .set(
             replicas()[0],
             &mut HybridClock::new(u64::MAX),
-            ROUNDED + 1,
+            JS_INTEGER_LIMIT + 1,
             None,
         )
         .unwrap();
@@ -165,7 +167,7 @@ fn sets_and_registers_come_back() {
 
     check_state(
         "MvRegister",
-        &by_two(|state: &mut Causal<MvRegister<Vec<(String, u8)>>>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<MvRegister<Vec<(String, u8)>>>, by| {
             _ = state
                 .write_over(by, &ReadContext::default(), vec![("b".into(), 1)])
                 .unwrap();
@@ -175,10 +177,10 @@ fn sets_and_registers_come_back() {
 }
 
 #[test]
-fn dot_stores_come_back() {
+fn dot_stores_round_trip() {
     check_state(
         "OrSet",
-        &by_two(|state: &mut Causal<OrSet<String>>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<OrSet<String>>, by| {
             (0..40).for_each(|element: u8| _ = state.add(by, element.to_string()).unwrap());
             state.remove(by, "7");
         }),
@@ -186,7 +188,7 @@ fn dot_stores_come_back() {
     );
     check_state(
         "RwSet",
-        &by_two(|state: &mut Causal<RwSet<String>>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<RwSet<String>>, by| {
             state.add(by, "a".into()).unwrap();
             state.remove(by, "b".into()).unwrap();
         }),
@@ -194,17 +196,17 @@ fn dot_stores_come_back() {
     );
     check_state(
         "EwFlag",
-        &by_two(|state: &mut Causal<EwFlag>, by| _ = state.enable(by).unwrap()),
+        &changed_by_two_replicas(|state: &mut Causal<EwFlag>, by| _ = state.enable(by).unwrap()),
         0,
     );
     check_state(
         "DwFlag",
-        &by_two(|state: &mut Causal<DwFlag>, by| _ = state.disable(by).unwrap()),
+        &changed_by_two_replicas(|state: &mut Causal<DwFlag>, by| _ = state.disable(by).unwrap()),
         0,
     );
     check_state(
         "ResettableCounter",
-        &by_two(|state: &mut Causal<ResettableCounter>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<ResettableCounter>, by| {
             state.add(by, i64::MIN).unwrap();
             state.reset(by);
             state.add(by, 2).unwrap();
@@ -213,7 +215,7 @@ fn dot_stores_come_back() {
         0,
     );
 
-    let seen: CausalContext = [3, 4, ROUNDED + 1]
+    let seen: CausalContext = [3, 4, JS_INTEGER_LIMIT + 1]
         .map(|counter| Dot::new(replicas()[1], NonZeroU64::new(counter).unwrap()))
         .into_iter()
         .collect();
@@ -221,10 +223,10 @@ fn dot_stores_come_back() {
 }
 
 #[test]
-fn maps_come_back() {
+fn maps_round_trip() {
     check_state(
         "OrMap of numbers",
-        &by_two(|state: &mut Causal<OrMap<u64, ResettableCounter>>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<OrMap<u64, ResettableCounter>>, by| {
             state
                 .update(by, u64::MAX, |count, writer| count.add(writer, 1))
                 .unwrap();
@@ -233,7 +235,7 @@ fn maps_come_back() {
     );
     check_state(
         "OrMap of replicas",
-        &by_two(
+        &changed_by_two_replicas(
             |state: &mut Causal<OrMap<ReplicaId, (EwFlag, DwFlag)>>, by| {
                 state
                     .update(by, by, |flags, writer| {
@@ -246,7 +248,7 @@ fn maps_come_back() {
     );
     check_state(
         "OrMap of truths and signed numbers",
-        &by_two(|state: &mut Causal<OrMap<bool, OrMap<i8, EwFlag>>>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<OrMap<bool, OrMap<i8, EwFlag>>>, by| {
             state
                 .update(by, true, |map, writer| {
                     map.update(writer, -3, EwFlag::enable)
@@ -257,7 +259,7 @@ fn maps_come_back() {
     );
     check_state(
         "Cart",
-        &by_two(|state: &mut Causal<Cart<String>>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<Cart<String>>, by| {
             state.add(by, "1".into(), 5).unwrap();
             state.set_note(by, "1".into(), "blue".into()).unwrap();
             state.checkout(by).unwrap();
@@ -268,10 +270,10 @@ fn maps_come_back() {
 }
 
 #[test]
-fn documents_and_texts_come_back() {
+fn documents_and_texts_round_trip() {
     check_state(
         "Document",
-        &by_two(|state: &mut Causal<Document>, by| {
+        &changed_by_two_replicas(|state: &mut Causal<Document>, by| {
             let float = Float::new(0.1).map(Json::Float).unwrap();
             let items = [
                 Json::Int(i64::MIN),
@@ -301,7 +303,7 @@ fn documents_and_texts_come_back() {
     );
     check_state(
         "Text",
-        &by_two(|state: &mut Text, by| {
+        &changed_by_two_replicas(|state: &mut Text, by| {
             state.insert(by, Offset::Chars(0), "tree").unwrap();
             state.insert(by, Offset::Chars(2), "\u{e4}").unwrap();
             state
@@ -313,7 +315,7 @@ fn documents_and_texts_come_back() {
 }
 
 #[test]
-fn values_come_back() {
+fn values_round_trip() {
     let [a, b] = replicas();
 
     // Text and lists: serde cannot tag them, and cannot flatten them.
@@ -332,7 +334,8 @@ fn values_come_back() {
         check("Amount", &AnyState::of(Amount::<Wei>::from_minor(minor)), 2);
     }
 
-    let set = by_two(|state: &mut Causal<OrSet<u8>>, by| _ = state.add(by, 1).unwrap());
+    let set =
+        changed_by_two_replicas(|state: &mut Causal<OrSet<u8>>, by| _ = state.add(by, 1).unwrap());
     check("Version", &AnyState::of(set.version()), 0);
 
     let mut text = Text::default();
