@@ -264,8 +264,8 @@ impl Store {
     }
 
     /// Takes over the site-local state of `old`, which this store replaces after a snapshot. That is the clock, the
-    /// format, the retention of ids, the eviction settings, the linked sites, the races, the events, the watched and
-    /// tracked keys, and the values that this store lacks. The watched and tracked keys count as changed.
+    /// format, the settings, the scripts, the linked sites, the races, the events, the watched and tracked keys, and
+    /// the values that this store lacks. The watched and tracked keys count as changed.
     ///
     /// The keys of `old` are removed, and its running save ends.
     pub fn take_over_from(&mut self, old: &mut Self) {
@@ -274,6 +274,8 @@ impl Store {
         self.lag = old.lag;
         self.id_retention = old.id_retention;
         self.is_range = old.is_range;
+        self.stream_node = old.stream_node;
+        self.scripts.swap_site_local(&mut old.scripts);
         self.peers.take_over_from(&mut old.peers);
         self.races.take_over_from(&mut old.races);
         self.directories = std::mem::take(&mut old.directories);

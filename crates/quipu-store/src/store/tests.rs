@@ -491,6 +491,20 @@ fn a_site_restored_from_a_snapshot_keeps_its_own_clock() {
 }
 
 #[test]
+fn a_site_restored_from_a_snapshot_keeps_its_settings_and_scripts() {
+    let [paris, mut old] = pair();
+    old.set_stream_node(7);
+    old.keys.set_lfu_settings([3, 4]);
+    let hash = crate::Script::load(&mut old, b"return 1").unwrap();
+
+    let mut new = restored(&paris, "tokyo", 2);
+    new.take_over_from(&mut old);
+    assert_eq!(new.stream_node(), 7);
+    assert_eq!(new.keys.lfu_settings(), [3, 4]);
+    assert_eq!(new.scripts.text(&hash), Some(&b"return 1"[..]));
+}
+
+#[test]
 fn many_changes_of_one_command_become_several_frames() {
     let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     let name = "x".repeat(MAX_FRAME_BYTES / 10);
