@@ -731,7 +731,7 @@ impl Keyspace {
     }
 
     /// Removes all keys except the reserved one, and returns the old keyspace, because freeing it can take seconds.
-    /// If it had at most one key, normally the reserved one, it is freed at once and the result is `None`.
+    /// If it had no other key, it is freed at once and the result is `None`.
     pub(crate) fn take_all(&mut self) -> Option<Self> {
         let uses = self.uses.renewed(self.now);
         let mut new = Self {
@@ -750,7 +750,7 @@ impl Keyspace {
         let mut old = std::mem::replace(self, new);
         self.lazy_free = old.take_lazy_free();
         self.leftovers = std::mem::take(&mut old.leftovers);
-        (old.table.len() > 1).then_some(old)
+        (old.table.len() > self.table.len()).then_some(old)
     }
 
     /// Changes the content of a key directly, without a [`Change`], as snapshots and drafts do. A missing key starts

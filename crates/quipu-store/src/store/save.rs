@@ -220,6 +220,21 @@ mod tests {
     }
 
     #[test]
+    fn a_file_has_the_only_key_although_a_flush_has_removed_it() {
+        let mut paris = store_at("paris", 1, 1_000_000);
+        say(&mut paris, "SET k v");
+        let before = visible(&mut paris);
+        paris.begin_save();
+        say(&mut paris, "FLUSHALL");
+
+        let (chunk, is_last) = paris.save_chunk(1000).unwrap();
+        assert!(is_last);
+        let mut writer = Writer::new(Vec::new()).unwrap();
+        writer.add(&chunk).unwrap();
+        assert_eq!(visible(&mut restored(&writer.finish().unwrap())), before);
+    }
+
+    #[test]
     fn a_chunk_skips_a_limited_number_of_keys() {
         let mut paris = store("paris", 1);
         let write = |store: &mut Store, keys| {
