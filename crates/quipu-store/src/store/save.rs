@@ -178,8 +178,8 @@ mod tests {
             let mut paris = store_at("paris", 1, 1_000_000);
             let change = |store: &mut Store, rng: &mut fastrand::Rng| {
                 // A flush is rare.
-                let template = templates[..templates.len() - usize::from(rng.u8(..) > 1)]
-                    [rng.usize(..templates.len() - 1)];
+                let choices = templates.len() - usize::from(rng.u8(..) > 1);
+                let template = templates[rng.usize(..choices)];
                 let args = template.split(' ').map(|arg| match arg {
                     "M" | "V" => rng.u8(..9).to_string(),
                     "K" | "N" | "H" | "S" | "L" | "Z" | "P" | "X" => {
