@@ -11,7 +11,7 @@
 use std::process::ExitCode;
 use std::time::Instant;
 
-use quipu_engines::conformance::{Case, InProcess, try_case};
+use quipu_engines::conformance::{Case, LaunchedEngine, try_case};
 use quipu_engines::launch::{LaunchError, Launched, ensure_installed};
 use quipu_engines::{EngineKind, block_on};
 
@@ -47,7 +47,7 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
     for kind in kinds {
         let begin = now();
         let launched = Launched::start(*kind, FSYNC)?;
-        let subject = block_on_runtime(InProcess::new(launched))??;
+        let subject = block_on_runtime(LaunchedEngine::new(launched))??;
         println!(
             "{kind}: answers after {:.1} s",
             begin.elapsed().as_secs_f64()
@@ -71,6 +71,7 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
     Ok(failed)
 }
 
+/// Runs a future on a new runtime. Fails if the runtime cannot be created.
 fn block_on_runtime<F: Future>(future: F) -> Result<F::Output, LaunchError> {
     block_on(future).map_err(|error| LaunchError::System("the runtime".to_owned(), error))
 }

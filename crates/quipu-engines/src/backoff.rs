@@ -1,4 +1,4 @@
-//! Pauses between attempts. They are random and grow up to a bound, so that colliding clients do not collide again.
+//! Exponential backoff with jitter, so that clients that have collided do not retry at the same time.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use quipu_node::Rng;
 const INITIAL_MEAN: Duration = Duration::from_micros(500);
 const MAX_DOUBLINGS: u32 = 6;
 
-/// The pauses of one operation.
+/// The pauses between the attempts of one operation.
 #[derive(Debug)]
 pub(crate) struct Backoff<'a> {
     rng: &'a mut Rng,
@@ -19,7 +19,7 @@ impl<'a> Backoff<'a> {
         Self { rng, attempts: 0 }
     }
 
-    /// The next pause. It is uniformly distributed around a mean of 0.5 ms that doubles up to 32 ms.
+    /// Draws the next pause, uniformly between 0 and twice a mean that starts at 0.5 ms and doubles up to 32 ms.
     pub(crate) fn next(&mut self) -> Duration {
         let mean = INITIAL_MEAN * (1 << self.attempts.min(MAX_DOUBLINGS));
         self.attempts += 1;
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_a_bound_and_are_those_of_the_seed() {
+    fn pauses_grow_to_a_bound_and_depend_only_on_the_seed() {
         let draw = || {
             let mut rng = Rng::new(3);
             let mut backoff = Backoff::new(&mut rng);

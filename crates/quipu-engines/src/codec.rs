@@ -1,12 +1,12 @@
-//! Values as text.
+//! The encoding of values as text in an engine.
 //!
-//! The text is JSON with sorted map keys. Equal values have equal texts, so an engine can compare values by comparing
-//! texts. Other programs that write these keys must use the same encoding. An integer beyond 64 bits, which many readers
-//! would round, is stored as a map with its digits.
+//! The text is JSON with sorted map keys. Equal values have equal texts, so an engine can compare values by
+//! comparing texts. Other programs that write these keys must use the same encoding. An integer beyond 64 bits,
+//! which many readers would round, is stored as a map with its digits.
 
 use quipu_node::{KvError, Value};
 
-/// The text of a value. Rejects values that would not come back unchanged: JSON has no infinite numbers.
+/// Encodes a value. Refuses values that would not round-trip, such as NaN and infinity, which JSON lacks.
 pub(crate) fn encode(value: &Value) -> Result<String, KvError> {
     let refused = || KvError::Refused(format!("{value} cannot be stored without loss").into());
     let text = serde_json::to_string(value).map_err(|_| refused())?;
@@ -16,7 +16,7 @@ pub(crate) fn encode(value: &Value) -> Result<String, KvError> {
     }
 }
 
-/// The value of a text.
+/// Decodes a stored text. Fails with [`KvError::Malformed`] if it is not JSON.
 pub(crate) fn decode(text: &[u8]) -> Result<Value, KvError> {
     serde_json::from_slice(text).map_err(|error| {
         KvError::Malformed(
@@ -29,7 +29,7 @@ pub(crate) fn decode(text: &[u8]) -> Result<Value, KvError> {
     })
 }
 
-/// The integer of a text.
+/// Decodes a stored text that must be a 64-bit integer.
 #[cfg(any(
     test,
     feature = "etcd",
@@ -47,13 +47,14 @@ pub(crate) fn decode_int(text: &[u8]) -> Result<i64, KvError> {
         })
 }
 
-/// The sum, or an error on overflow.
+/// Adds two integers. Fails with [`KvError::Refused`] on overflow.
 pub(crate) fn sum(value: i64, delta: i64) -> Result<i64, KvError> {
     value
         .checked_add(delta)
         .ok_or_else(|| KvError::Refused(format!("{value} + {delta} overflows").into()))
 }
 
+/// Returns the first 60 characters of a text, for an error message.
 fn shortened(text: &[u8]) -> String {
     String::from_utf8_lossy(text).chars().take(60).collect()
 }

@@ -1,7 +1,7 @@
-//! A conformance suite for the key-value port, for the engines of this crate and for yours.
+//! A conformance suite for implementations of the key-value interface, in this crate or elsewhere.
 //!
-//! An [`EngineUnderTest`] opens clients, may lose replies, and may be restarted. [`run`] tries each
-//! [`Case`] on its own keys and returns success or the first violation.
+//! An [`EngineUnderTest`] opens clients, may lose replies, and may be restarted. [`run`] runs each [`Case`] on its
+//! own keys, and returns for each either success or its first violation.
 //!
 //! Only the cases about deadlines and leases depend on time. Effects that need several servers of one engine, such as
 //! reads from a delayed replica, are not tested.
@@ -38,7 +38,7 @@ use crate::wire::Wire;
 
 pub use self::in_memory::InMemory;
 #[cfg(feature = "launch")]
-pub use self::launched::InProcess;
+pub use self::launched::LaunchedEngine;
 pub use self::proxy::Proxy;
 
 /// An engine under test.
@@ -46,10 +46,11 @@ pub trait EngineUnderTest {
     /// The type of its clients.
     type Engine: EngineClient;
 
-    /// A client with connections of its own.
+    /// Opens a client with connections of its own. Each of its calls must end within `deadline`.
     fn connect(&self, deadline: Duration) -> impl Future<Output = Result<Self::Engine, KvError>>;
 
-    /// A client whose replies pass through `wire`. An engine with an address uses a [`Proxy`].
+    /// Opens a client whose replies pass through `wire`. An engine with a network address uses a [`Proxy`] for
+    /// that.
     fn connect_over(
         &self,
         wire: &Wire,
@@ -158,6 +159,7 @@ impl Violation {
         }
     }
 
+    /// Wraps the violation with a description of the injected fault.
     fn under_fault(self, fault: &str) -> Self {
         Self::UnderFault {
             fault: fault.to_owned(),
@@ -208,7 +210,7 @@ impl Keys {
     }
 }
 
-/// Fails with the description of the violation unless `holds`.
+/// Fails unless `holds` is true. `describe` returns the description of the violation.
 fn ensure(holds: bool, describe: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds {
         Ok(())
@@ -233,7 +235,7 @@ fn expect<T: PartialEq + std::fmt::Debug>(
     })
 }
 
-/// Describes an unexpected failure.
+/// Returns a function for `map_err` that turns an error at `step` into a violation.
 fn unexpected(step: &str) -> impl FnOnce(KvError) -> Violation {
     move |error| Violation::Failed {
         step: step.to_owned(),

@@ -12,17 +12,19 @@ use crate::mechanism::{EngineClient, Mechanism, Own};
 
 /// One writer's view of a counter.
 ///
-/// An addition that conflicts did not happen and is tried again. An addition with an unknown outcome is never tried
-/// again. With [`Mechanism::KeyPerWriter`], the next addition then reads the writer's key first. That write is
-/// unconditional: if an old one arrives late, for example after a deadline, it could undo newer ones. A swap of the
-/// own key would prevent this, at one more round trip on engines that compare only revisions.
+/// An addition that conflicts did not happen and is retried. An addition with an unknown outcome is never retried.
+///
+/// With [`Mechanism::KeyPerWriter`], the addition after an unknown one first reads the writer's key. The write to
+/// that key is unconditional, so an old one that arrives late, for example after its deadline, could undo newer
+/// ones. A compare-and-swap would prevent this, at one more round trip on engines that compare only revisions.
 #[derive(Clone, Debug)]
 pub struct Counter {
     key: String,
     mechanism: Mechanism,
     writer: usize,
     rng: Rng,
-    /// The total of this writer, if it has its own key and knows the value.
+    /// With [`Mechanism::KeyPerWriter`], the value of this writer's key. `None` until it is read, and after a write
+    /// with an unknown outcome.
     total: Option<i64>,
     retry_timeout: Duration,
 }
@@ -34,12 +36,12 @@ pub struct Added {
     pub retries: u32,
 }
 
-/// The time during which conflicts are retried.
+/// The default time during which conflicts are retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Counter {
-    /// The counter under `key`, for writer number `writer`. Two writers with the same number may lose counts. Pauses
-    /// are drawn from `seed`.
+    /// Creates a view of the counter under `key` for writer number `writer`. Two writers with the same number may
+    /// lose counts. `seed` determines the backoff pauses.
     pub fn new(key: impl Into<String>, mechanism: Mechanism, writer: usize, seed: u64) -> Self {
         Self {
             key: key.into(),
@@ -57,7 +59,8 @@ impl Counter {
         self
     }
 
-    /// Adds `delta`. After a definite error it was not added; after any other error the outcome is unknown.
+    /// Adds `delta`, and retries after conflicts until the retry timeout. After a definite error it was not added;
+    /// after any other error the outcome is unknown.
     pub async fn add<E: EngineClient>(&mut self, engine: &E, delta: i64) -> Result<Added, KvError> {
         let give_up_at = Instant::now() + self.retry_timeout;
         let mut rng = self.rng.fork();
@@ -65,10 +68,10 @@ impl Counter {
         let mut retries = 0;
 
         loop {
-            let pause = match self.attempt(engine, delta).await {
+            let pause = match self.try_add(engine, delta).await {
                 Ok(()) => return Ok(Added { retries }),
                 Err(error) if !is_conflict(&error) => return Err(error),
-                Err(_) if self.pauses() => backoff.next(),
+                Err(_) if self.uses_backoff() => backoff.next(),
                 Err(_) => Duration::ZERO,
             };
             if Instant::now() + pause >= give_up_at {
@@ -83,7 +86,7 @@ impl Counter {
         }
     }
 
-    /// The sum over the given number of writers.
+    /// Reads the count. With [`Mechanism::KeyPerWriter`], it is the sum of the keys of the writers `0..writers`.
     pub async fn read<E: Kv>(&self, engine: &E, writers: usize) -> Result<i128, KvError> {
         if self.mechanism != Mechanism::KeyPerWriter {
             return engine.read_int_or(&self.key, 0).await.map(i128::from);
@@ -95,27 +98,28 @@ impl Counter {
         Ok(sum)
     }
 
-    async fn attempt<E: EngineClient>(&mut self, engine: &E, delta: i64) -> Result<(), KvError> {
+    /// Makes one attempt to add `delta`.
+    async fn try_add<E: EngineClient>(&mut self, engine: &E, delta: i64) -> Result<(), KvError> {
         match self.mechanism {
             Mechanism::ReadModifyWrite => {
-                let (sum, _) = self.sum(engine).await?;
+                let (sum, _) = self.read_sum(engine).await?;
                 engine
                     .write(&self.key, codec::sum(sum, delta)?.into())
                     .await
             }
             Mechanism::Swap | Mechanism::SwapWithBackoff => {
-                let (sum, is_new) = self.sum(engine).await?;
+                let (sum, is_new) = self.read_sum(engine).await?;
                 let from = sum.into();
                 let to = codec::sum(sum, delta)?.into();
                 engine.compare_and_swap(&self.key, from, to, is_new).await
             }
-            Mechanism::KeyPerWriter => self.write_own(engine, delta).await,
-            Mechanism::Own(own) => engine.attempt(own, &self.key, delta).await,
+            Mechanism::KeyPerWriter => self.add_to_own_key(engine, delta).await,
+            Mechanism::Own(own) => engine.try_add(own, &self.key, delta).await,
         }
     }
 
     /// Reads the sum. Returns it with true if the key is missing, in which case the sum is 0.
-    async fn sum<E: Kv>(&self, engine: &E) -> Result<(i64, bool), KvError> {
+    async fn read_sum<E: Kv>(&self, engine: &E) -> Result<(i64, bool), KvError> {
         match engine.read_int(&self.key).await {
             Ok(sum) => Ok((sum, false)),
             Err(KvError::KeyDoesNotExist) => Ok((0, true)),
@@ -123,7 +127,7 @@ impl Counter {
         }
     }
 
-    async fn write_own<E: Kv>(&mut self, engine: &E, delta: i64) -> Result<(), KvError> {
+    async fn add_to_own_key<E: Kv>(&mut self, engine: &E, delta: i64) -> Result<(), KvError> {
         let key = self.own_key(self.writer);
         let total = match self.total {
             Some(total) => total,
@@ -131,7 +135,7 @@ impl Counter {
         };
         let increased = codec::sum(total, delta)?;
 
-        // Until an answer arrives, either value may be stored.
+        // Forget the total first: if this future is dropped before the reply, either value may be stored.
         self.total = None;
         let written = engine.write(&key, increased.into()).await;
         self.total = match &written {
@@ -146,7 +150,7 @@ impl Counter {
         format!("{}-{writer}", self.key)
     }
 
-    const fn pauses(&self) -> bool {
+    const fn uses_backoff(&self) -> bool {
         matches!(
             self.mechanism,
             Mechanism::SwapWithBackoff | Mechanism::Own(Own::Optimistic | Own::Lease)

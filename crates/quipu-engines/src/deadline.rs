@@ -16,8 +16,9 @@ impl Deadline {
         Self(Instant::now() + duration)
     }
 
-    /// Runs a step before any change is sent. After a timeout here, the call did not happen.
-    pub(crate) async fn unsent<T>(
+    /// Runs a step that precedes the sending of any change. A timeout is [`KvError::Refused`]: the call did not
+    /// happen.
+    pub(crate) async fn before_sending<T>(
         self,
         step: impl Future<Output = Result<T, KvError>>,
     ) -> Result<T, KvError> {
@@ -27,8 +28,8 @@ impl Deadline {
             .unwrap_or_else(|_| Err(timed_out()))
     }
 
-    /// Runs a step that sends a change or waits for a read. After a timeout here, the outcome is unknown.
-    pub(crate) async fn sent<T>(
+    /// Runs a step that sends a request and waits for its reply. A timeout is [`KvError::Unknown`].
+    pub(crate) async fn while_sending<T>(
         self,
         step: impl Future<Output = Result<T, KvError>>,
     ) -> Result<T, KvError> {
@@ -44,7 +45,7 @@ impl Deadline {
     }
 
     /// Waits until the deadline has passed.
-    pub(crate) async fn pass(self) {
+    pub(crate) async fn wait(self) {
         tokio::time::sleep_until(self.0).await;
     }
 }

@@ -48,8 +48,8 @@ impl EngineKind {
         }
     }
 
-    /// The engine-specific mechanisms, which it offers in addition to the key-value port.
-    pub const fn own(self) -> &'static [Own] {
+    /// The engine-specific mechanisms, which it offers in addition to [`Kv`].
+    pub const fn own_mechanisms(self) -> &'static [Own] {
         match self {
             Self::Memory | Self::Redis => &[Own::AtomicAdd, Own::Optimistic, Own::Lease],
             Self::Postgres => &[Own::AtomicAdd, Own::Optimistic, Own::RowLock],
@@ -58,7 +58,7 @@ impl EngineKind {
         }
     }
 
-    /// The engine of a URL, by the part before `://`.
+    /// Returns the engine that the scheme of a URL names.
     pub fn of_url(url: &str) -> Result<Self, UnknownEngine> {
         match url.split_once("://") {
             Some(("postgresql", _)) => Ok(Self::Postgres),
@@ -225,12 +225,12 @@ impl Kv for Engine {
 }
 
 impl EngineClient for Engine {
-    fn own(&self) -> &'static [Own] {
-        on_each!(self, client => client.own())
+    fn own_mechanisms(&self) -> &'static [Own] {
+        on_each!(self, client => client.own_mechanisms())
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
-        on_each!(self, client => client.attempt(own, key, delta).await)
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+        on_each!(self, client => client.try_add(own, key, delta).await)
     }
 
     async fn acquire(&self, key: &str) -> Result<Option<Token>, KvError> {

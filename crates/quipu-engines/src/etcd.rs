@@ -1,15 +1,14 @@
-//! The port over etcd, version 3.
+//! The key-value interface over etcd, version 3.
 //!
-//! Each operation is one etcd transaction, so it is done completely or not at all. A key of the port is
-//! `quipu/kv/KEY`. etcd acknowledges changes after they are durable on a majority, and answers reads after checking
-//! that it is up to date.
+//! Each [`Kv`] operation is one atomic request. The key `KEY` is stored as `quipu/kv/KEY`. etcd acknowledges
+//! changes after they are durable on a majority, and its reads are linearizable.
 //!
 //! etcd has no atomic addition. A lock is a key that is bound to an etcd lease and disappears with it. The revision
-//! at which the key was created is the fencing token. One etcd lease serves many locks and is renewed after half its
-//! time.
+//! at which the key was created is the fencing token. One etcd lease serves many locks. It is never renewed: after
+//! half its time, new locks get a new one.
 //!
-//! etcd's error codes say why it did nothing. Codes that can also come from a broken connection, a proxy or a
-//! stopping server leave the outcome unknown.
+//! Most of etcd's error codes mean that it did nothing. Codes that can also come from a broken connection, a proxy
+//! or a stopping server leave the outcome unknown.
 
 mod wire;
 
@@ -50,14 +49,15 @@ struct Shared {
     rng: Mutex<Rng>,
     deadline: Duration,
     lease: Duration,
-    granted: Mutex<Option<Granted>>,
+    /// The etcd lease for new locks.
+    granted: Mutex<Option<GrantedLease>>,
 }
 
 /// An etcd lease that locks may be bound to.
 #[derive(Clone, Copy)]
-struct Granted {
+struct GrantedLease {
     id: i64,
-    /// The time until which the lease lasts long enough for another lock.
+    /// The time until which new locks may use the lease: half of its duration.
     fresh_until: Instant,
 }
 
@@ -106,6 +106,7 @@ impl Etcd {
         Deadline::after(self.shared.deadline)
     }
 
+    /// Takes a connection from the pool, or opens one.
     async fn session(&self, deadline: Deadline) -> Result<Borrowed<'_, Grpc<Channel>>, KvError> {
         let open = Box::pin(async {
             let channel = self.shared.endpoint.connect().await;
@@ -114,10 +115,11 @@ impl Etcd {
                 .map_err(|error| KvError::Refused(describe(&error).into()))
         });
         deadline
-            .unsent(self.shared.sessions.take(|_| true, open))
+            .before_sending(self.shared.sessions.take(|_| true, open))
             .await
     }
 
+    /// Sends one request within a new deadline.
     async fn call<Q, A>(&self, path: &'static str, request: Q) -> Result<A, KvError>
     where
         Q: Message + Default + 'static,
@@ -127,11 +129,11 @@ impl Etcd {
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
         let mut request = tonic::Request::new(request);
-        // The server enforces the deadline too, so it never starts a request that the client has given up.
+        // The server gets the timeout too, so that it can drop a request that the client has given up.
         request.set_timeout(self.shared.deadline);
 
         // Boxed, because the client library's future is large and several calls may be nested.
-        let answer = deadline.sent(Box::pin(async {
+        let answer = deadline.while_sending(Box::pin(async {
             session
                 .ready()
                 .await
@@ -140,7 +142,9 @@ impl Etcd {
             let answer = session
                 .unary(request, PathAndQuery::from_static(path), codec)
                 .await;
-            answer.map(tonic::Response::into_inner).map_err(failure)
+            answer
+                .map(tonic::Response::into_inner)
+                .map_err(classify_error)
         }));
         let answer = answer.await;
         borrowed.keep_after(answer)
@@ -178,8 +182,8 @@ impl Etcd {
         check_succeeded(&self.transact(TxnRequest::when(condition, put)).await?)
     }
 
-    /// An etcd lease with at least half its time left.
-    async fn granted(&self) -> Result<i64, KvError> {
+    /// Returns the id of an etcd lease with at least half its time left. Requests a new one if necessary.
+    async fn lease_for_lock(&self) -> Result<i64, KvError> {
         let now = Instant::now();
         let granted = *self
             .shared
@@ -200,7 +204,7 @@ impl Etcd {
         let answer: LeaseGrantResponse = self.call(LEASE_GRANT, LeaseGrantRequest { ttl }).await?;
 
         let fresh_until = now + self.shared.lease / 2;
-        let granted = Granted {
+        let granted = GrantedLease {
             id: answer.id,
             fresh_until,
         };
@@ -259,16 +263,16 @@ impl Kv for Etcd {
 
         let swap =
             TxnRequest::when(Compare::value(&key, from.as_bytes()), put).otherwise(otherwise);
-        swapped(&self.transact(swap).await?)
+        swap_result(&self.transact(swap).await?)
     }
 }
 
 impl EngineClient for Etcd {
-    fn own(&self) -> &'static [Own] {
-        EngineKind::Etcd.own()
+    fn own_mechanisms(&self) -> &'static [Own] {
+        EngineKind::Etcd.own_mechanisms()
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
             Own::Optimistic => self.add_at_revision(key, delta).await,
             Own::Lease => lease::add(self, self.deadline(), &self.shared.rng, key, delta).await,
@@ -277,8 +281,8 @@ impl EngineClient for Etcd {
     }
 
     async fn acquire(&self, key: &str) -> Result<Option<Token>, KvError> {
-        let lease = self.granted().await?;
-        let key = lock(key);
+        let lease = self.lease_for_lock().await?;
+        let key = lock_key(key);
         let absent = Compare::create_revision(&key, 0);
         let put = Request::Put(PutRequest {
             key,
@@ -296,7 +300,7 @@ impl EngineClient for Etcd {
 
     async fn write_fenced(&self, key: &str, token: Token, value: Value) -> Result<(), KvError> {
         let value = codec::encode(&value)?.into_bytes();
-        let condition = Compare::create_revision(&lock(key), revision_of(token));
+        let condition = Compare::create_revision(&lock_key(key), revision_of(token));
         let put = Request::Put(PutRequest {
             key: data_key(key),
             value,
@@ -306,7 +310,7 @@ impl EngineClient for Etcd {
     }
 
     async fn release(&self, key: &str, token: Token) -> Result<(), KvError> {
-        let key = lock(key);
+        let key = lock_key(key);
         let condition = Compare::create_revision(&key, revision_of(token));
         let delete = Request::Delete(DeleteRangeRequest { key });
         self.transact(TxnRequest::when(condition, delete))
@@ -327,11 +331,11 @@ fn data_key(key: &str) -> Vec<u8> {
     format!("quipu/kv/{key}").into_bytes()
 }
 
-fn lock(key: &str) -> Vec<u8> {
+fn lock_key(key: &str) -> Vec<u8> {
     format!("quipu/lock/{key}").into_bytes()
 }
 
-/// The revision that a fencing token stands for. A token of another engine maps to a revision that matches no key.
+/// Returns the revision that a fencing token stands for. A token beyond `i64` maps to -1, which matches no key.
 fn revision_of(token: Token) -> i64 {
     i64::try_from(token.0).unwrap_or(-1)
 }
@@ -347,12 +351,12 @@ fn check_succeeded(answer: &TxnResponse) -> Result<(), KvError> {
 
 /// Converts etcd's response to the result of a swap. If the comparison failed, the response holds either a nested
 /// transaction or the key's current state.
-fn swapped(answer: &TxnResponse) -> Result<(), KvError> {
+fn swap_result(answer: &TxnResponse) -> Result<(), KvError> {
     if answer.succeeded {
         return Ok(());
     }
     match answer.responses.first().and_then(|op| op.response.as_ref()) {
-        Some(Response::Txn(inner)) => swapped(inner),
+        Some(Response::Txn(inner)) => swap_result(inner),
         Some(Response::Range(range)) if range.kvs.is_empty() => Err(KvError::KeyDoesNotExist),
         Some(Response::Range(_)) => Err(KvError::PreconditionFailed),
         _ => Err(KvError::Malformed(
@@ -361,9 +365,9 @@ fn swapped(answer: &TxnResponse) -> Result<(), KvError> {
     }
 }
 
-/// Maps the codes with which etcd refuses a request before it proposes anything.
+/// Classifies an error status. The listed codes mean that etcd refused the request before it proposed anything.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
-fn failure(status: Status) -> KvError {
+fn classify_error(status: Status) -> KvError {
     let text = format!("{}: {}", status.code(), status.message()).into();
     match status.code() {
         Code::InvalidArgument

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-/// The error with its causes. The outermost message alone says little.
+/// Formats an error with its chain of causes. The outermost message alone rarely names the problem.
 pub(crate) fn describe(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

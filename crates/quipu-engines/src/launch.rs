@@ -7,7 +7,7 @@
 //! - Only processes started here are ended, by their handle.
 //! - Every installation is announced first.
 //!
-//! PostgreSQL refuses to run as an administrator. It then runs as `postgres` or `nobody`.
+//! PostgreSQL refuses to run as root. If this process is root, it runs as `postgres` or `nobody`.
 
 mod commands;
 mod packages;
@@ -43,11 +43,11 @@ pub struct Launched {
 /// The reason why an engine does not run.
 #[derive(Debug)]
 pub enum LaunchError {
-    /// A program is missing. The second text names the Debian packages that contain it.
+    /// A program is missing. The fields are its name and the Debian packages that contain it.
     Missing(&'static str, &'static str),
-    /// The engine is not a program but memory.
+    /// The in-memory engine has no program to start.
     NoProgram,
-    /// The system refused something.
+    /// A system call has failed. The text names the resource or the action.
     System(String, io::Error),
     /// There is no unprivileged account to run PostgreSQL as.
     NoAccount,
@@ -128,13 +128,14 @@ impl fmt::Display for LaunchError {
 
 impl std::error::Error for LaunchError {}
 
-/// The longest time for an engine to answer, and to end.
+/// The maximum time from the start of an engine until it answers.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum time for PostgreSQL to exit after the signal to stop. It is then killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Launched {
-    /// Starts an engine. It may not answer yet; see [`Launched::ready`]. With `fsync` it acknowledges only durable
-    /// data, as far as the engine supports this.
+    /// Starts an engine. It may not answer yet; see [`Launched::wait_until_ready`]. With `fsync` it acknowledges
+    /// only durable data, as far as the engine supports this.
     pub fn start(kind: EngineKind, fsync: bool) -> Result<Self, LaunchError> {
         let dir = tempfile::Builder::new().prefix("quipu-engine-").tempdir();
         let dir =
@@ -173,7 +174,7 @@ impl Launched {
     }
 
     /// Waits until the engine answers, and returns a client.
-    pub async fn ready(&mut self, settings: &Settings) -> Result<Engine, LaunchError> {
+    pub async fn wait_until_ready(&mut self, settings: &Settings) -> Result<Engine, LaunchError> {
         let give_up_at = tokio::time::Instant::now() + START_TIMEOUT;
         loop {
             match Engine::connect(&self.url(), settings).await {
@@ -211,14 +212,14 @@ impl Launched {
 
     /// Kills the engine and starts it again on the same data and port.
     pub fn restart(&mut self) -> Result<(), LaunchError> {
-        self.end();
+        self.kill();
         self.child = spawn(self.kind, self.fsync, &self.instance, &self.dir)?;
         Ok(())
     }
 
-    /// Kills the process where possible. PostgreSQL has many processes, which are signalled to stop at once; this leaves
-    /// its data as a crash does.
-    fn end(&mut self) {
+    /// Kills the engine and waits for it. PostgreSQL has several processes, so it first gets `SIGQUIT`, which stops
+    /// them all at once and leaves its data as a crash does.
+    fn kill(&mut self) {
         // Each of these fails only if the process has already ended.
         if self.kind == EngineKind::Postgres {
             let _ = kill_process(Pid::from_child(&self.child), Signal::QUIT);
@@ -244,7 +245,7 @@ impl Launched {
         })
     }
 
-    /// The end of the engine's output.
+    /// Returns the last ten lines of the engine's output.
     fn log_tail(&self) -> String {
         let printed = fs::read(self.dir.path().join(LOG)).unwrap_or_default();
         let printed = String::from_utf8_lossy(&printed);
@@ -255,13 +256,14 @@ impl Launched {
 
 impl Drop for Launched {
     fn drop(&mut self) {
-        self.end();
+        self.kill();
     }
 }
 
 /// The file for the engine's output, beside its data.
 const LOG: &str = "printed";
 
+/// Starts the engine's server, with its output appended to [`LOG`].
 fn spawn(
     kind: EngineKind,
     fsync: bool,
@@ -282,7 +284,7 @@ fn spawn(
     command.spawn().map_err(system)
 }
 
-/// Runs a program to its end.
+/// Runs a program to its end. Fails with its error output unless it succeeds.
 fn run(command: &mut Command) -> Result<(), LaunchError> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();
@@ -307,6 +309,7 @@ fn free_port() -> Result<u16, LaunchError> {
         .map_err(|error| LaunchError::System("a free port".to_owned(), error))
 }
 
+/// Waits up to `duration` for a process. Returns true if it has exited.
 #[expect(
     clippy::disallowed_methods,
     reason = "a process is waited for in real time"

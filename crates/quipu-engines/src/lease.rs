@@ -15,7 +15,7 @@ pub struct Token(pub(crate) u64);
 
 /// Waits for the lease of `key`, adds under it, and releases it. Takes four round trips without contention.
 ///
-/// Waiting means asking again after a pause. It is not fair, and the deadline limits it.
+/// It waits by polling with backoff until the deadline, so waiters are not served in order.
 pub(crate) async fn add<E: EngineClient>(
     engine: &E,
     deadline: Deadline,
@@ -25,24 +25,27 @@ pub(crate) async fn add<E: EngineClient>(
 ) -> Result<(), KvError> {
     let mut rng = rng.lock().unwrap_or_else(PoisonError::into_inner).fork();
     let token = deadline
-        .unsent(wait(engine, deadline, &mut rng, key))
+        .before_sending(wait_for_lease(engine, deadline, &mut rng, key))
         .await?;
 
-    let changed = match deadline.unsent(increased(engine, key, delta)).await {
+    let changed = match deadline
+        .before_sending(read_plus_delta(engine, key, delta))
+        .await
+    {
         Ok(sum) => {
             deadline
-                .sent(engine.write_fenced(key, token, sum.into()))
+                .while_sending(engine.write_fenced(key, token, sum.into()))
                 .await
         }
         Err(error) => Err(error),
     };
 
     // A failed release is ignored: the lease expires by itself, and only the result of the write matters.
-    let _ = deadline.sent(engine.release(key, token)).await;
+    let _ = deadline.while_sending(engine.release(key, token)).await;
     changed
 }
 
-async fn wait<E: EngineClient>(
+async fn wait_for_lease<E: EngineClient>(
     engine: &E,
     deadline: Deadline,
     rng: &mut Rng,
@@ -63,7 +66,12 @@ async fn wait<E: EngineClient>(
     }
 }
 
-async fn increased<E: EngineClient>(engine: &E, key: &str, delta: i64) -> Result<i64, KvError> {
+/// Reads the integer under `key`, or 0 if it is missing, and returns it plus `delta`. Writes nothing.
+async fn read_plus_delta<E: EngineClient>(
+    engine: &E,
+    key: &str,
+    delta: i64,
+) -> Result<i64, KvError> {
     match engine.read_int(key).await {
         Ok(sum) => codec::sum(sum, delta),
         Err(KvError::KeyDoesNotExist) => Ok(delta),
@@ -71,7 +79,8 @@ async fn increased<E: EngineClient>(engine: &E, key: &str, delta: i64) -> Result
     }
 }
 
-/// Converts an error of a preparation step: the change did not happen.
+/// Makes an error definite, for a step that precedes the change. Even if that step's outcome is unknown, the change
+/// was never sent.
 pub(crate) fn before_change(error: KvError) -> KvError {
     if error.is_definite() {
         error

@@ -1,20 +1,22 @@
-//! The key-value port over PostgreSQL, Redis, etcd, NATS JetStream and memory.
+//! The key-value interface [`Kv`] over PostgreSQL, Redis, etcd, NATS JetStream and memory.
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! A counter that works on Maelstrom's store or in the simulator is a loop over [`Kv`]. This crate provides the same
-//! port over real engines, one file and one cargo feature each. **Errors say what the caller may do**: a *refused*
-//! operation did not happen, an *unknown* one may have happened or may still happen, and a *failed precondition* means
-//! that another client succeeded. The crate never retries a change by itself.
+//! A counter that works on Maelstrom's store or in the simulator is a loop over [`Kv`]. This crate provides the
+//! same interface over real databases (*engines*), with one file and one cargo feature each. **The error tells the
+//! caller whether it may retry**: a *refused* operation did not happen, an *unknown* one may have happened or may
+//! still happen, and a *failed precondition* means that another client came first. The crate never retries a change
+//! whose outcome is unknown.
 //!
 //! # Invariants
 //! - Every call ends within its deadline, [`Settings::deadline`].
-//! - A connection that has lost an answer is closed, so a later call cannot receive the answer of an earlier one.
+//! - A connection that has lost a reply is closed, so a later call cannot receive the reply to an earlier one.
 //! - A value is stored as JSON text. Equal values have equal text, and an integer is plain digits, so an engine's own
 //!   addition works on it. Values that would not come back unchanged are rejected.
 //!
-//! Beyond the port, an [`EngineClient`] has its own mechanisms: atomic addition, an optimistic transaction, a row lock,
-//! a lease with a fencing token. [`Counter`] adds by any of them and counts its attempts.
+//! Besides [`Kv`], an [`EngineClient`] offers its engine's [own mechanisms](Own): atomic addition, an optimistic
+//! transaction, a row lock, or a lease with a fencing token. [`Counter`] adds by any mechanism and counts its
+//! retries.
 //!
 //! ```
 //! use quipu_engines::{Counter, Engine, Kv, Mechanism, Memory, Own, Settings, block_on};
@@ -31,10 +33,10 @@
 //!
 //! # Code map
 //! - `engine.rs`: selects an engine by URL. `memory.rs`, `postgres.rs`, `redis.rs`, `etcd.rs`, `nats.rs`: the engines.
-//! - `deadline.rs`, `failure.rs`: timeouts, and the meaning of client errors. `sessions.rs`: connections. `codec.rs`:
-//!   values as JSON text.
+//! - `deadline.rs`: timeouts. `failure.rs`: the messages of client errors. `sessions.rs`: the connection pool.
+//!   `codec.rs`: values as JSON text.
 //! - `mechanism.rs`, `counter.rs`, `lease.rs`, `backoff.rs`: one counter, by every mechanism.
-//! - `conformance/`: a test suite for all engines, also yours. `wire.rs`: faults that lose replies.
+//! - `conformance/`: a test suite that any engine can run. `wire.rs`: faults that lose replies.
 //! - `launch/`: starts Debian's engines as processes on loopback. `measure.rs`: puts a load on a counter and checks the
 //!   count.
 //!

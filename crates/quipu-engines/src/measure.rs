@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::counter::Counter;
 use crate::mechanism::{EngineClient, Mechanism};
 
-/// The parameters of a load.
+/// The parameters of a measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Load {
     /// The key of the counter. It must not exist yet.
@@ -25,7 +25,7 @@ pub struct Load {
     pub mechanism: Mechanism,
     /// The number of clients.
     pub clients: usize,
-    /// The duration.
+    /// The time during which the clients start additions.
     pub duration: Duration,
     /// The seed for pauses.
     pub seed: u64,
@@ -34,11 +34,11 @@ pub struct Load {
 /// The result of a load.
 #[derive(Clone, Debug)]
 pub struct Measured {
-    /// Additions acknowledged within the time.
+    /// Additions acknowledged within the duration.
     pub in_time: u64,
-    /// The duration.
+    /// The duration of the load.
     pub duration: Duration,
-    /// Additions acknowledged, the late ones too.
+    /// All acknowledged additions, including those acknowledged after the duration.
     pub acknowledged: u64,
     /// Additions with an unknown outcome.
     pub unknown: u64,
@@ -64,14 +64,14 @@ pub enum Verdict {
 }
 
 impl Measured {
-    /// Acknowledged additions a second.
+    /// Returns the additions per second that were acknowledged within the duration.
     pub fn goodput(&self) -> f64 {
         self.in_time as f64 / self.duration.as_secs_f64()
     }
 
-    /// The latency of the acknowledged additions at the quantile `share` (0 to 1).
-    pub fn latency(&self, share: f64) -> Duration {
-        Duration::from_micros(self.latency.value_at_quantile(share))
+    /// Returns the latency of the acknowledged additions at a quantile from 0 to 1.
+    pub fn latency(&self, quantile: f64) -> Duration {
+        Duration::from_micros(self.latency.value_at_quantile(quantile))
     }
 
     /// The mean number of failed attempts per acknowledged addition.
@@ -94,7 +94,7 @@ impl Measured {
         }
     }
 
-    /// The share of acknowledged additions that is missing.
+    /// Returns the fraction of acknowledged additions that the count lacks.
     pub fn share_lost(&self) -> f64 {
         match self.verdict() {
             Verdict::Lost(lost) => lost as f64 / self.acknowledged.max(1) as f64,
@@ -158,6 +158,7 @@ where
     })
 }
 
+/// Waits for all clients at `start`, and then adds 1 in a closed loop for `duration`.
 async fn run_client<E: EngineClient>(
     engine: E,
     mut counter: Counter,
@@ -187,7 +188,7 @@ async fn run_client<E: EngineClient>(
     }
 }
 
-/// Latencies up to a minute, to three digits.
+/// Returns an empty histogram for microseconds up to a minute, with three significant digits.
 fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, 60_000_000, 3).expect("the bounds are valid")
 }
@@ -246,7 +247,7 @@ mod tests {
             } else {
                 Wire::default()
             };
-            Ok(memory.over(&wire, Duration::from_millis(5)))
+            Ok(memory.with_wire(&wire, Duration::from_millis(5)))
         };
         block_on(measure(&load, connect)).unwrap().unwrap()
     }

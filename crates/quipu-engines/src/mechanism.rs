@@ -1,4 +1,4 @@
-//! The mechanisms for updating a counter: portable ones that need only the key-value port, and engine-specific ones.
+//! The mechanisms for updating a counter: portable ones that need only [`Kv`], and engine-specific ones.
 
 use std::fmt;
 use std::future::{Future, ready};
@@ -7,13 +7,13 @@ use quipu_node::{Kv, KvError, Value};
 
 use crate::lease::Token;
 
-/// A way to count.
+/// A way to increment a shared counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mechanism {
     /// Read the sum, then write the increased one. **Loses updates**: if two clients read the same sum, one addition
     /// is lost.
     ReadModifyWrite,
-    /// Read the sum, then compare-and-swap it with the increased one. Retries at once after a refusal.
+    /// Read the sum, then compare-and-swap it with the increased one. Retries at once after a conflict.
     Swap,
     /// Like [`Self::Swap`], with exponential backoff and jitter before each retry.
     SwapWithBackoff,
@@ -23,7 +23,7 @@ pub enum Mechanism {
     Own(Own),
 }
 
-/// The engine-specific mechanisms, which an engine may offer in addition to the key-value port.
+/// The engine-specific mechanisms, which an engine may offer in addition to [`Kv`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Own {
     /// The engine adds: PostgreSQL's `UPDATE v = v + 1`, Redis' `INCRBY`.
@@ -38,7 +38,7 @@ pub enum Own {
 }
 
 impl Mechanism {
-    /// The mechanisms that need only the port.
+    /// The mechanisms that need only [`Kv`].
     pub const PORTABLE: [Self; 4] = [
         Self::ReadModifyWrite,
         Self::Swap,
@@ -46,7 +46,7 @@ impl Mechanism {
         Self::KeyPerWriter,
     ];
 
-    /// All mechanisms of an engine with these additional ones.
+    /// Returns the portable mechanisms, followed by those in `own`.
     pub fn all(own: &[Own]) -> Vec<Self> {
         Self::PORTABLE
             .into_iter()
@@ -80,22 +80,23 @@ impl fmt::Display for Mechanism {
     }
 }
 
-/// A client of an engine: the key-value port, plus the engine-specific operations.
+/// A client of an engine: [`Kv`], plus the engine-specific operations.
 pub trait EngineClient: Kv + Send + 'static {
-    /// The additional mechanisms of the engine.
-    fn own(&self) -> &'static [Own];
+    /// Returns the engine-specific mechanisms that [`Self::try_add`] accepts.
+    fn own_mechanisms(&self) -> &'static [Own];
 
     /// Tries once to add to the integer under `key` (0 if missing) by one of the engine's own mechanisms.
     /// [`KvError::PreconditionFailed`] means that another client came between: nothing happened, and the caller may
     /// retry.
-    fn attempt(
+    fn try_add(
         &self,
         own: Own,
         key: &str,
         delta: i64,
     ) -> impl Future<Output = Result<(), KvError>> + Send;
 
-    /// Takes the lease of `key` if it is free. The token is greater than every earlier one.
+    /// Takes the lease of `key`, and returns a token that is greater than every earlier one. Returns `None` if the
+    /// lease is held. The default refuses, for an engine without leases.
     fn acquire(&self, key: &str) -> impl Future<Output = Result<Option<Token>, KvError>> + Send {
         let _ = key;
         ready(Err(not_offered(Own::Lease)))

@@ -1,7 +1,7 @@
-//! The port over memory: the reference for the other engines, and a store for tests.
+//! The key-value interface over memory: the reference for the other engines, and a store for tests.
 //!
 //! Every operation is one step under one lock. A [`Wire`] may lose replies, so that callers can be tested with
-//! operations that happened without an answer. Nothing is durable; [`Memory::forget`] simulates a restart.
+//! operations that happened without an answer. Nothing is durable; [`Memory::clear`] simulates a restart.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,8 +31,8 @@ pub struct Memory {
 #[derive(Debug, Default)]
 struct Store {
     entries: BTreeMap<String, Entry>,
-    leases: BTreeMap<String, Held>,
-    tokens: u64,
+    leases: BTreeMap<String, LeaseState>,
+    last_token: u64,
 }
 
 #[derive(Debug)]
@@ -41,8 +41,9 @@ struct Entry {
     revision: u64,
 }
 
+/// The latest lease of a key.
 #[derive(Debug)]
-struct Held {
+struct LeaseState {
     token: Token,
     /// The expiry time, or `None` after a release. The token stays, so that a late holder is recognised.
     until: Option<Instant>,
@@ -60,8 +61,9 @@ impl Memory {
         }
     }
 
-    /// Another client of the same store, whose replies pass through `wire` and must arrive within `deadline`.
-    pub fn over(&self, wire: &Wire, deadline: Duration) -> Self {
+    /// Returns another client of the same store, whose replies pass through `wire` and must arrive within
+    /// `deadline`.
+    pub fn with_wire(&self, wire: &Wire, deadline: Duration) -> Self {
         Self {
             wire: wire.clone(),
             deadline,
@@ -69,12 +71,13 @@ impl Memory {
         }
     }
 
-    /// Forgets everything, as a restart would.
-    pub fn forget(&self) {
+    /// Removes all keys and leases, as a restart would.
+    pub fn clear(&self) {
         *self.lock() = Store::default();
     }
 
-    /// Carries out one step and answers if the wire allows it.
+    /// Simulates one round trip: runs `step` under the lock, and returns its result if the wire lets the reply
+    /// pass. If the reply is lost, the step has still happened.
     async fn step<T>(
         &self,
         step: impl FnOnce(&mut Store) -> Result<T, KvError>,
@@ -87,10 +90,10 @@ impl Memory {
         }
 
         let result = step(&mut self.lock());
-        match self.wire.next() {
+        match self.wire.next_fate() {
             Fate::Passes => result,
             Fate::Held => {
-                deadline.pass().await;
+                deadline.wait().await;
                 Err(KvError::Unknown(
                     "timed out while waiting for the answer".into(),
                 ))
@@ -164,11 +167,11 @@ impl Kv for Memory {
 }
 
 impl EngineClient for Memory {
-    fn own(&self) -> &'static [Own] {
-        EngineKind::Memory.own()
+    fn own_mechanisms(&self) -> &'static [Own] {
+        EngineKind::Memory.own_mechanisms()
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
             Own::AtomicAdd => {
                 self.step(|store| {
@@ -201,16 +204,16 @@ impl EngineClient for Memory {
     async fn acquire(&self, key: &str) -> Result<Option<Token>, KvError> {
         let now = Instant::now();
         self.step(|store| {
-            let held = store.leases.get(key).and_then(|held| held.until);
-            if held.is_some_and(|until| until > now) {
+            let expiry = store.leases.get(key).and_then(|lease| lease.until);
+            if expiry.is_some_and(|until| until > now) {
                 return Ok(None);
             }
 
-            store.tokens += 1;
-            let token = Token(store.tokens);
+            store.last_token += 1;
+            let token = Token(store.last_token);
             store.leases.insert(
                 key.to_owned(),
-                Held {
+                LeaseState {
                     token,
                     until: Some(now + self.lease),
                 },

@@ -1,4 +1,4 @@
-//! The port over NATS JetStream: the last message of a subject is the value of a key.
+//! The key-value interface over NATS JetStream: the last message of a subject is the value of a key.
 //!
 //! The stream has the layout of NATS' own key-value buckets (bucket `quipu`), so NATS' tools can show it. It is
 //! created here, because the client's own command needs features that older servers lack.
@@ -8,8 +8,8 @@
 //! need messages that expire one by one, which servers before 2.11 do not have. Acknowledged data is in the server's
 //! files, but servers before 2.10 have no setting for fsync.
 //!
-//! The client library keeps messages while it is disconnected and sends them later. So nothing is sent without a
-//! connection, and a connection that failed a call is closed together with its kept messages.
+//! The client library buffers messages while it is disconnected and sends them later. So nothing is sent without a
+//! connection, and after an unknown outcome the connection is closed, which drops its buffered messages.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -59,7 +59,8 @@ struct Stored {
 const STREAM: &str = "KV_quipu";
 const SUBJECTS: &str = "$KV.quipu.>";
 
-/// The number of retries of a swap whose value was rewritten unchanged between its two steps.
+/// The maximum number of attempts of a swap. It starts over if another write came between its read and its write,
+/// because that write may have stored the same value again.
 const MAX_SWAP_ATTEMPTS: u32 = 16;
 
 impl Nats {
@@ -85,12 +86,13 @@ impl Nats {
         Deadline::after(self.shared.deadline)
     }
 
+    /// Takes a connection from the pool, or opens one.
     async fn session(&self, deadline: Deadline) -> Result<Borrowed<'_, Session>, KvError> {
         let is_usable = |session: &Session| session.client.connection_state() == State::Connected;
         // Boxed, because connecting is rare and its future is large.
         let open = Box::pin(Session::open(&self.shared.url, self.shared.deadline));
         deadline
-            .unsent(self.shared.sessions.take(is_usable, open))
+            .before_sending(self.shared.sessions.take(is_usable, open))
             .await
     }
 
@@ -100,7 +102,7 @@ impl Nats {
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
 
-        let prepared = deadline.unsent(async {
+        let prepared = deadline.before_sending(async {
             let stored = borrowed.session.read(&subject).await?;
             let sum = stored
                 .as_ref()
@@ -111,16 +113,17 @@ impl Nats {
         let (increased, revision) = prepared.await.map_err(before_change)?;
 
         let written = deadline
-            .sent(borrowed.session.write(subject, increased, Some(revision)))
+            .while_sending(borrowed.session.write(subject, increased, Some(revision)))
             .await;
         borrowed.keep_after(written)
     }
 }
 
 impl Session {
+    /// Connects, and creates the stream if it is missing.
     async fn open(url: &str, deadline: Duration) -> Result<Self, KvError> {
         let refused = |error: &dyn Error| KvError::Refused(describe(error).into());
-        // A broken connection must not reconnect and send its kept messages.
+        // A broken connection must not reconnect and send its buffered messages.
         let options = ConnectOptions::new()
             .max_reconnects(1)
             .connection_timeout(deadline)
@@ -130,7 +133,7 @@ impl Session {
             .await
             .map_err(|error| refused(&error))?;
 
-        // The call's own deadline is shorter.
+        // Longer than the call's deadline, which therefore always expires first.
         let timeout = deadline.saturating_mul(2);
         let context = ContextBuilder::new()
             .timeout(timeout)
@@ -196,8 +199,8 @@ impl Session {
             .context
             .send_publish(subject, message)
             .await
-            .map_err(failure)?;
-        sent.await.map(|_| ()).map_err(failure)
+            .map_err(classify_error)?;
+        sent.await.map(|_| ()).map_err(classify_error)
     }
 }
 
@@ -205,7 +208,9 @@ impl Kv for Nats {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
-        let stored = deadline.sent(borrowed.session.read(&subject(key))).await;
+        let stored = deadline
+            .while_sending(borrowed.session.read(&subject(key)))
+            .await;
         codec::decode(
             &borrowed
                 .keep_after(stored)?
@@ -219,7 +224,7 @@ impl Kv for Nats {
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
         let written = deadline
-            .sent(borrowed.session.write(subject(key), text, None))
+            .while_sending(borrowed.session.write(subject(key), text, None))
             .await;
         borrowed.keep_after(written)
     }
@@ -239,7 +244,7 @@ impl Kv for Nats {
 
         for _ in 0..MAX_SWAP_ATTEMPTS {
             let stored = deadline
-                .unsent(session.read(&subject))
+                .before_sending(session.read(&subject))
                 .await
                 .map_err(before_change)?;
             let revision = match stored {
@@ -258,7 +263,7 @@ impl Kv for Nats {
             };
 
             let written = deadline
-                .sent(session.write(subject.clone(), text.clone(), Some(revision)))
+                .while_sending(session.write(subject.clone(), text.clone(), Some(revision)))
                 .await;
             if written != Err(KvError::PreconditionFailed) {
                 return borrowed.keep_after(written);
@@ -271,11 +276,11 @@ impl Kv for Nats {
 }
 
 impl EngineClient for Nats {
-    fn own(&self) -> &'static [Own] {
-        EngineKind::Nats.own()
+    fn own_mechanisms(&self) -> &'static [Own] {
+        EngineKind::Nats.own_mechanisms()
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
             Own::Optimistic => self.add_at_revision(key, delta).await,
             Own::AtomicAdd | Own::RowLock | Own::Lease => Err(not_offered(own)),
@@ -309,9 +314,9 @@ fn subject(key: &str) -> String {
     subject
 }
 
-/// The outcome of a message that could not be stored.
+/// Classifies the error of a publish: a conflict, a refusal, or an unknown outcome.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
-fn failure(error: PublishError) -> KvError {
+fn classify_error(error: PublishError) -> KvError {
     let text = describe(&error).into();
     let is_from_server = error
         .source()

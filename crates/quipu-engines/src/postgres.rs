@@ -1,10 +1,10 @@
-//! The port over PostgreSQL: one table, `quipu_kv`, with keys and values as text.
+//! The key-value interface over PostgreSQL: one table, `quipu_kv`, with keys and values as text.
 //!
-//! Each operation is one statement and therefore one transaction. If the server reports an error, the operation was
-//! not done. The outcome is unknown if the connection ends without an answer, or with one of the codes of a server
-//! that is shutting down.
+//! Each [`Kv`] operation is one statement and therefore one transaction. If the server reports an error, the
+//! operation was not done. The outcome is unknown if the connection ends without a reply, or with one of the codes
+//! of a server that is shutting down.
 //!
-//! The deadline is also the server's `statement_timeout`, so the server never carries out a statement after it.
+//! The deadline is also the server's `statement_timeout`, so the server aborts a statement that runs longer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,6 +95,7 @@ impl Postgres {
         Ok(this)
     }
 
+    /// Takes a connection from the pool, or opens one.
     async fn session(&self, deadline: Deadline) -> Result<Borrowed<'_, Session>, KvError> {
         let Shared {
             sessions, config, ..
@@ -102,23 +103,27 @@ impl Postgres {
         let is_usable = |session: &Session| !session.client.is_closed();
         // Boxed, because it is large and rarely needed.
         let open = async { Box::pin(Session::open(config)).await };
-        deadline.unsent(sessions.take(is_usable, open)).await
+        deadline
+            .before_sending(sessions.take(is_usable, open))
+            .await
     }
 
-    /// Adds under a lock from the read to the commit. Other clients wait, and none has to retry.
+    /// Adds under a row lock that is held from the read to the commit. Other clients wait, and none has to retry.
     async fn add_in_row_lock(&self, key: &str, delta: i64) -> Result<(), KvError> {
         let deadline = Deadline::after(self.shared.deadline);
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
-        let begun = deadline.unsent(async { session.client.transaction().await.map_err(refused) });
+        let begun =
+            deadline.before_sending(async { session.client.transaction().await.map_err(refused) });
         let transaction = begun.await?;
 
         let zero = codec::encode(&Value::from(0_i64))?;
-        let prepared = deadline.unsent(async {
+        let prepared = deadline.before_sending(async {
             let mut row = transaction
                 .query_opt(&session.lock, &[&key])
                 .await
                 .map_err(refused)?;
+            // A missing row cannot be locked, so create it first.
             if row.is_none() {
                 transaction
                     .execute(&session.create, &[&key, &zero])
@@ -139,19 +144,20 @@ impl Postgres {
         prepared.await.map_err(before_change)?;
 
         deadline
-            .sent(async { transaction.commit().await.map_err(conflict_or_failure) })
+            .while_sending(async { transaction.commit().await.map_err(classify_commit_error) })
             .await?;
         borrowed.keep();
         Ok(())
     }
 
-    /// Adds without a lock. The server refuses the commit if another one came between.
+    /// Adds in a serializable transaction. Fails with [`KvError::PreconditionFailed`] if a concurrent one
+    /// conflicts.
     async fn add_serializable(&self, key: &str, delta: i64) -> Result<(), KvError> {
         let deadline = Deadline::after(self.shared.deadline);
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
 
-        let prepared = deadline.unsent(async {
+        let prepared = deadline.before_sending(async {
             let begin = session
                 .client
                 .build_transaction()
@@ -160,19 +166,21 @@ impl Postgres {
             let row = transaction
                 .query_opt(&session.read, &[&key])
                 .await
-                .map_err(conflict_or_rejection)?;
+                .map_err(classify_error_before_commit)?;
             let increased = codec::encode(&codec::sum(stored_int(row.as_ref())?, delta)?.into())?;
             transaction
                 .execute(&session.write, &[&key, &increased])
                 .await
-                .map_err(conflict_or_rejection)?;
+                .map_err(classify_error_before_commit)?;
             Ok(transaction)
         });
 
         let result = match prepared.await {
             Ok(transaction) => {
                 deadline
-                    .sent(async { transaction.commit().await.map_err(conflict_or_failure) })
+                    .while_sending(async {
+                        transaction.commit().await.map_err(classify_commit_error)
+                    })
                     .await
             }
             Err(error) => Err(before_change(error)),
@@ -187,9 +195,10 @@ impl Postgres {
 }
 
 impl Session {
+    /// Connects, creates the table if it is missing, and prepares the statements.
     async fn open(config: &Config) -> Result<Self, KvError> {
         let (client, connection) = config.connect(NoTls).await.map_err(refused)?;
-        // The task ends when the client is dropped. Each call receives its errors.
+        // The task ends when the client is dropped. Its result is ignored, because the calls fail too if it does.
         tokio::spawn(connection);
         if let Err(error) = client.prepare(READ).await {
             if error.code() != Some(&SqlState::UNDEFINED_TABLE) {
@@ -243,10 +252,15 @@ impl Kv for Postgres {
         let borrowed = self.session(deadline).await?;
         let Session { client, read, .. } = &borrowed.session;
         let row = deadline
-            .sent(async { client.query_opt(read, &[&key]).await.map_err(failure) })
+            .while_sending(async {
+                client
+                    .query_opt(read, &[&key])
+                    .await
+                    .map_err(classify_error)
+            })
             .await;
         let row = borrowed.keep_after(row)?;
-        codec::decode(stored(&row.ok_or(KvError::KeyDoesNotExist)?)?.as_bytes())
+        codec::decode(stored_text(&row.ok_or(KvError::KeyDoesNotExist)?)?.as_bytes())
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
@@ -255,11 +269,11 @@ impl Kv for Postgres {
         let borrowed = self.session(deadline).await?;
         let Session { client, write, .. } = &borrowed.session;
         let written = deadline
-            .sent(async {
+            .while_sending(async {
                 client
                     .execute(write, &[&key, &value])
                     .await
-                    .map_err(failure)
+                    .map_err(classify_error)
             })
             .await;
         borrowed.keep_after(written).map(|_| ())
@@ -284,18 +298,18 @@ impl Kv for Postgres {
             ..
         } = &borrowed.session;
 
-        let swapped = deadline.sent(async {
+        let swapped = deadline.while_sending(async {
             if create_if_not_exists {
                 let rows = client
                     .execute(swap_or_create, &[&key, &from, &to])
                     .await
-                    .map_err(failure)?;
+                    .map_err(classify_error)?;
                 return Ok((rows > 0, true));
             }
             let row = client
                 .query_one(swap, &[&key, &from, &to])
                 .await
-                .map_err(failure)?;
+                .map_err(classify_error)?;
             Ok((column(&row, 0)?, column(&row, 1)?))
         });
         let swapped = swapped.await;
@@ -309,18 +323,23 @@ impl Kv for Postgres {
 }
 
 impl EngineClient for Postgres {
-    fn own(&self) -> &'static [Own] {
-        EngineKind::Postgres.own()
+    fn own_mechanisms(&self) -> &'static [Own] {
+        EngineKind::Postgres.own_mechanisms()
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
             Own::AtomicAdd => {
                 let deadline = Deadline::after(self.shared.deadline);
                 let borrowed = self.session(deadline).await?;
                 let Session { client, add, .. } = &borrowed.session;
                 let added = deadline
-                    .sent(async { client.execute(add, &[&key, &delta]).await.map_err(failure) })
+                    .while_sending(async {
+                        client
+                            .execute(add, &[&key, &delta])
+                            .await
+                            .map_err(classify_error)
+                    })
                     .await;
                 borrowed.keep_after(added).map(|_| ())
             }
@@ -347,23 +366,24 @@ fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
         .map_err(|error| KvError::Malformed(error.to_string().into()))
 }
 
-fn stored(row: &Row) -> Result<&str, KvError> {
+fn stored_text(row: &Row) -> Result<&str, KvError> {
     column(row, 0)
 }
 
+/// Returns the integer in a row, or 0 if there is no row.
 fn stored_int(row: Option<&Row>) -> Result<i64, KvError> {
-    row.map_or(Ok(0), |row| codec::decode_int(stored(row)?.as_bytes()))
+    row.map_or(Ok(0), |row| codec::decode_int(stored_text(row)?.as_bytes()))
 }
 
-/// A failure before any change was sent.
+/// Converts an error that occurred before any change could be committed.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
 fn refused(error: tokio_postgres::Error) -> KvError {
     KvError::Refused(describe(&error).into())
 }
 
-/// A failure of a statement that is a transaction by itself, or of a commit.
+/// Classifies the error of a commit, or of a statement that is a transaction by itself.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
-fn failure(error: tokio_postgres::Error) -> KvError {
+fn classify_error(error: tokio_postgres::Error) -> KvError {
     let text = describe(&error).into();
     match error.code() {
         Some(code) if !is_indeterminate(code) => KvError::Refused(text),
@@ -371,15 +391,17 @@ fn failure(error: tokio_postgres::Error) -> KvError {
     }
 }
 
-fn conflict_or_failure(error: tokio_postgres::Error) -> KvError {
+/// Like [`classify_error`], but a conflict becomes [`KvError::PreconditionFailed`].
+fn classify_commit_error(error: tokio_postgres::Error) -> KvError {
     if is_conflict(&error) {
         KvError::PreconditionFailed
     } else {
-        failure(error)
+        classify_error(error)
     }
 }
 
-fn conflict_or_rejection(error: tokio_postgres::Error) -> KvError {
+/// Like [`refused`], but a conflict becomes [`KvError::PreconditionFailed`].
+fn classify_error_before_commit(error: tokio_postgres::Error) -> KvError {
     if is_conflict(&error) {
         KvError::PreconditionFailed
     } else {
@@ -396,8 +418,8 @@ fn is_conflict(error: &tokio_postgres::Error) -> bool {
     error.code().is_some_and(|code| conflicts.contains(&code))
 }
 
-/// Codes after which a transaction may still have been committed: lost connections (08), a stopping server (57P0x),
-/// and the code that says so explicitly.
+/// Returns true for the codes after which a transaction may still have been committed: connection exceptions (08),
+/// a stopping server (57P0x), and `statement_completion_unknown` (40003).
 fn is_indeterminate(code: &SqlState) -> bool {
     let code = code.code();
     code.starts_with("08") || code.starts_with("57P0") || code == "40003"

@@ -1,8 +1,8 @@
-//! The port over Redis, and over other servers that speak its protocol and run Lua.
+//! The key-value interface over Redis, and over other servers that speak its protocol and run Lua.
 //!
-//! A key of the port is `quipu:kv:KEY`, and its value is the text. Compare-and-swap and leases are scripts, which
-//! Redis carries out in one step. If the server reports an error, nothing was done. If a connection ends without an
-//! answer, the outcome is unknown.
+//! The key `KEY` is stored as the string `quipu:kv:KEY`. Compare-and-swap and leases are scripts, which Redis runs
+//! atomically. If the server reports an error, nothing was done. If a connection ends without a reply, the outcome
+//! is unknown.
 //!
 //! The server's `appendfsync` decides which acknowledged data survives a restart.
 
@@ -43,7 +43,8 @@ struct Scripts {
     release: Script,
 }
 
-/// Returns 1 if swapped, 0 if another value is stored, -1 if the key does not exist.
+/// Arguments: the expected value, the new value, and 1 to create a missing key. Returns 1 if swapped, 0 if another
+/// value is stored, and -1 if the key does not exist.
 const SWAP: &str = "\
 local there = redis.call('GET', KEYS[1])
 if there == false then
@@ -54,19 +55,21 @@ end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1";
 
-/// Keys: the lock, and the last token. Returns the new token, or 0 if the lease is taken.
+/// Keys: the lock, and the last token. Argument: the lease in ms. Returns the new token, or 0 if the lease is held.
 const ACQUIRE: &str = "\
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
 local token = redis.call('INCR', KEYS[2])
 redis.call('SET', KEYS[1], token, 'PX', ARGV[1])
 return token";
 
-/// Keys: the value, and the last token. Returns 1 if no token later than the writer's exists.
+/// Keys: the value, and the last token. Arguments: the writer's token, and the new value. Writes and returns 1 if
+/// the writer's token is the last one, and returns 0 otherwise.
 const WRITE_FENCED: &str = "\
 if redis.call('GET', KEYS[2]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1";
 
+/// Deletes the lock if it still holds the token in the argument.
 const RELEASE: &str = "\
 if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end
 return 1";
@@ -107,6 +110,7 @@ impl Redis {
         Deadline::after(self.shared.deadline)
     }
 
+    /// Takes a connection from the pool, or opens one.
     async fn session(
         &self,
         deadline: Deadline,
@@ -126,26 +130,26 @@ impl Redis {
                 .map_err(|error| KvError::Refused(error.to_string().into()))
         };
         deadline
-            .unsent(self.shared.sessions.take(|_| true, open))
+            .before_sending(self.shared.sessions.take(|_| true, open))
             .await
     }
 
-    async fn command<T: redis::FromRedisValue>(&self, command: &Cmd) -> Result<T, KvError> {
+    async fn run_command<T: redis::FromRedisValue>(&self, command: &Cmd) -> Result<T, KvError> {
         let deadline = self.deadline();
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
         let answer = deadline
-            .sent(async { command.query_async(session).await.map_err(failure) })
+            .while_sending(async { command.query_async(session).await.map_err(classify_error) })
             .await;
         borrowed.keep_after(answer)
     }
 
-    async fn script(&self, script: &ScriptInvocation<'_>) -> Result<i64, KvError> {
+    async fn run_script(&self, script: &ScriptInvocation<'_>) -> Result<i64, KvError> {
         let deadline = self.deadline();
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
         let answer = deadline
-            .sent(async { script.invoke_async(session).await.map_err(failure) })
+            .while_sending(async { script.invoke_async(session).await.map_err(classify_error) })
             .await;
         borrowed.keep_after(answer)
     }
@@ -157,20 +161,21 @@ impl Redis {
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
 
-        let increased = deadline.unsent(async {
+        let increased = deadline.before_sending(async {
             let mut read = pipe();
             read.cmd("WATCH").arg(&key).ignore().cmd("GET").arg(&key);
-            let (stored,): (Option<Vec<u8>>,) = read.query_async(session).await.map_err(failure)?;
+            let (stored,): (Option<Vec<u8>>,) =
+                read.query_async(session).await.map_err(classify_error)?;
             let sum = stored.map_or(Ok(0), |text| codec::decode_int(&text))?;
             codec::encode(&codec::sum(sum, delta)?.into())
         });
         let increased = increased.await.map_err(before_change)?;
 
         let written: Result<Option<()>, KvError> = deadline
-            .sent(async {
+            .while_sending(async {
                 let mut write = pipe();
                 write.atomic().cmd("SET").arg(&key).arg(&increased).ignore();
-                write.query_async(session).await.map_err(failure)
+                write.query_async(session).await.map_err(classify_error)
             })
             .await;
         match borrowed.keep_after(written)? {
@@ -182,12 +187,12 @@ impl Redis {
 
 impl Kv for Redis {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
-        let stored: Option<Vec<u8>> = self.command(cmd("GET").arg(data_key(key))).await?;
+        let stored: Option<Vec<u8>> = self.run_command(cmd("GET").arg(data_key(key))).await?;
         codec::decode(&stored.ok_or(KvError::KeyDoesNotExist)?)
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
-        self.command(cmd("SET").arg(data_key(key)).arg(codec::encode(&value)?))
+        self.run_command(cmd("SET").arg(data_key(key)).arg(codec::encode(&value)?))
             .await
     }
 
@@ -207,7 +212,7 @@ impl Kv for Redis {
             .arg(to)
             .arg(i32::from(create_if_not_exists));
 
-        match self.script(&swap).await? {
+        match self.run_script(&swap).await? {
             1 => Ok(()),
             0 => Err(KvError::PreconditionFailed),
             _ => Err(KvError::KeyDoesNotExist),
@@ -216,14 +221,14 @@ impl Kv for Redis {
 }
 
 impl EngineClient for Redis {
-    fn own(&self) -> &'static [Own] {
-        EngineKind::Redis.own()
+    fn own_mechanisms(&self) -> &'static [Own] {
+        EngineKind::Redis.own_mechanisms()
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
             Own::AtomicAdd => self
-                .command::<i64>(cmd("INCRBY").arg(data_key(key)).arg(delta))
+                .run_command::<i64>(cmd("INCRBY").arg(data_key(key)).arg(delta))
                 .await
                 .map(|_| ()),
             Own::Optimistic => self.add_watching(key, delta).await,
@@ -235,8 +240,11 @@ impl EngineClient for Redis {
     async fn acquire(&self, key: &str) -> Result<Option<Token>, KvError> {
         let mut acquire = self.shared.scripts.acquire.prepare_invoke();
         let milliseconds = u64::try_from(self.shared.lease.as_millis()).unwrap_or(u64::MAX);
-        acquire.key(lock(key)).key(fence(key)).arg(milliseconds);
-        let token = self.script(&acquire).await?;
+        acquire
+            .key(lock_key(key))
+            .key(fence_key(key))
+            .arg(milliseconds);
+        let token = self.run_script(&acquire).await?;
         Ok(u64::try_from(token)
             .ok()
             .filter(|token| *token > 0)
@@ -247,10 +255,10 @@ impl EngineClient for Redis {
         let mut write = self.shared.scripts.write_fenced.prepare_invoke();
         write
             .key(data_key(key))
-            .key(fence(key))
+            .key(fence_key(key))
             .arg(token.0)
             .arg(codec::encode(&value)?);
-        if self.script(&write).await? == 1 {
+        if self.run_script(&write).await? == 1 {
             Ok(())
         } else {
             Err(KvError::PreconditionFailed)
@@ -259,8 +267,8 @@ impl EngineClient for Redis {
 
     async fn release(&self, key: &str, token: Token) -> Result<(), KvError> {
         let mut release = self.shared.scripts.release.prepare_invoke();
-        release.key(lock(key)).arg(token.0);
-        self.script(&release).await.map(|_| ())
+        release.key(lock_key(key)).arg(token.0);
+        self.run_script(&release).await.map(|_| ())
     }
 }
 
@@ -276,17 +284,18 @@ fn data_key(key: &str) -> String {
     format!("quipu:kv:{key}")
 }
 
-fn lock(key: &str) -> String {
+fn lock_key(key: &str) -> String {
     format!("quipu:lock:{key}")
 }
 
-fn fence(key: &str) -> String {
+/// Returns the key that holds the last fencing token of a lock.
+fn fence_key(key: &str) -> String {
     format!("quipu:fence:{key}")
 }
 
 /// An error reported by the server means that nothing was done. Any other error leaves the outcome unknown.
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
-fn failure(error: RedisError) -> KvError {
+fn classify_error(error: RedisError) -> KvError {
     let text = error.to_string().into();
     match error.code() {
         Some(_) => KvError::Refused(text),

@@ -1,7 +1,8 @@
-//! A client's connections: as many as concurrent calls need, up to a limit.
+//! The connection pool of a client. It opens as many connections (*sessions*) as concurrent calls need, up to a
+//! limit.
 //!
-//! Invariant: a connection is reused only if its call ended normally. If the call failed, timed out or was dropped,
-//! the connection is closed, because it may still have an answer in transit or a transaction open.
+//! A connection is reused only if its caller returns it. After a timeout, an unknown outcome or a dropped future it
+//! is closed instead, because it may still have a reply in transit or a transaction open.
 
 use std::future::Future;
 use std::sync::{Mutex, PoisonError};
@@ -32,7 +33,8 @@ impl<S> Sessions<S> {
         }
     }
 
-    /// Takes an idle, still usable connection, or opens a new one.
+    /// Takes an idle connection that is still usable, or awaits `open` for a new one. Waits while the limit is in
+    /// use.
     pub(crate) async fn take(
         &self,
         is_usable: impl Fn(&S) -> bool,
@@ -54,6 +56,7 @@ impl<S> Sessions<S> {
         })
     }
 
+    /// Takes a usable idle connection, and closes the unusable ones that it passes.
     fn pop(&self, is_usable: impl Fn(&S) -> bool) -> Option<S> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         while let Some(session) = idle.pop() {
@@ -75,7 +78,7 @@ impl<S> Borrowed<'_, S> {
             .push(self.session);
     }
 
-    /// Returns the connection to the pool if the result of its call shows that it is still usable.
+    /// Returns the connection to the pool, unless the outcome of its call is unknown. Passes `result` through.
     pub(crate) fn keep_after<T>(self, result: Result<T, KvError>) -> Result<T, KvError> {
         if !matches!(result, Err(KvError::Unknown(_))) {
             self.keep();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The settings.
+/// The timeouts and limits of an engine's client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The longest time for a call, including connecting if necessary.
@@ -28,7 +28,7 @@ impl Default for Settings {
 
 impl Settings {
     /// Changes the deadline.
-    pub const fn within(mut self, deadline: Duration) -> Self {
+    pub const fn with_deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }

@@ -1,16 +1,18 @@
-//! Fault injection for an engine's replies: they are held back, or the connection is cut.
+//! Fault injection for an engine's replies: they are never delivered, or the connection is cut.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
-/// Decides the fate of each reply. Clones share their state. All replies pass by default.
+/// A fault injector that decides the [`Fate`] of each reply. Clones share their state. All replies pass by default.
 ///
-/// Requests always arrive. An operation whose reply is lost did happen, and its caller cannot know.
+/// Requests arrive as long as the connection is not cut. An operation whose reply is lost did happen, and its
+/// caller cannot know.
 #[derive(Clone, Debug, Default)]
 pub struct Wire(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
+    /// One of [`NONE`], [`HOLD`], [`CUT_AT_REPLY`] and [`CUT`].
     fault: AtomicU8,
     /// The number of replies that still pass before the fault.
     remaining: AtomicU64,
@@ -19,9 +21,9 @@ struct State {
 /// The fate of one reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It arrives.
+    /// The reply arrives.
     Passes,
-    /// The reply is held, and the connection stays open.
+    /// The reply never arrives, and the connection stays open.
     Held,
     /// The connection is cut instead.
     Cut,
@@ -53,8 +55,8 @@ impl Wire {
         self.set(CUT, 0);
     }
 
-    /// The fate of the next reply.
-    pub fn next(&self) -> Fate {
+    /// Counts one reply and returns its fate. If that is [`Fate::Cut`], the wire stays cut from then on.
+    pub fn next_fate(&self) -> Fate {
         let fault = self.0.fault.load(Ordering::SeqCst);
         let decrement = |remaining: u64| remaining.checked_sub(1);
         let take_pass = || {
@@ -89,20 +91,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn so_many_replies_pass_before_the_fault() {
+    fn the_given_number_of_replies_pass_before_the_fault() {
         let wire = Wire::default();
-        assert_eq!(wire.next(), Fate::Passes);
+        assert_eq!(wire.next_fate(), Fate::Passes);
         wire.hold_after(1);
         assert_eq!(
-            [wire.next(), wire.next(), wire.next()],
+            [wire.next_fate(), wire.next_fate(), wire.next_fate()],
             [Fate::Passes, Fate::Held, Fate::Held]
         );
         wire.cut_after(1);
-        assert_eq!(wire.next(), Fate::Passes);
+        assert_eq!(wire.next_fate(), Fate::Passes);
         assert!(!wire.is_cut(), "a request still arrives");
-        assert_eq!(wire.next(), Fate::Cut);
+        assert_eq!(wire.next_fate(), Fate::Cut);
         assert!(wire.is_cut());
         wire.pass();
-        assert_eq!(wire.next(), Fate::Passes);
+        assert_eq!(wire.next_fate(), Fate::Passes);
     }
 }

@@ -20,7 +20,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
         ));
     }
 
-    for mechanism in Mechanism::all(engines[0].own()) {
+    for mechanism in Mechanism::all(engines[0].own_mechanisms()) {
         let key = keys.key(mechanism);
         let expected = i128::from(ADDS) * WRITERS as i128;
         add_concurrently(&engines, &key, mechanism).await?;
@@ -42,6 +42,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
     Ok(())
 }
 
+/// Runs one writer on each client, which adds 1 to the counter [`ADDS`] times.
 async fn add_concurrently<E: EngineClient>(
     engines: &[Arc<E>],
     key: &str,

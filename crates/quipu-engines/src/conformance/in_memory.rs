@@ -34,15 +34,15 @@ impl EngineUnderTest for InMemory {
     type Engine = Memory;
 
     async fn connect(&self, deadline: Duration) -> Result<Memory, KvError> {
-        Ok(self.0.over(&Wire::default(), deadline))
+        Ok(self.0.with_wire(&Wire::default(), deadline))
     }
 
     async fn connect_over(&self, wire: &Wire, deadline: Duration) -> Result<Memory, KvError> {
-        Ok(self.0.over(wire, deadline))
+        Ok(self.0.with_wire(wire, deadline))
     }
 
     async fn restart(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
-        self.0.forget();
+        self.0.clear();
         Ok(())
     }
 

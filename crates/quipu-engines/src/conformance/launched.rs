@@ -15,17 +15,19 @@ use crate::wire::Wire;
 
 /// A launched engine under test.
 #[derive(Debug)]
-pub struct InProcess {
+pub struct LaunchedEngine {
     engine: Mutex<Launched>,
     address: SocketAddr,
-    /// The proxies in use. They last as long as the subject.
+    /// The proxies of all clients so far. They run until this is dropped.
     proxies: Mutex<Vec<Proxy>>,
 }
 
-impl InProcess {
+impl LaunchedEngine {
     /// Waits until the engine answers.
     pub async fn new(mut engine: Launched) -> Result<Self, LaunchError> {
-        engine.ready(&settings(Duration::from_secs(2))).await?;
+        engine
+            .wait_until_ready(&settings(Duration::from_secs(2)))
+            .await?;
         let address = engine.address();
         Ok(Self {
             engine: Mutex::new(engine),
@@ -34,6 +36,7 @@ impl InProcess {
         })
     }
 
+    /// Connects to the engine or its proxy at `address`. Retries a refused connection for five seconds.
     async fn connect_at(&self, address: SocketAddr, deadline: Duration) -> Result<Engine, KvError> {
         let url = self.engine.lock().await.url_at(address);
         // Connecting is not under test and may take longer than the calls.
@@ -52,10 +55,10 @@ fn settings(deadline: Duration) -> Settings {
         lease: Duration::from_secs(1),
         ..Settings::default()
     }
-    .within(deadline)
+    .with_deadline(deadline)
 }
 
-impl EngineUnderTest for InProcess {
+impl EngineUnderTest for LaunchedEngine {
     type Engine = Engine;
 
     async fn connect(&self, deadline: Duration) -> Result<Engine, KvError> {

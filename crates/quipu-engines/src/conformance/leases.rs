@@ -1,4 +1,5 @@
-//! Leases exclude others, expire, and fence. An engine without leases refuses the request.
+//! Checks that leases are exclusive, expire, and fence off earlier holders. An engine without leases must refuse
+//! them.
 
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
         .await
         .map_err(unexpected("connect"))?;
     let key = keys.key("lease");
-    if !one.own().contains(&Own::Lease) {
+    if !one.own_mechanisms().contains(&Own::Lease) {
         let refused = one.acquire(&key).await;
         return ensure(matches!(refused, Err(KvError::Refused(_))), || {
             format!("not offered: {refused:?}")
@@ -50,7 +51,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
     )?;
 
     // The next holder's token fences off the first.
-    let second = take(&other, &key).await?;
+    let second = acquire_when_free(&other, &key).await?;
     ensure(second > first, || {
         format!("token {second:?} after {first:?}")
     })?;
@@ -72,7 +73,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
     )?;
 
     // The next token also fences off a holder whose lease expired without a release.
-    let third = take(&one, &key).await?;
+    let third = acquire_when_free(&one, &key).await?;
     ensure(third > second, || {
         format!("token {third:?} after {second:?}")
     })?;
@@ -91,7 +92,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
 }
 
 /// Acquires the lease, waiting for the current holder's lease to expire.
-async fn take(engine: &impl EngineClient, key: &str) -> Result<Token, Violation> {
+async fn acquire_when_free(engine: &impl EngineClient, key: &str) -> Result<Token, Violation> {
     let give_up_at = Instant::now() + EXPIRES_WITHIN;
     loop {
         if let Some(token) = engine.acquire(key).await.map_err(unexpected("acquire"))? {

@@ -1,8 +1,8 @@
 //! Loses a reply at each point of each operation's exchange with the engine.
 //!
-//! The report of an operation must match the later state: done, not done, or either if the report says *unknown*. At
-//! one point at least, that of the last reply, the operation was done and reported as *unknown*; reading the state
-//! then settles it. Afterwards the same client must work again.
+//! The reported outcome of an operation must match the later state: done after a success, not done after a definite
+//! error, and either if it is *unknown*. Losing the last reply leaves the operation done but *unknown*, so at least
+//! one run must end that way. After each fault, the same client must work again.
 
 use std::time::Duration;
 
@@ -19,13 +19,13 @@ const DEADLINE: Duration = Duration::from_millis(500);
 /// More replies than any operation needs.
 const MAX_REPLIES: u64 = 24;
 
-/// The time during which the observer polls for a pending change.
+/// The time for which the observer waits for an operation with an unknown outcome to take effect.
 const PENDING_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The longest time until a client must be usable again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// An operation during which replies are lost. Each turns 1 into 2.
+/// An operation during which replies are lost. Each changes the stored value from 1 to 2.
 #[derive(Clone, Copy, Debug)]
 enum Operation {
     Write,
@@ -38,30 +38,34 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
         .connect(GENEROUS_DEADLINE)
         .await
         .map_err(unexpected("connect"))?;
-    let own = observer.own().iter().map(|own| Operation::Own(*own));
+    let own = observer
+        .own_mechanisms()
+        .iter()
+        .map(|own| Operation::Own(*own));
     for operation in [Operation::Write, Operation::Swap].into_iter().chain(own) {
-        for holds in [true, false] {
-            lose_each_reply(subject, &observer, keys, operation, holds).await?;
+        for holds_replies in [true, false] {
+            lose_each_reply(subject, &observer, keys, operation, holds_replies).await?;
         }
     }
     Ok(())
 }
 
-/// Loses the first reply, then the second, and so on, until all replies that the operation needs arrive.
+/// Loses the first reply, then the second, and so on, until all replies that the operation needs arrive. With
+/// `holds_replies` the connection stays open and silent; otherwise it is cut.
 async fn lose_each_reply<S: EngineUnderTest>(
     subject: &S,
     observer: &impl EngineClient,
     keys: &Keys,
     operation: Operation,
-    holds: bool,
+    holds_replies: bool,
 ) -> Result<(), Violation> {
     let mut done_and_unknown = 0;
     for replies in 0..MAX_REPLIES {
         let fault = format!(
             "{operation:?}, {} after {replies} replies",
-            if holds { "held" } else { "cut" }
+            if holds_replies { "held" } else { "cut" }
         );
-        let key = keys.key(format!("{operation:?}-{holds}-{replies}").to_lowercase());
+        let key = keys.key(format!("{operation:?}-{holds_replies}-{replies}").to_lowercase());
         let key = key.replace(['(', ')'], "-");
         expect("write", &Ok(()), &observer.write(&key, 1_i64.into()).await)?;
 
@@ -73,7 +77,7 @@ async fn lose_each_reply<S: EngineUnderTest>(
         // The handshake is complete after this read, so its replies are not among the lost ones.
         expect("read", &Ok(1), &engine.read_int(&key).await)?;
 
-        if holds {
+        if holds_replies {
             wire.hold_after(replies);
         } else {
             wire.cut_after(replies);
@@ -115,11 +119,11 @@ async fn perform(
     match operation {
         Operation::Write => engine.write(key, two).await,
         Operation::Swap => engine.compare_and_swap(key, one, two, false).await,
-        Operation::Own(own) => engine.attempt(own, key, 1).await,
+        Operation::Own(own) => engine.try_add(own, key, 1).await,
     }
 }
 
-/// Reads the key to find out whether the operation happened. Fails if that contradicts the reported `outcome`.
+/// Reads the key, and returns true if the operation happened. Fails if that contradicts the reported `outcome`.
 async fn check_outcome(
     observer: &impl EngineClient,
     key: &str,
@@ -147,7 +151,8 @@ async fn check_outcome(
     }
 }
 
-/// Checks that the same client is usable again once replies arrive. Its first calls may still use the old connection.
+/// Reads the key with the client that suffered the fault. Retries, because its first calls may still use the old
+/// connection.
 async fn read_after_recovery(engine: &impl EngineClient, key: &str) -> Result<i64, Violation> {
     let give_up_at = Instant::now() + RECOVERY_TIMEOUT;
     loop {

@@ -1,7 +1,8 @@
 //! A proxy on the loopback address. It forwards requests, and forwards replies as a [`Wire`] allows.
 //!
-//! A reply is the result of one read from the engine's socket. While a connection is being set up, several replies
-//! may belong to one answer. Afterwards, the answer to a small request is one reply.
+//! The proxy does not parse the protocol: it counts each read from the engine's socket as one reply. While a
+//! connection is being set up, one response may take several reads. Afterwards, the response to a small request
+//! takes one.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -25,7 +26,7 @@ pub struct Proxy {
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Proxy {
-    /// A proxy in front of the engine at `engine`, on a free port.
+    /// Starts a proxy in front of the engine at `engine`, on a free port.
     pub async fn start(engine: SocketAddr, wire: Wire) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
@@ -67,19 +68,24 @@ async fn forward(client: TcpStream, engine: SocketAddr, wire: Wire) {
     let (from_engine, mut to_engine) = engine.into_split();
     tokio::select! {
         _ = copy(&mut from_client, &mut to_engine) => {}
-        () = replies(from_engine, to_client, &wire) => {}
-        () = cut(&wire) => {}
+        () = forward_replies(from_engine, to_client, &wire) => {}
+        () = wait_until_cut(&wire) => {}
     }
 }
 
-async fn replies(mut from_engine: OwnedReadHalf, mut to_client: OwnedWriteHalf, wire: &Wire) {
+/// Forwards the replies that `wire` lets pass, and discards the held ones. Returns when the connection must end.
+async fn forward_replies(
+    mut from_engine: OwnedReadHalf,
+    mut to_client: OwnedWriteHalf,
+    wire: &Wire,
+) {
     let mut buffer = vec![0; 64 * 1024];
     loop {
         let length = match from_engine.read(&mut buffer).await {
             Ok(0) | Err(_) => return,
             Ok(length) => length,
         };
-        match wire.next() {
+        match wire.next_fate() {
             Fate::Passes => {
                 if to_client.write_all(&buffer[..length]).await.is_err() {
                     return;
@@ -91,7 +97,7 @@ async fn replies(mut from_engine: OwnedReadHalf, mut to_client: OwnedWriteHalf, 
     }
 }
 
-async fn cut(wire: &Wire) {
+async fn wait_until_cut(wire: &Wire) {
     while !wire.is_cut() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -2,7 +2,7 @@
 //!
 //! Writers add before, during and after the restart, with every mechanism that never loses an acknowledged addition.
 //! They keep their clients, which must reconnect by themselves. Afterwards each count equals the acknowledged
-//! additions, plus at most the unknown ones. An engine that loses its data on restart need only count again.
+//! additions, plus at most the unknown ones. If the engine loses its data on restart, the lower bound is 1.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,11 +18,12 @@ use crate::mechanism::{EngineClient, Mechanism};
 const WRITERS: usize = 2;
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// The number of additions acknowledged before the restart, and by each writer after it.
-const BEFORE: u64 = 100;
-const AFTER: u64 = 10;
+/// The number of additions that all writers together must have had acknowledged before the restart.
+const ADDS_BEFORE_RESTART: u64 = 100;
+/// The number of additions that each writer must have had acknowledged after the restart.
+const ADDS_AFTER_RESTART: u64 = 10;
 
-/// The time limit for reaching [`BEFORE`] or [`AFTER`] additions, and for the final read.
+/// The time limit for reaching either number of additions, and for the final read.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The results reported to the writers of one mechanism.
@@ -44,7 +45,7 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
         .connect(GENEROUS_DEADLINE)
         .await
         .map_err(unexpected("connect"))?;
-    let mechanisms = Mechanism::all(observer.own())
+    let mechanisms = Mechanism::all(observer.own_mechanisms())
         .into_iter()
         .filter(|mechanism| mechanism.keeps_count());
     let counters: Vec<_> = mechanisms
@@ -72,11 +73,11 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
                 Counter::new(key, *mechanism, writer, writer as u64).with_retry_timeout(DEADLINE);
             let writer_acks = Arc::new(AtomicU64::new(0));
             progress.push((*mechanism, writer_acks.clone()));
-            writers.spawn(write(engine, counter, outcomes.clone(), writer_acks));
+            writers.spawn(add_forever(engine, counter, outcomes.clone(), writer_acks));
         }
     }
     wait_until(
-        || acknowledged(&counters) >= BEFORE,
+        || acknowledged(&counters) >= ADDS_BEFORE_RESTART,
         || "no writer makes progress".to_owned(),
     )
     .await?;
@@ -84,7 +85,8 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
     subject.restart().await.map_err(Violation::aborted)?;
     for (mechanism, writer_acks) in &progress {
         let at_restart = writer_acks.load(Ordering::SeqCst);
-        let has_progressed = || writer_acks.load(Ordering::SeqCst) >= at_restart + AFTER;
+        let has_progressed =
+            || writer_acks.load(Ordering::SeqCst) >= at_restart + ADDS_AFTER_RESTART;
         wait_until(has_progressed, || {
             format!("{mechanism}: a writer makes no progress after the restart")
         })
@@ -117,7 +119,8 @@ pub(super) async fn check<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Resul
     Ok(())
 }
 
-async fn write(
+/// Adds 1 in a loop and counts the outcomes, until its task is aborted.
+async fn add_forever(
     engine: impl EngineClient,
     mut counter: Counter,
     outcomes: Arc<Outcomes>,
@@ -166,6 +169,7 @@ fn acknowledged(counters: &[TestedCounter]) -> u64 {
         .sum()
 }
 
+/// Polls until `holds` returns true. Fails with the text of `describe` after [`PROGRESS_TIMEOUT`].
 async fn wait_until(
     holds: impl Fn() -> bool,
     describe: impl Fn() -> String,

@@ -1,4 +1,4 @@
-//! The effect of each operation, and the class of error with which it fails.
+//! Checks the effect of each operation, and the class of error with which it fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,19 +119,19 @@ async fn swaps(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation>
         &swap(two.clone(), two.clone(), true).await,
     )?;
 
-    let one_entry = |number: i64| Value::map([("b", Value::from(number)), ("a", Value::Null)]);
+    let map_with = |number: i64| Value::map([("b", Value::from(number)), ("a", Value::Null)]);
     expect(
         "swap to a map",
         &Ok(()),
-        &swap(two, one_entry(1), false).await,
+        &swap(two, map_with(1), false).await,
     )?;
     let reordered = Value::map([("a", Value::Null), ("b", one)]);
     expect(
         "swap from the same map",
         &Ok(()),
-        &swap(reordered, one_entry(2), false).await,
+        &swap(reordered, map_with(2), false).await,
     )?;
-    expect("read the map", &Ok(one_entry(2)), &engine.read(&key).await)
+    expect("read the map", &Ok(map_with(2)), &engine.read(&key).await)
 }
 
 /// Every kind of value comes back unchanged.
@@ -174,6 +174,7 @@ async fn values(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation
     Ok(())
 }
 
+/// Keys stay distinct, also if they contain characters that are special in some engine.
 async fn distinct_keys(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     let long = "k".repeat(150);
     let names = [
@@ -233,8 +234,8 @@ async fn own_mechanisms(engine: &impl EngineClient, keys: &Keys) -> Result<(), V
     for own in [Own::AtomicAdd, Own::Optimistic, Own::RowLock, Own::Lease] {
         let name = Mechanism::Own(own).name();
         let key = keys.key(name);
-        let first = engine.attempt(own, &key, -3).await;
-        if !engine.own().contains(&own) {
+        let first = engine.try_add(own, &key, -3).await;
+        if !engine.own_mechanisms().contains(&own) {
             ensure(matches!(first, Err(KvError::Refused(_))), || {
                 format!("{name}, not offered: {first:?}")
             })?;
@@ -242,7 +243,7 @@ async fn own_mechanisms(engine: &impl EngineClient, keys: &Keys) -> Result<(), V
         }
 
         expect(name, &Ok(()), &first)?;
-        expect(name, &Ok(()), &engine.attempt(own, &key, 45).await)?;
+        expect(name, &Ok(()), &engine.try_add(own, &key, 45).await)?;
         expect(name, &Ok(42), &engine.read_int(&key).await)?;
 
         for stored in [
@@ -252,7 +253,7 @@ async fn own_mechanisms(engine: &impl EngineClient, keys: &Keys) -> Result<(), V
             Value::Null,
         ] {
             expect("write", &Ok(()), &engine.write(&key, stored.clone()).await)?;
-            let added = engine.attempt(own, &key, 2).await;
+            let added = engine.try_add(own, &key, 2).await;
             ensure(matches!(added, Err(KvError::Refused(_))), || {
                 format!("{name} to {stored}: {added:?}")
             })?;
@@ -277,7 +278,7 @@ async fn deadline<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Vi
     wire.hold_after(0);
 
     let key = keys.key("silence");
-    let mechanisms: Vec<_> = engine.own().to_vec();
+    let mechanisms: Vec<_> = engine.own_mechanisms().to_vec();
     for turn in 0..mechanisms.len() + 3 {
         let call = async {
             match turn {
@@ -288,7 +289,7 @@ async fn deadline<S: EngineUnderTest>(subject: &S, keys: &Keys) -> Result<(), Vi
                         .compare_and_swap(&key, 1_i64.into(), 2_i64.into(), true)
                         .await
                 }
-                own => engine.attempt(mechanisms[own - 3], &key, 1).await,
+                own => engine.try_add(mechanisms[own - 3], &key, 1).await,
             }
         };
 

@@ -1,4 +1,4 @@
-//! The messages of etcd's protocol that the port needs. Numbers and types are those of `etcdserverpb`.
+//! The messages of etcd's protocol that the client needs. Field numbers and types are those of `etcdserverpb`.
 //!
 //! They are written by hand, because the generator would need its own compiler on every machine that builds this
 //! crate. Fields that are neither set nor read are left out; protobuf skips them.
@@ -199,7 +199,7 @@ impl From<Request> for RequestOp {
 }
 
 impl TxnRequest {
-    /// A transaction under one condition, of one step.
+    /// Creates a transaction that runs one step if a condition holds.
     pub(super) fn when(compare: Compare, success: Request) -> Self {
         Self {
             compare: vec![compare],

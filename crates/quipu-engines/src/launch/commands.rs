@@ -12,7 +12,7 @@ use crate::engine::EngineKind;
 pub(super) struct Instance {
     pub(super) data: PathBuf,
     pub(super) port: u16,
-    /// etcd also listens for other members. Here it has none.
+    /// The port on which etcd listens for peers, although it has none here.
     pub(super) second_port: u16,
     /// The account to run as, if it differs from the current one.
     pub(super) user: Option<User>,
@@ -30,7 +30,7 @@ pub(super) struct User {
 pub(super) const ROLE: &str = "quipu";
 
 impl User {
-    /// Another account for an engine that must not run as an administrator. None if the current account is not one.
+    /// Returns an account for an engine that must not run as root, or `None` if this process is not root.
     pub(super) fn unprivileged() -> Result<Option<Self>, LaunchError> {
         if !rustix::process::geteuid().is_root() {
             return Ok(None);
@@ -45,6 +45,7 @@ impl User {
         found.map(Some).ok_or(LaunchError::NoAccount)
     }
 
+    /// Looks up an account in the text of `/etc/passwd`.
     fn find(accounts: &str, name: &'static str) -> Option<Self> {
         let fields = accounts
             .lines()
@@ -172,7 +173,8 @@ fn create_dir(dir: &Path) -> Result<(), LaunchError> {
         .map_err(|error| LaunchError::System(format!("make {}", dir.display()), error))
 }
 
-/// A program under the instance's account. The kernel ends it when the thread that started it ends.
+/// Returns a command that runs a program under the instance's account. The kernel kills the process when the thread
+/// that started it ends.
 #[cfg(target_os = "linux")]
 fn as_user(instance: &Instance, program: &Path) -> Command {
     let mut command = Command::new("setpriv");
@@ -192,7 +194,8 @@ fn as_user(instance: &Instance, program: &Path) -> Command {
     command
 }
 
-/// A program under the instance's account. Without Linux's `setpriv`, it outlives a parent that is killed.
+/// Returns a command that runs a program under the instance's account. Without Linux's `setpriv`, the process
+/// outlives a parent that is killed.
 #[cfg(not(target_os = "linux"))]
 fn as_user(instance: &Instance, program: &Path) -> Command {
     use std::os::unix::process::CommandExt;

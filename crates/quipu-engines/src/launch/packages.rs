@@ -47,11 +47,11 @@ impl Program {
 /// Debian keeps each version of PostgreSQL's programs in a directory of its own, off the search path.
 const POSTGRES_VERSIONS: &str = "/usr/lib/postgresql";
 
-/// Finds a program.
+/// Returns the path of a program.
 pub(super) fn find(program: Program) -> Result<PathBuf, LaunchError> {
     let (name, packages) = program.names();
     let path = env::var_os("PATH").unwrap_or_default();
-    // Servers are often installed where only an administrator's search path leads.
+    // Servers are often installed in directories that only root has in its `PATH`.
     let dirs =
         env::split_paths(&path).chain([PathBuf::from("/usr/sbin"), PathBuf::from("/usr/bin")]);
     let dirs: Vec<_> = match program {
@@ -127,8 +127,8 @@ pub struct Installation {
 }
 
 impl Installation {
-    /// Looks for the programs of these engines. Returns `None` if none is missing, or if the system is not Linux.
-    /// There, a launch reports the missing program.
+    /// Returns the installation of these engines' missing programs. Returns `None` if none is missing, and on
+    /// systems other than Linux, where a launch reports the missing program instead.
     pub fn of(kinds: &[EngineKind]) -> Option<Self> {
         if cfg!(not(target_os = "linux")) {
             return None;
@@ -191,6 +191,7 @@ impl fmt::Display for Installation {
     }
 }
 
+/// Runs `apt-get` without prompts.
 fn apt(arguments: &[&str], has_sudo: bool) -> Result<(), LaunchError> {
     let mut command = if has_sudo {
         let mut sudo = Command::new("sudo");
@@ -227,6 +228,7 @@ fn apt(arguments: &[&str], has_sudo: bool) -> Result<(), LaunchError> {
     })
 }
 
+/// Returns true if `program --version` succeeds.
 fn is_installed(program: &str) -> bool {
     let mut command = Command::new(program);
     command

@@ -1,4 +1,4 @@
-//! Memory with one typical mistake each.
+//! In-memory engines with one typical bug each, which the conformance suite must find.
 
 use std::error::Error;
 use std::sync::Mutex;
@@ -20,7 +20,7 @@ pub(crate) enum Mistake {
     WaitsForEver,
 }
 
-/// An engine with a mistake, as a subject.
+/// An engine under test that has one mistake.
 pub(crate) struct Broken {
     memory: Memory,
     mistake: Mistake,
@@ -58,15 +58,15 @@ impl EngineUnderTest for Broken {
     type Engine = Client;
 
     async fn connect(&self, deadline: Duration) -> Result<Client, KvError> {
-        Ok(self.client(self.memory.over(&Wire::default(), deadline)))
+        Ok(self.client(self.memory.with_wire(&Wire::default(), deadline)))
     }
 
     async fn connect_over(&self, wire: &Wire, deadline: Duration) -> Result<Client, KvError> {
-        Ok(self.client(self.memory.over(wire, deadline)))
+        Ok(self.client(self.memory.with_wire(wire, deadline)))
     }
 
     async fn restart(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
-        self.memory.forget();
+        self.memory.clear();
         Ok(())
     }
 
@@ -122,23 +122,23 @@ impl Client {
 }
 
 impl EngineClient for Client {
-    fn own(&self) -> &'static [Own] {
-        self.memory.own()
+    fn own_mechanisms(&self) -> &'static [Own] {
+        self.memory.own_mechanisms()
     }
 
-    async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
+    async fn try_add(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match (self.mistake, own) {
             (Mistake::AddsInTwoSteps, Own::AtomicAdd) => {
                 let sum = self.read_int_or(key, 0).await?;
                 self.delayed_write(key, (sum + delta).into()).await
             }
             (Mistake::RetriesUnknown, Own::AtomicAdd) => {
-                match self.memory.attempt(own, key, delta).await {
-                    Err(KvError::Unknown(_)) => self.memory.attempt(own, key, delta).await,
+                match self.memory.try_add(own, key, delta).await {
+                    Err(KvError::Unknown(_)) => self.memory.try_add(own, key, delta).await,
                     other => other,
                 }
             }
-            _ => self.memory.attempt(own, key, delta).await,
+            _ => self.memory.try_add(own, key, delta).await,
         }
     }
 

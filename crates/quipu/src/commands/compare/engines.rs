@@ -219,7 +219,8 @@ impl EngineFlags {
     /// Returns the total number of measurements.
     fn run_count(&self, targets: &[Target]) -> u64 {
         let groups = targets.iter().flat_map(|target| self.settings(target));
-        let mechanisms = groups.map(|setting| Mechanism::all(setting.kind.own()).len() as u64);
+        let mechanisms =
+            groups.map(|setting| Mechanism::all(setting.kind.own_mechanisms()).len() as u64);
         mechanisms.sum::<u64>() * self.clients.len() as u64 * u64::from(self.rounds)
     }
 
@@ -245,7 +246,7 @@ impl EngineFlags {
             Target::Started(kind) => {
                 let mut engine =
                     Launched::start(*kind, setting.fsync != Some(false)).map_err(Exit::crash)?;
-                run_blocking(engine.ready(&client))?.map_err(Exit::crash)?;
+                run_blocking(engine.wait_until_ready(&client))?.map_err(Exit::crash)?;
                 (engine.url(), Some(engine))
             }
         };
@@ -260,7 +261,7 @@ impl EngineFlags {
         };
 
         for clients in &self.clients {
-            for mechanism in Mechanism::all(setting.kind.own()) {
+            for mechanism in Mechanism::all(setting.kind.own_mechanisms()) {
                 rows.bar.update(rows.done, || {
                     format!("{setting} {mechanism} {clients} clients")
                 });
