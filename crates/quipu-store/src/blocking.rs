@@ -1,4 +1,7 @@
-//! The condition of a blocked client. The store never waits: it replies with a null, and the host waits.
+//! The conditions that blocked clients wait for.
+//!
+//! The store never waits: a blocking command that finds no data replies with a null. The host then keeps the
+//! client, and retries the command once its [`WaitCondition`] is satisfied.
 
 use crate::command::{Blocking, CommandSpec};
 use crate::database::Database;
@@ -21,9 +24,9 @@ enum Awaited {
     Element(Kind),
     /// Entries after a position in a stream.
     Entries(Arrival),
-    /// An entry for the consumer group with this name.
+    /// An entry that the consumer group with this name has not delivered yet.
     Undelivered(Vec<u8>),
-    /// This many units in this site's part of a stock.
+    /// This many units in this site's share of a stock.
     Units(i64),
 }
 
@@ -68,7 +71,7 @@ impl WaitCondition {
     /// Returns true if the key with the stored name `name` satisfies this condition.
     pub fn is_satisfied(&self, store: &Store, name: &[u8]) -> bool {
         match &self.0 {
-            // If the group has gone, the command fails. The client must not wait for ever.
+            // A deleted group also wakes the client, whose command then fails.
             Awaited::Undelivered(group) => find_group(store, name, group, "")
                 .ok()
                 .is_none_or(|(stream, group)| stream.undelivered(group).next().is_some()),
@@ -82,8 +85,10 @@ impl WaitCondition {
     }
 }
 
-/// Returns the arguments of `XREAD` with each id, including `$`, replaced by its current position
-/// in the stream. A blocked client retries with these, so that it misses no entry.
+/// Returns the arguments of `XREAD` with each id, including `$`, replaced by its current position in the stream. A
+/// blocked client retries with these, so that it misses no entry. The id `+` is kept if the stream has an entry.
+///
+/// Returns `None` for any other command, and if an id or the type of a key is invalid.
 pub fn pin_stream_positions(
     store: &Store,
     database: Database,
@@ -95,14 +100,15 @@ pub fn pin_stream_positions(
         .filter(|reading| reading.group.is_none())?;
 
     let mut pinned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
-    let first = pinned.len() - reading.ids.len();
+    let first_id = pinned.len() - reading.ids.len();
     for (at, (key, id)) in reading.keys.iter().zip(reading.ids).enumerate() {
         let name = database.name_of(key);
         if *id == b"+" && last_entry(store, &name).is_some() {
             continue;
         }
         let position = position_after(store, &name, id).ok()?;
-        pinned[first + at] = format!("{}{SEPARATOR}{}", position.top, position.number).into_bytes();
+        pinned[first_id + at] =
+            format!("{}{SEPARATOR}{}", position.top, position.number).into_bytes();
     }
     Some(pinned)
 }

@@ -6,7 +6,8 @@
 
 use std::borrow::Cow;
 
-/// The key in which a host keeps data that its sites share. Commands that go through all keys skip it.
+/// The *reserved key*, a hash with the metadata that all sites share. Commands that go through all keys skip it. It
+/// is also the prefix of the stored names in the namespaces 1 to 15.
 pub const RESERVED: &[u8] = b"\0quipu";
 
 /// Number of databases.
@@ -35,7 +36,8 @@ impl Database {
         }
     }
 
-    /// Converts a stored name back into its key. Returns `None` if the name belongs to another database.
+    /// Converts a stored name back into its key. Returns `None` for a name of another database, and for the
+    /// reserved key.
     pub(crate) fn key_of(self, name: &[u8]) -> Option<&[u8]> {
         (namespace_of(name) == self.namespace && name != RESERVED).then(|| key_at(name))
     }
@@ -74,6 +76,7 @@ impl Databases {
         self.0
     }
 
+    /// Returns the database with this number, or `None` if the number is out of range.
     #[inline]
     pub(crate) fn get(&self, number: usize) -> Option<Database> {
         self.0.get(number).map(|namespace| Database {

@@ -1,4 +1,4 @@
-//! The comparison of watched keys between two sites.
+//! Digests of keys and replies, with which two sites check that they see the same value, as for `WATCH`.
 //!
 //! A digest is computed from command replies, not from the in-memory representation, so it is the same for
 //! all encodings and releases.
@@ -15,12 +15,13 @@ const MAX_SMALL_ENTRIES: i64 = 128;
 const MAX_SMALL_BYTES: usize = 16 << 10;
 
 /// The commands that count the entries of each type in constant time.
-const COUNTERS: [&[u8]; 5] = [b"hlen", b"scard", b"zcard", b"llen", b"xlen"];
+const LENGTH_COMMANDS: [&[u8]; 5] = [b"hlen", b"scard", b"zcard", b"llen", b"xlen"];
 
-/// A command, the arguments after its key, and the number of parts of the reply that belong together.
+/// A command, the arguments after its key, and the number of consecutive parts of its reply that form one entry.
+/// Entries are sorted before hashing, so `usize::MAX` keeps the order of the whole reply.
 type Reader = (&'static [u8], &'static [&'static [u8]], usize);
 
-/// The commands that read all content of a type.
+/// For each type, the command that reads its whole content. All of them are run on a key, whatever its type.
 const READERS: [Reader; 7] = [
     (b"get", &[], 1),
     (b"hgetall", &[], 2),
@@ -51,7 +52,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
         digest.update(&bytes);
     }
 
-    // Other keys have the same digest as in releases without states.
+    // A key without a CRDT state adds nothing here, and so keeps the digest that older releases compute.
     let mut replies = Replies::default();
     execute(
         store,
@@ -70,20 +71,21 @@ pub fn digest_of_reply(recorded: &[u8]) -> [u8; 20] {
     sha1_smol::Sha1::from(recorded).digest().bytes()
 }
 
-/// Returns true if the [`digest`] of a key is cheap. This takes constant time.
+/// Returns true if a key has few and short entries, so that its [`digest`] is cheap. The cost of this check does
+/// not grow with the key.
 pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     if store.state_size(name) > MAX_SMALL_BYTES {
         return false;
     }
 
-    let mut length = Size::default();
-    let mut size = Size::default();
-    execute(store, Database::STORED, &[b"strlen", name], &mut length);
-    for counter in COUNTERS {
-        execute(store, Database::STORED, &[counter, name], &mut size);
+    let mut string_len = ReplySize::default();
+    let mut size = ReplySize::default();
+    execute(store, Database::STORED, &[b"strlen", name], &mut string_len);
+    for command in LENGTH_COMMANDS {
+        execute(store, Database::STORED, &[command, name], &mut size);
     }
     if size.count > MAX_SMALL_ENTRIES
-        || usize::try_from(length.count).unwrap_or(0) > MAX_SMALL_BYTES
+        || usize::try_from(string_len.count).unwrap_or(0) > MAX_SMALL_BYTES
     {
         return false;
     }
@@ -95,16 +97,16 @@ pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     size.bytes <= MAX_SMALL_BYTES
 }
 
-/// Measures replies without copying them.
+/// An output that measures replies without copying them.
 #[derive(Default)]
-struct Size {
+struct ReplySize {
     /// The sum of all integers.
     count: i64,
     /// The length of all byte strings.
     bytes: usize,
 }
 
-impl Output for Size {
+impl Output for ReplySize {
     fn integer(&mut self, value: i64) {
         self.count = self.count.saturating_add(value);
     }

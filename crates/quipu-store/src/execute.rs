@@ -8,7 +8,8 @@ use crate::store::Store;
 
 /// Executes one command in a database, and writes the reply. `call[0]` is the command's name.
 ///
-/// Errors are replies with the text that Redis uses. A command that fails changes nothing.
+/// Errors are replies with the text that Redis uses. A command that fails changes nothing, but a script that
+/// fails keeps its earlier writes.
 pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut dyn Output) {
     match CommandSpec::find(call) {
         None => reject_unknown(call, out),
@@ -23,7 +24,8 @@ pub fn reject_unknown(call: &[&[u8]], out: &mut dyn Output) {
     }
 }
 
-/// Executes a command that [`CommandSpec::find`] returned. A script runs to its end.
+/// Executes a command that [`CommandSpec::find`] returned, and writes the reply. `args` excludes the command's
+/// name. A script runs to its end.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub fn run(
@@ -36,13 +38,13 @@ pub fn run(
     if database == Database::STORED && !command.is_script() && !store.events.is_on() {
         command.call_with_names(store, database, args, out);
     } else {
-        run_other(store, database, command, args, out);
+        run_slow_path(store, database, command, args, out);
     }
 }
 
 /// Executes a script, a command whose keys are not their stored names, or any command while keyspace
 /// events are enabled.
-fn run_other(
+fn run_slow_path(
     store: &mut Store,
     database: Database,
     command: &CommandSpec,

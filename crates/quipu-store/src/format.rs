@@ -1,4 +1,4 @@
-//! The numbers of the formats in which stores write, and the first format of each feature.
+//! The format versions of frames and snapshots, and the first version that supports each feature.
 
 /// The newest format of frames and snapshots. It is the first byte of each frame and snapshot head.
 ///
@@ -64,7 +64,7 @@ pub(crate) const FIELD_EXPIRIES: u8 = 6;
 /// The first format in which one change writes several fields of a hash.
 pub(crate) const FIELD_BATCHES: u8 = 6;
 
-/// The first format with states of the library in keys.
+/// The first format in which keys can hold CRDT states of `quipu-crdt`.
 pub(crate) const STATES: u8 = 6;
 
 /// The first format whose reserved key has the long names of sites.
@@ -73,7 +73,8 @@ pub(crate) const LONG_NAMES: u8 = 7;
 /// The first format whose reserved key has the prefixes with suspended elections.
 pub(crate) const SUSPENSIONS: u8 = 7;
 
-/// The first format in which requests to the leader carry the digests of their reads.
+/// The first format in which a request to the leader carries the digests of the replies that the requesting site's
+/// own store gives to its reads.
 pub const PREVIEWS: u8 = 7;
 
 /// The first format in which the expiries of hash fields follow the rules of keys.
@@ -82,7 +83,7 @@ pub(crate) const TIMED_FIELDS: u8 = 7;
 /// The first format in which the winner of concurrent writes keeps its own expiry.
 pub(crate) const RANKED_EXPIRIES: u8 = 7;
 
-/// The first format in which a removal also takes a concurrent `SET XX` or `HSETEX FXX`.
+/// The first format in which a removal wins over a concurrent `SET XX` or `HSETEX FXX`.
 pub(crate) const REMOVED_UPDATES: u8 = 7;
 
 /// The first format in which concurrent edits of a string merge.
@@ -97,7 +98,7 @@ pub(crate) const POPPED_POSITIONS: u8 = 7;
 /// The first format in which a home names the keys that a transaction has watched.
 pub(crate) const WATCHED_KEYS: u8 = 7;
 
-/// The first format in which the positions of sources have a mark, which keeps them from eviction.
+/// The first format in which the key with a source's position is marked, so that it is not evicted.
 pub(crate) const SOURCE_MARKS: u8 = 7;
 
 /// The first format in which sites resolve conflicting versions of a CRDT state that were written under one

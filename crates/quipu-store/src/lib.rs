@@ -2,9 +2,10 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! Every site accepts writes. Concurrent increments of a counter add up, sets and hashes keep the additions
-//! of both sides, and two sites that know the same changes have the same content. The crate uses no sockets,
-//! files, threads or clocks. `quipu-site` replicates it between sites.
+//! Every site accepts writes. Concurrent increments of a counter add up, sets and hashes keep the additions of both
+//! sides, and two sites that know the same changes have the same content. The crate uses no sockets, files, threads
+//! or clocks. The *host* is the code that embeds a [`Store`] and provides these: `quipu-site` replicates it between
+//! sites, and `quipu-server` connects it to clients.
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
@@ -39,11 +40,11 @@
 //!
 //! # Restarts
 //!
-//! Every start of a site writes under a new id, and a counter holds one sum for each id that incremented it.
-//! The site replaces the sums of its earlier incarnations by one, as soon as all members have them. A site
-//! without others cannot do that: its directory could have been copied, and increments that both copies had
-//! folded would count twice once the sites are linked. Each incarnation of such a site adds 17 bytes to the
-//! counters that it increments.
+//! Every start of a site writes under a new id, and a counter holds one sum for each id that incremented it. The
+//! site *folds* the sums of its earlier incarnations into one, as soon as all members have them. A site without
+//! peers never folds: its directory could have been copied, and increments that both copies had folded would count
+//! twice once the sites are linked. Each incarnation of such a site adds 17 bytes to the counters that it
+//! increments.
 //!
 //! # Code map
 //!
@@ -51,19 +52,20 @@
 //! Each `mod.rs` lists its files.
 //!
 //! - `varint.rs`, `number.rs`, `format.rs`, `database.rs`: encoded integers, exact
-//!   decimals, the numbers of formats, and the stored names of keys.
+//!   decimals, format versions, and the stored names of keys.
 //! - `mode.rs`, `presets.rs`: the consistency modes, and those that well-known packages need.
 //! - `buffer/`: buffers that pass large values on without copying them.
-//! - `causal/`: who made a change, and what its author had seen. `collections/`: compact containers.
+//! - `causal/`: the ids, times and causal dependencies of changes. `collections/`: compact containers.
 //! - `protocol/`: arguments, replies and errors.
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
-//! - `store/`: [`Store`] and its parts. It makes changes. Three parts are in the directories of their features:
+//! - `store/`: [`Store`], which creates and applies changes. Three of its parts are kept with their features:
 //!   `draft/state/`, `script/state/` and `replay/state.rs`.
-//! - `revisions.rs`: metadata that shards share.
+//! - `revisions.rs`: users and function libraries, which all ranges of a server share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
-//! - `execute.rs`: the entry. `replay/`: a Redis's commands. `digest.rs`: comparing a key between sites.
+//! - `execute.rs`: the entry point for commands. `replay/`: applying the commands that a Redis replicates.
+//! - `digest.rs`: comparing a key between sites.
 //! - `draft/`: the speculative store in which the leader of an elected home runs commands.
 //!
 //! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.

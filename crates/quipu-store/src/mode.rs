@@ -58,7 +58,7 @@ impl FromStr for Mode {
     }
 }
 
-/// Returns a warning if a prefix looks like a pattern. Its characters have no special meaning.
+/// Returns a warning if a prefix contains a glob character. In a prefix, these have no special meaning.
 pub fn prefix_warning(prefix: &[u8]) -> Option<String> {
     let at = prefix.iter().position(|byte| b"*?[".contains(byte))?;
     Some(format!(

@@ -9,9 +9,11 @@ use serde_bytes::ByteBuf;
 
 /// Number of decimal places.
 const PLACES: u32 = 17;
+/// The number 1, in units.
 const ONE: i128 = 10_i128.pow(PLACES);
 
-/// Multiples of this, such as prices, are converted to and from doubles without a text in between.
+/// One millionth, in units. Its multiples, such as prices, are converted to and from doubles without formatting a
+/// text.
 const MILLIONTH: i128 = ONE / 1_000_000;
 
 /// The multiplicative inverse of 5^17 modulo 2^64.
@@ -46,8 +48,9 @@ enum Units {
 #[derive(Serialize, Deserialize)]
 enum EncodedNumber {
     Whole(i64),
+    /// A number of units.
     Exact(i128),
-    /// Everything else, in format 5.
+    /// Any other number of units, as signed little-endian bytes. Since format 5.
     Wide(ByteBuf),
 }
 
@@ -76,10 +79,10 @@ impl TryFrom<EncodedNumber> for Number {
     fn try_from(encoded: EncodedNumber) -> Result<Self, Self::Error> {
         match encoded {
             EncodedNumber::Whole(integer) => Ok(integer.into()),
-            EncodedNumber::Exact(units) => Ok(Self::of(units)),
+            EncodedNumber::Exact(units) => Ok(Self::from_units(units)),
             // The sum of many numbers can be a little larger than each of them.
             EncodedNumber::Wide(bytes) if bytes.len() as u64 <= MAX_BITS / 4 => {
-                Ok(Self::of_large(BigInt::from_signed_bytes_le(&bytes)))
+                Ok(Self::from_big_units(BigInt::from_signed_bytes_le(&bytes)))
             }
             EncodedNumber::Wide(_) => Err(NumberTooLarge),
         }
@@ -88,14 +91,15 @@ impl TryFrom<EncodedNumber> for Number {
 
 impl From<i64> for Number {
     fn from(integer: i64) -> Self {
-        Self::of(i128::from(integer) * ONE)
+        Self::from_units(i128::from(integer) * ONE)
     }
 }
 
 impl Number {
     pub(crate) const ZERO: Self = Self(Units::Small([0; 15]));
 
-    fn of(units: i128) -> Self {
+    /// Creates a number from its units of 10^-17.
+    fn from_units(units: i128) -> Self {
         let [small @ .., _] = units.to_le_bytes();
         // The top byte must only extend the sign.
         let is_small = units << 8 >> 8 == units;
@@ -106,22 +110,23 @@ impl Number {
         })
     }
 
-    fn of_large(units: BigInt) -> Self {
-        i128::try_from(&units).map_or_else(|_| Self(Units::Large(Box::new(units))), Self::of)
+    fn from_big_units(units: BigInt) -> Self {
+        i128::try_from(&units)
+            .map_or_else(|_| Self(Units::Large(Box::new(units))), Self::from_units)
     }
 
     pub(crate) fn plus(&self, other: &Self) -> Self {
         match (self.small(), other.small()) {
             // Both have at most 120 bits.
-            (Some(one), Some(other)) => Self::of(one + other),
-            _ => Self::of_large(self.to_big() + other.to_big()),
+            (Some(one), Some(other)) => Self::from_units(one + other),
+            _ => Self::from_big_units(self.to_big() + other.to_big()),
         }
     }
 
     pub(crate) fn minus(&self, other: &Self) -> Self {
         match (self.small(), other.small()) {
-            (Some(one), Some(other)) => Self::of(one - other),
-            _ => Self::of_large(self.to_big() - other.to_big()),
+            (Some(one), Some(other)) => Self::from_units(one - other),
+            _ => Self::from_big_units(self.to_big() - other.to_big()),
         }
     }
 
@@ -183,7 +188,7 @@ impl Number {
                 clippy::cast_possible_truncation,
                 reason = "the number is small enough"
             )]
-            return Some(Self::of(i128::from(millionths as i64) * MILLIONTH));
+            return Some(Self::from_units(i128::from(millionths as i64) * MILLIONTH));
         }
 
         Self::parse(format!("{float:e}").as_bytes()).filter(|number| number.to_float() == float)
@@ -198,8 +203,8 @@ impl Number {
     pub(crate) fn fitted(self, format: u8) -> Self {
         match self {
             fitting if fitting.fits(format) => fitting,
-            negative if negative < Self::ZERO => Self::of(i128::MIN),
-            _ => Self::of(i128::MAX),
+            negative if negative < Self::ZERO => Self::from_units(i128::MIN),
+            _ => Self::from_units(i128::MAX),
         }
     }
 
@@ -228,18 +233,21 @@ impl Number {
         self.units().is_some() || (self.to_big() / ONE).bits() <= MAX_BITS
     }
 
+    /// Appends the encoded number.
     pub(crate) fn pack(&self, bytes: &mut Vec<u8>) {
         let packed = postcard::to_extend(self, std::mem::take(bytes));
         *bytes = packed.expect("a number has no part that cannot be encoded");
     }
 
-    /// Takes an encoded number from the beginning of the bytes.
+    /// Decodes a number from the beginning of `bytes`, and advances past it. Invalid bytes yield zero, and consume
+    /// the rest of the slice.
     pub(crate) fn unpack(bytes: &mut &[u8]) -> Self {
         let (number, rest) = postcard::take_from_bytes(bytes).unwrap_or((Self::ZERO, &[]));
         *bytes = rest;
         number
     }
 
+    /// Returns the units, if they are stored inline.
     fn small(&self) -> Option<i128> {
         let Units::Small(small) = &self.0 else {
             return None;
@@ -257,6 +265,7 @@ impl Number {
         }
     }
 
+    /// Returns the units.
     fn to_big(&self) -> BigInt {
         match &self.0 {
             Units::Small(_) => self.small().unwrap_or(0).into(),
@@ -283,6 +292,7 @@ fn split(text: &str, markers: [char; 2]) -> Option<(&str, &str, i32)> {
     (!whole.is_empty() || !fraction.is_empty()).then_some((whole, fraction, exponent))
 }
 
+/// Parses an unsigned decimal with an optional exponent.
 fn parse_decimal(text: &str) -> Option<Number> {
     let (whole, fraction, exponent) = split(text, ['e', 'E'])?;
     let digits = || whole.bytes().chain(fraction.bytes());
@@ -293,19 +303,21 @@ fn parse_decimal(text: &str) -> Option<Number> {
     let Some(zeros) = digits().position(|digit| digit != b'0') else {
         return Some(Number::ZERO);
     };
-    let first = count(whole.len()) - count(zeros) + i64::from(exponent);
-    if !FIRST_DIGIT_POSITIONS.contains(&first) {
+    let first_digit = signed_len(whole.len()) - signed_len(zeros) + i64::from(exponent);
+    if !FIRST_DIGIT_POSITIONS.contains(&first_digit) {
         return None;
     }
 
     // The digits are a number of units, after they are shifted to the left by this many places.
-    let shift = i64::from(exponent) + i64::from(PLACES) - count(fraction.len());
-    let is_short = first + i64::from(PLACES) <= 38 && whole.len() + fraction.len() - zeros <= 38;
+    let shift = i64::from(exponent) + i64::from(PLACES) - signed_len(fraction.len());
+    // Up to 38 digits fit into an `i128`.
+    let is_short =
+        first_digit + i64::from(PLACES) <= 38 && whole.len() + fraction.len() - zeros <= 38;
     if is_short {
         let digits = digits().fold(0, |number: u128, digit| {
             10 * number + u128::from(digit - b'0')
         });
-        return Some(Number::of(
+        return Some(Number::from_units(
             i128::try_from(shift_digits(digits, shift)).ok()?,
         ));
     }
@@ -318,7 +330,7 @@ fn parse_decimal(text: &str) -> Option<Number> {
     } else {
         digits * power
     };
-    Some(Number::of_large(units.into()))
+    Some(Number::from_big_units(units.into()))
 }
 
 /// Returns the inverse of an odd number modulo 2^64. Each step doubles the correct bits, from three.
@@ -332,7 +344,7 @@ const fn inverse(odd: u64) -> u64 {
     inverse
 }
 
-fn count(digits: usize) -> i64 {
+fn signed_len(digits: usize) -> i64 {
     i64::try_from(digits).unwrap_or(i64::MAX)
 }
 
@@ -360,7 +372,7 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
     }
 
     let digits = BigUint::parse_bytes(&digits, 16)?;
-    let shift = i64::from(exponent) - 4 * count(fraction.len());
+    let shift = i64::from(exponent) - 4 * signed_len(fraction.len());
     let magnitude = shift + i64::try_from(digits.bits()).ok()?;
     if digits != BigUint::ZERO && magnitude.unsigned_abs() > MAX_BITS {
         return None;
@@ -373,10 +385,11 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
         0.. => units << places,
         _ => (units + (BigUint::from(1_u8) << (places - 1))) >> places,
     };
-    Some(Number::of_large(units.into()))
+    Some(Number::from_big_units(units.into()))
 }
 
-/// Parses an integer as Redis does: `+`, leading zeros and spaces are errors, so it has one spelling.
+/// Parses an integer as Redis does. Returns `None` for `+`, leading zeros and spaces, so each integer has one
+/// spelling.
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     if !matches!(digits, [b'1'..=b'9', ..]) || digits.len() > 19 {
@@ -455,12 +468,12 @@ mod tests {
     }
 
     #[test]
-    fn only_integers_are_integers() {
+    fn as_integer_rejects_fractions_and_overflow() {
         for integer in [0, 1, -1, 7, 92, 10_i64.pow(17), i64::MIN, i64::MAX] {
             let number = Number::from(integer);
             assert_eq!(number.as_integer(), Some(integer));
             for units in [1, -1, 1 << PLACES, ONE / 2] {
-                assert_eq!(number.plus(&Number::of(units)).as_integer(), None);
+                assert_eq!(number.plus(&Number::from_units(units)).as_integer(), None);
             }
         }
         assert_eq!(
@@ -545,8 +558,8 @@ mod tests {
     }
 
     #[test]
-    fn format_4_has_the_numbers_that_it_had() {
-        let max = Number::of(i128::MAX);
+    fn format_4_keeps_its_range_and_encoding() {
+        let max = Number::from_units(i128::MAX);
         assert_eq!(postcard::to_allocvec(&max).unwrap()[0], 1);
         assert!(max.fits(4) && !max.plus(&max).fits(4) && max.plus(&max).fits(5));
         assert_eq!(max.plus(&max).fitted(4), max);

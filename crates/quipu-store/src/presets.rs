@@ -11,7 +11,8 @@ pub struct Preset {
     pub prefix: &'static str,
     /// The mode that these keys need.
     pub mode: Mode,
-    /// True if every new cluster has this entry: the prefix is unmistakable, and the package fails without it.
+    /// True if every new cluster has this entry. No other program uses the prefix, and the package fails without
+    /// the mode.
     pub is_default: bool,
     /// True if other programs are likely to have keys with this prefix, as with `retry` or `group_`.
     pub is_generic: bool,
@@ -20,7 +21,7 @@ pub struct Preset {
 }
 
 impl Preset {
-    /// Returns true if a key is very likely one of this package.
+    /// Returns true if a key very likely belongs to this package. A generic prefix must match the whole key.
     pub fn owns(&self, key: &str) -> bool {
         if self.is_generic {
             key == self.prefix
@@ -35,6 +36,7 @@ pub fn presets() -> impl Iterator<Item = Preset> {
     lines().filter_map(parse)
 }
 
+/// Returns the lines of `presets.txt`, without comments and empty lines.
 fn lines() -> impl Iterator<Item = &'static str> {
     include_str!("presets.txt")
         .lines()
@@ -42,6 +44,7 @@ fn lines() -> impl Iterator<Item = &'static str> {
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
+/// Parses `package prefix mode kind # reason`.
 fn parse(line: &'static str) -> Option<Preset> {
     let (entry, reason) = line.split_once(" #").unwrap_or((line, ""));
     let [package, prefix, mode, kind]: [&str; 4] = entry

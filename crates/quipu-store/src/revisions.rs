@@ -1,9 +1,9 @@
-//! Users and functions in the store of one range, which must agree with the stores of the other ranges.
+//! Keeps ACL users and function libraries equal in all ranges of a server. Each range has a store of its own.
 //!
-//! Each range replicates on its own, so its change numbers say nothing about another one. A change therefore
-//! also leaves a *revision* in the reserved key: the time, and the value or its absence. A server gives the
-//! latest revision to all its ranges. The field name of a revision includes its time, so an older revision
-//! never overwrites a newer one.
+//! Each range replicates independently, so change numbers cannot order the changes of two ranges. A change
+//! therefore also writes a *revision* to the reserved key: its time, and the new value or a deletion. A server
+//! applies the latest revision to all its ranges (last writer wins). The field name of a revision includes its
+//! time, so an older revision never overwrites a newer one.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ struct Revision {
 pub struct Revisions(BTreeMap<Vec<u8>, Revision>);
 
 impl Revisions {
-    /// Adds the revisions of a store.
+    /// Adds the revisions of a store, and keeps the latest one of each field.
     pub fn add(&mut self, store: &Store) {
         for (field, revision) in revisions(store) {
             if self.0.get(&field).is_none_or(|known| *known < revision) {
@@ -44,7 +44,7 @@ impl Revisions {
         self.0.contains_key(field)
     }
 
-    /// Returns the time before which deletions are forgotten.
+    /// Returns the time before which deletions are forgotten, so that about [`MAX_DELETIONS`] remain.
     fn horizon(&self) -> u64 {
         let mut times: Vec<u64> = self
             .0
@@ -60,11 +60,13 @@ impl Revisions {
     }
 }
 
+/// Returns the field of the reserved key that holds the revision of `field` at `time`.
 fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
     [REVISION, &time.to_be_bytes(), field].concat()
 }
 
-/// Sets or deletes the field of the reserved key that holds a user or a library.
+/// Sets or deletes the field of the reserved key that holds a user or a library. In the store of a range, this also
+/// writes a revision.
 pub fn set_shared_field(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     set_reserved(store, field, value);
     if !store.is_range() || store.format() < REVISIONS_FORMAT {
@@ -81,7 +83,8 @@ pub fn set_shared_field(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     write_revision(store, field, &Revision { time, value });
 }
 
-/// Applies the latest revisions, and removes the older ones.
+/// Sets each field to its value in `latest`, and stores that revision. Removes the store's older revisions, and the
+/// deletions that are too old to be remembered.
 pub fn apply_revisions(store: &mut Store, latest: &Revisions) {
     let horizon = latest.horizon();
     let is_kept = |revision: &Revision| revision.value.is_some() || revision.time >= horizon;
@@ -107,6 +110,7 @@ pub fn apply_revisions(store: &mut Store, latest: &Revisions) {
     }
 }
 
+/// Sets or deletes a field of the reserved key. The store of a range skips a write that would change nothing.
 fn set_reserved(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     let stored = store.reserved_field(field);
     match value {
@@ -116,6 +120,7 @@ fn set_reserved(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     }
 }
 
+/// Stores a revision. Its first byte is 1 if a value follows, and 0 for a deletion.
 fn write_revision(store: &mut Store, field: &[u8], Revision { time, value }: &Revision) {
     let value = [
         &[u8::from(value.is_some())],
@@ -125,6 +130,7 @@ fn write_revision(store: &mut Store, field: &[u8], Revision { time, value }: &Re
     store.write_reserved(&revision_name(field, *time), &value);
 }
 
+/// Returns all revisions in a store, each with the field that it belongs to.
 fn revisions(store: &Store) -> Vec<(Vec<u8>, Revision)> {
     let parse = |(name, value): (Vec<u8>, Vec<u8>)| {
         let (time, field) = name.strip_prefix(REVISION)?.split_first_chunk()?;

@@ -1,4 +1,4 @@
-//! Stores for unit tests.
+//! Helpers for unit tests: they create stores, execute commands, and pass frames between stores.
 
 use quipu_crdt::{NodeName, ReplicaId};
 
@@ -33,7 +33,7 @@ pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> 
     replies.take().remove(0)
 }
 
-/// Returns the reply to a command whose arguments contain no space.
+/// Splits a command line at spaces, executes it, and returns the reply.
 pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
     let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
     call(store, &args)
@@ -54,6 +54,7 @@ pub(crate) fn bulk(text: &str) -> Reply {
     Reply::Bulk(text.into())
 }
 
+/// Takes the frames that a store has not handed out yet.
 pub(crate) fn frames_of(store: &mut Store) -> Vec<Frame> {
     store.take_frames().collect()
 }
@@ -90,7 +91,7 @@ pub(crate) fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
         .collect()
 }
 
-/// Returns a new incarnation with the content of a store.
+/// Returns a new incarnation that is restored from a snapshot of `store`.
 pub(crate) fn restored(store: &Store, name: &str, incarnation: u64) -> Store {
     let mut new = Store::restore(id(name, incarnation), 7, &store.snapshot_head()).unwrap();
     for chunk in store.chunks(1000) {

@@ -1,5 +1,6 @@
 //! Varints (LEB128): one byte for each 7 bits of a number.
 
+/// Appends a number as a varint.
 pub(crate) fn write(bytes: &mut Vec<u8>, mut number: u64) {
     while number > 127 {
         bytes.push((number & 127) as u8 | 128);
@@ -13,7 +14,8 @@ pub(crate) const fn size(number: u64) -> usize {
     (number | 1).ilog2() as usize / 7 + 1
 }
 
-/// Takes a number from the beginning of the bytes. Returns `None` for invalid ones.
+/// Decodes a number from the beginning of `bytes`, and advances past it. Returns `None` if it is truncated or too
+/// long.
 #[inline]
 pub(crate) fn read(bytes: &mut &[u8]) -> Option<u64> {
     if let [byte @ ..128, rest @ ..] = *bytes {
@@ -25,7 +27,7 @@ pub(crate) fn read(bytes: &mut &[u8]) -> Option<u64> {
     Some(number)
 }
 
-/// Returns a number and its length, which is beyond the bytes if they are invalid.
+/// Returns the first number and its length in bytes. The length is `usize::MAX` if the bytes are invalid.
 fn read_long(bytes: &[u8]) -> (u64, usize) {
     // Times and change numbers take up to 7 bytes. They are decoded as one word, without a loop.
     if let Some(word) = bytes.first_chunk().map(|word| u64::from_le_bytes(*word))
@@ -49,8 +51,7 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
     (0, usize::MAX)
 }
 
-/// Takes a number from the beginning of bytes that this store has encoded. Invalid bytes yield 0, and
-/// consume the rest of the slice.
+/// Like [`read`], for bytes that this store has encoded. Invalid bytes yield 0, and consume the rest of the slice.
 #[inline]
 pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
     read(bytes).unwrap_or_else(|| {

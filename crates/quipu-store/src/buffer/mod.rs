@@ -1,9 +1,9 @@
 //! Buffers that pass large values on without copying them.
 //!
-//! A value arrives in the input of a client, in a message or in a file. The host makes that buffer a
-//! [`SharedBytes`], and passes ordinary slices of it on. The keyspace and each [`Rope`] recognize a large
-//! slice by its address, and keep a reference in place of a copy. The code in between needs no second
-//! version for large values. Sharing changes no result, only the use of memory.
+//! A large value arrives in a buffer: a client's input, a message or a file. The host wraps that buffer in a
+//! [`SharedBytes`], and passes ordinary slices of it on. The keyspace and each [`Rope`] recognize a large slice by
+//! its address, and keep a reference to its buffer instead of a copy. The code in between therefore needs no
+//! special case for large values. Sharing affects only memory use, never a result.
 //!
 //! - `shared.rs`: reference-counted bytes. `rope.rs`: an encoding that contains such bytes.
 

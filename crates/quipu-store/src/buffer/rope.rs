@@ -1,4 +1,4 @@
-//! Bytes in several pieces, of which the large ones are shared.
+//! A byte buffer made of several pieces, which shares the large pieces instead of copying them.
 
 use std::ops::Deref;
 use std::sync::OnceLock;
@@ -24,10 +24,12 @@ pub struct Rope {
     tail: Vec<u8>,
 }
 
+/// The part of a rope up to the end of its last shared piece.
 #[derive(Debug, Default)]
 struct RopeFront {
-    /// The shared pieces, each with the bytes before it.
+    /// The shared pieces, each with the owned bytes that precede it.
     pieces: Vec<(Vec<u8>, SharedBytes)>,
+    /// The total length of `pieces`, in bytes.
     len: usize,
     /// A contiguous copy of the whole rope, made on the first dereference.
     joined: OnceLock<Vec<u8>>,
@@ -39,7 +41,8 @@ impl Rope {
         Vec::with_capacity(capacity).into()
     }
 
-    /// Takes a buffer. If it is large, clones and other ropes share it, and the keyspace shares its large slices.
+    /// Creates a rope from a buffer. A large buffer becomes a [`SharedBytes`], so that clones, other ropes and the
+    /// keyspace can reference it.
     #[inline]
     pub fn sharing(bytes: Vec<u8>) -> Self {
         let mut rope = Self::from(bytes);
@@ -55,7 +58,8 @@ impl Rope {
         }
     }
 
-    /// Appends bytes.
+    /// Appends bytes. A slice of at least [`SharedBytes::MIN`] bytes becomes a shared piece. It is copied only if
+    /// it is not part of a shared buffer already.
     #[inline]
     pub fn push(&mut self, bytes: &[u8]) {
         if bytes.len() < SharedBytes::MIN {
@@ -65,7 +69,7 @@ impl Rope {
         }
     }
 
-    /// Appends another rope, and shares the same pieces.
+    /// Appends another rope. Copies its owned bytes, and references its shared pieces.
     #[inline]
     pub fn append(&mut self, other: &Self) {
         if let Some(front) = &other.front {
@@ -74,7 +78,7 @@ impl Rope {
         self.tail_mut().extend_from_slice(&other.tail);
     }
 
-    /// Appends the encoding of a value.
+    /// Appends the postcard encoding of a value. Large byte slices in it are shared, as by [`Self::push`].
     pub(crate) fn encode(&mut self, value: &impl Serialize) {
         // Drops the joined copy once, so that the flavor can write to the tail directly.
         self.tail_mut();
@@ -113,7 +117,7 @@ impl Rope {
         self.tail.clear();
     }
 
-    /// Frees spare memory beyond a capacity.
+    /// Shrinks the capacity of the tail, like [`Vec::shrink_to`].
     pub fn shrink_to(&mut self, capacity: usize) {
         self.tail.shrink_to(capacity);
     }
@@ -212,6 +216,7 @@ impl Rope {
         }
     }
 
+    /// Appends a shared piece. The current tail moves to the front, and a new, empty tail begins.
     #[cold]
     fn push_shared(&mut self, shared: SharedBytes) {
         let before = std::mem::take(self.tail_mut());
@@ -225,6 +230,7 @@ impl Rope {
         self.front.as_ref().map_or(&[], |front| &front.pieces)
     }
 
+    /// Returns the whole rope as one slice. Makes and caches a copy if there are several pieces.
     #[cold]
     fn contiguous<'a>(&'a self, front: &'a RopeFront) -> &'a [u8] {
         let first = self.piece_at(0);
@@ -235,6 +241,7 @@ impl Rope {
         }
     }
 
+    /// Copies all pieces into one vector.
     fn join(&self) -> Vec<u8> {
         self.pieces(0).collect::<Vec<_>>().concat()
     }

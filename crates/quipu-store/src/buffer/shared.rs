@@ -1,4 +1,4 @@
-//! Reference-counted bytes, which can be found again from a slice of them.
+//! Reference-counted byte buffers. A process-wide registry finds the buffer that contains a given slice.
 
 use std::ops::{Deref, Range};
 use std::sync::atomic::AtomicUsize;
@@ -25,14 +25,15 @@ pub struct SharedBytes {
     range: Range<usize>,
 }
 
-/// Shared bytes that are a value of a key. Their buffer counts as content, not as memory in transit.
+/// Shared bytes that are stored as the value of a key. [`SharedBytes::memory_in_transit`] excludes their buffer.
 #[derive(Debug)]
 pub(crate) struct StoredBytes(SharedBytes);
 
+/// An allocation that is listed in [`BUFFERS`] until it is dropped.
 #[derive(Debug)]
 struct SharedBuffer {
     bytes: Vec<u8>,
-    /// The number of [`StoredBytes`] in the buffer.
+    /// The number of [`StoredBytes`] that reference this buffer.
     values: AtomicUsize,
 }
 
@@ -40,7 +41,7 @@ impl SharedBytes {
     /// Minimum length of a shared slice. Shorter ones are copied, which needs no lock or lookup.
     pub const MIN: usize = 4 << 20;
 
-    /// Makes a buffer shared.
+    /// Takes ownership of a buffer and registers it, so that slices of it can be shared.
     pub fn new(mut bytes: Vec<u8>) -> Self {
         bytes.shrink_to_fit();
         MEMORY.fetch_add(bytes.len(), Relaxed);
@@ -76,7 +77,8 @@ impl SharedBytes {
             .filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE_DIVISOR)
     }
 
-    /// Returns the bytes without copying them, unless the buffer has other references.
+    /// Takes the bytes out of the buffer, reusing its allocation. Returns `Err(self)` if the buffer has other
+    /// references.
     pub fn try_into_vec(self) -> Result<Vec<u8>, Self> {
         let Self { buffer, range } = self;
         match Arc::try_unwrap(buffer) {
@@ -196,6 +198,7 @@ impl Drop for SharedBuffer {
     }
 }
 
+/// Locks [`BUFFERS`].
 fn buffers() -> MutexGuard<'static, Vec<(usize, Weak<SharedBuffer>)>> {
     // No update of the list can panic halfway, so a poisoned list is still valid.
     BUFFERS.lock().unwrap_or_else(PoisonError::into_inner)

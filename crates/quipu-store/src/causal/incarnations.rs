@@ -1,7 +1,10 @@
 //! The incarnations of sites, and the changes that each incarnation had seen.
 //!
-//! An **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never
+//! An **incarnation** is one start of a site. Every start has a new id, so sequence numbers of changes are never
 //! reused. Inside the store an incarnation is a site-local 16-bit index. On the wire it is a [`ReplicaId`].
+//!
+//! A store *knows* the changes that it has applied. The author of a change had *seen* the changes that its store
+//! knew when it made the change.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -25,6 +28,7 @@ const STABLE_INTERVAL_MS: u64 = 1000;
 /// How long a forgotten site can still return and remove what it had seen.
 const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
+/// The number of low bits of a [`Dot`] that hold the sequence number. The incarnation is above them.
 const NUMBER_BITS: u32 = 48;
 const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
 
@@ -62,10 +66,12 @@ impl Dot {
     }
 }
 
-/// The id of a change, and the latest change of each incarnation that its author had seen.
+/// The causal metadata of a change that is being applied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Author<'a> {
+    /// The id of the change.
     pub(crate) dot: Dot,
+    /// The number of the latest change that the author had seen of each incarnation, by index.
     pub(crate) seen: &'a [u64],
 }
 
@@ -76,6 +82,7 @@ impl Author<'_> {
             || dot.number() <= self.seen_of(dot.incarnation())
     }
 
+    /// Returns true if the author had seen every change that this store knows.
     pub(crate) fn has_seen_all(&self, history: &History) -> bool {
         (0..).zip(history.all_known()).all(|(incarnation, known)| {
             incarnation == self.dot.incarnation() || self.seen_of(incarnation) >= *known
@@ -91,16 +98,21 @@ impl Author<'_> {
     }
 }
 
-/// The known incarnations, with their latest changes, and the changes that their latest frames had seen.
+/// A store's version vector, and for each incarnation the version that its latest frame had seen (a matrix clock).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct History {
+    /// The id of each incarnation, by index.
     ids: Vec<ReplicaId>,
+    /// The inverse of `ids`.
     #[serde(skip)]
     index: BTreeMap<ReplicaId, Incarnation>,
+    /// The number of each incarnation's latest known change, by index.
     known: Vec<u64>,
+    /// `seen[a][b]` is the number of the latest change of `b` that the latest frame of `a` had seen. A missing
+    /// entry is 0.
     seen: Vec<Vec<u64>>,
-    /// For each incarnation, the latest change that all later incarnations of its site knew when they
-    /// started.
+    /// For each incarnation, its latest change that all later incarnations of its site knew when they started.
+    /// `u64::MAX` while there is no later one.
     inherited: Vec<u64>,
     /// The times of changes since format 5. Snapshots contain them separately.
     #[serde(skip)]
@@ -157,7 +169,7 @@ impl History {
         history
     }
 
-    /// Restores the history from a snapshot. Returns `None` if the snapshot is invalid.
+    /// Rebuilds the history from the parts in a snapshot. Returns `None` if their lengths or numbers are invalid.
     pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
         snapshot.times = times;
         snapshot.index = snapshot.ids.iter().copied().zip(0..).collect();
@@ -178,8 +190,8 @@ impl History {
         self.times.of(dot)
     }
 
-    /// Backdates the changes that `by` had seen in its latest frame to `time`, where their own
-    /// times are forgotten.
+    /// Applies [`Times::backdate`] to all changes that `by` had seen in its latest frame: they were made by `time`
+    /// at the latest.
     pub(crate) fn backdate_seen(&mut self, by: Incarnation, time: u64) {
         for (incarnation, last) in (0..).zip(&self.seen[usize::from(by)]) {
             if *last > 0 {
@@ -196,12 +208,13 @@ impl History {
         self.ids[usize::from(incarnation)]
     }
 
-    /// Returns the id by which all sites know a change.
+    /// Returns the replica id and the sequence number of a change. Unlike a [`Dot`], they are the same at all
+    /// sites.
     pub(crate) fn wire_id(&self, dot: Dot) -> (ReplicaId, u64) {
         (self.id(dot.incarnation()), dot.number())
     }
 
-    /// Returns the index of an incarnation, and adds the incarnation if it is new.
+    /// Returns the index of an incarnation. A new incarnation is added first, which resets [`Stable`].
     pub(crate) fn index_of(&mut self, id: ReplicaId) -> Incarnation {
         if let Some(index) = self.find(id) {
             return index;
@@ -223,12 +236,13 @@ impl History {
         index
     }
 
+    /// Returns the index of an incarnation, or `None` if it has not been added.
     pub(crate) fn find(&self, id: ReplicaId) -> Option<Incarnation> {
         self.index.get(&id).copied()
     }
 
-    /// Returns the dot of a change, if it is known. Only corrupt data has sums of unknown
-    /// increments.
+    /// Converts a [wire id](Self::wire_id) to a dot. Returns `None` if this store does not know the change. For the
+    /// dot of a counter's sum, that happens only with corrupt data.
     pub(crate) fn known_dot(&self, (id, number): (ReplicaId, u64)) -> Option<Dot> {
         let incarnation = self.find(id)?;
         let is_known = (1..=self.known(incarnation)).contains(&number);
@@ -259,6 +273,7 @@ impl History {
             .map_or(0, |incarnation| self.known(incarnation))
     }
 
+    /// Sets the number of an incarnation's latest known change, unless it is higher already.
     pub(crate) fn raise_known(&mut self, incarnation: Incarnation, number: u64) {
         self.set_known(incarnation, self.known(incarnation).max(number));
     }
@@ -302,8 +317,9 @@ impl History {
         row[at] = row[at].max(number);
     }
 
-    /// Records the first frame of an incarnation: what it has seen of the other incarnations of its site.
-    fn begin(&mut self, incarnation: Incarnation) {
+    /// Updates `inherited` at the first frame of an incarnation, from the changes that the frame had seen of the
+    /// other incarnations of its site.
+    fn record_first_frame(&mut self, incarnation: Incarnation) {
         for other in 0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX) {
             if other == incarnation
                 || self.known(other) == 0
@@ -322,11 +338,12 @@ impl History {
         }
     }
 
+    /// Returns true if both incarnations belong to the same site.
     pub(crate) fn are_of_one_site(&self, one: Incarnation, other: Incarnation) -> bool {
         self.id(one).node == self.id(other).node
     }
 
-    /// Returns true if all later incarnations of the change's site had seen it from their beginning.
+    /// Returns true if all later incarnations of the change's site knew the change when they started.
     pub(crate) fn is_inherited(&self, dot: Dot) -> bool {
         dot.number() <= self.inherited[usize::from(dot.incarnation())]
     }
@@ -356,7 +373,7 @@ impl History {
             .unwrap_or(0)
     }
 
-    /// Returns true if the latest frame of an incarnation has a change, or has seen it.
+    /// Returns true if `by` made the change `dot`, or had seen it in its latest frame.
     pub(crate) fn has_seen(&self, by: ReplicaId, dot: Dot) -> bool {
         let has_seen =
             |by| by == dot.incarnation() || dot.number() <= self.seen_of(by, dot.incarnation());
@@ -373,23 +390,26 @@ impl History {
         newer.map(|(at, known)| (self.ids[at], *known)).collect()
     }
 
+    /// Returns true if this store has applied the change with this [wire id](Self::wire_id).
     pub(crate) fn knows(&self, (id, number): (ReplicaId, u64)) -> bool {
         self.find(id)
             .is_some_and(|incarnation| self.known(incarnation) >= number)
     }
 
-    /// Records a frame of `by` that begins with `first`, and what `by` has seen since its previous frame.
+    /// Records the causal dependencies of a frame of `by`: the changes `seen` since its previous frame. `first` is
+    /// the number of the frame's first change. Does not mark the frame's own changes as known.
     pub(crate) fn record_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
         for (id, number) in seen {
             let incarnation = self.index_of(*id);
             self.record_seen(by, incarnation, *number);
         }
         if first == 1 {
-            self.begin(by);
+            self.record_first_frame(by);
         }
     }
 
-    /// Recomputes [`Stable`] from what all other sites had seen in their latest frames.
+    /// Recomputes [`Stable`] from what all other sites had seen in their latest frames. Does nothing within
+    /// [`STABLE_INTERVAL_MS`] of the previous computation, unless the number of members has changed.
     ///
     /// The other sites are the members `others`, and the sites forgotten less than a month ago,
     /// which may return. The site `ended` never returns. A change is not stable until every site's
@@ -421,7 +441,7 @@ impl History {
         let min_over_sites = |progress: &dyn Fn(Incarnation) -> u64| {
             let latest = sites
                 .values()
-                .map(|starts| starts.iter().copied().map(progress).max().unwrap_or(0));
+                .map(|site| site.iter().copied().map(progress).max().unwrap_or(0));
             latest.min().unwrap_or(u64::MAX)
         };
         let time = min_over_sites(&clock).min(now);
@@ -459,7 +479,7 @@ impl History {
         self.stable.is_alone && self.stable.row.len() == self.ids.len() && !self.expects_others
     }
 
-    /// Returns true if some site that is not a member was forgotten less than a month ago.
+    /// Returns true if the latest change of some former member is less than [`RETURN_WINDOW_MS`] old.
     pub(crate) fn others_may_return(
         &self,
         me: Incarnation,
@@ -473,7 +493,7 @@ impl History {
         former_members.any(|(incarnation, _)| self.clock(incarnation) + RETURN_WINDOW_MS > now)
     }
 
-    /// Returns the time of an incarnation's latest known change.
+    /// Returns the time of an incarnation's latest known change, rounded down.
     pub(crate) fn clock(&self, incarnation: Incarnation) -> u64 {
         self.times
             .of(Dot::new(incarnation, self.known(incarnation).max(1)))
@@ -498,6 +518,7 @@ impl History {
         self.version_of(|at| !is_seen(at))
     }
 
+    /// Returns the version vector of the incarnations whose index satisfies `include`.
     fn version_of(&self, include: impl Fn(usize) -> bool) -> VersionVector {
         let mut version = VersionVector::default();
         for (at, (id, known)) in self.ids.iter().zip(&self.known).enumerate() {
@@ -511,8 +532,8 @@ impl History {
     }
 }
 
-/// The history of a draft. It starts as a clone of its source's history, and is ahead of it only in
-/// the changes of `me`.
+/// The history of a draft. It starts as a clone of the history of its *source*, the site's real store, and is
+/// ahead of that only in the changes of `me`.
 impl History {
     /// Copies the source's new incarnations, and the times of its new changes.
     pub(crate) fn follow_times(&mut self, source: &Self, me: Incarnation) {
@@ -545,7 +566,7 @@ impl History {
     }
 }
 
-/// The changes that one of two merged stores knows, by the index of their incarnation in the merged store.
+/// The version vector of one of two stores that are being merged, indexed by the incarnations of the merged store.
 #[derive(Clone, Debug)]
 pub(crate) struct Known(Vec<u64>);
 
@@ -555,6 +576,7 @@ impl Known {
         self.0.get(usize::from(incarnation)).copied().unwrap_or(0)
     }
 
+    /// Returns true if this store knows the change.
     pub(crate) fn has(&self, dot: Dot) -> bool {
         dot.number() <= self.of(dot.incarnation())
     }
@@ -566,7 +588,8 @@ impl Known {
 pub(crate) struct Sides {
     pub(crate) ours: Known,
     pub(crate) theirs: Known,
-    /// Set when a sum keeps increments that one store had removed.
+    /// Set when a merged counter keeps increments that one of the stores had removed. The caller reports that as a
+    /// race.
     pub(crate) has_revived: Cell<bool>,
 }
 
@@ -588,8 +611,8 @@ impl Sides {
 }
 
 impl History {
-    /// Adds what another store knows. Returns `None` and changes nothing if that would make too
-    /// many incarnations.
+    /// Joins the history of another store into this one, and returns the versions that both had before. Returns
+    /// `None` and changes nothing if there would be too many incarnations.
     pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
         if !self.has_room_for(&other.ids) {
             return None;

@@ -1,7 +1,7 @@
 //! Causal metadata: the author of a change, its time, and the changes that its author had seen.
 //!
-//! - `incarnations.rs`: the starts of all sites, the ids of their changes, and what each had seen.
-//! - `times.rs`: the times at which changes were made, and special times of expiries.
+//! - `incarnations.rs`: the incarnations of all sites, the dots of their changes, and the changes that each had seen.
+//! - `times.rs`: the times at which changes were made, and the special values of an expiry.
 
 mod incarnations;
 mod times;

@@ -1,7 +1,8 @@
 //! The times at which changes were made.
 //!
-//! Each frame has its author's clock. A time for each value would take much memory, so a store keeps a list
-//! for each incarnation: the first change of each interval. The same frames give the same lists.
+//! Each frame carries its author's clock. A timestamp on each value would take much memory, so time is divided into
+//! intervals of [`INTERVAL`] ms. A store keeps one list for each incarnation, with the number of its first change
+//! in each interval. Stores that have applied the same frames have the same lists.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,8 +15,8 @@ pub(crate) const INTERVAL: u64 = 200;
 /// The expiry time that means "never".
 pub(crate) const NEVER: u64 = u64::MAX;
 
-/// Marks an expiry as held: the Redis that this site follows decides when the key expires. Commands accept
-/// only expiries below this bit.
+/// A flag bit on an expiry: this site follows a Redis, which decides when the key expires. With the bit, the expiry
+/// is too far away to ever pass. Commands accept only expiries below this bit.
 pub(crate) const HELD: u64 = 1 << 63;
 
 /// Returns an expiry without the bit [`HELD`].
@@ -27,9 +28,11 @@ pub(crate) const fn real_expiry(expiry: u64) -> u64 {
     }
 }
 
-/// For each incarnation, the number of the first change in each interval, and the beginning of the interval.
+/// Maps each change to the interval in which it was made.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Times {
+    /// For each incarnation, its intervals in order, as `(number of the first change, start time)`. The number is 0
+    /// in an entry into which [`Self::forget`] has merged older ones.
     rows: Vec<Vec<(u64, u64)>>,
     /// The start of the latest interval of any incarnation.
     latest: u64,
@@ -44,7 +47,8 @@ pub(crate) const fn interval(time: u64) -> u64 {
 }
 
 impl Times {
-    /// Records that the changes of an incarnation from `first` on were made at a time or later.
+    /// Records that the changes of an incarnation from `first` on were made at `time` or later. Replaces any
+    /// entries for those changes.
     pub(crate) fn record(&mut self, incarnation: Incarnation, first: u64, time: u64) {
         let at = usize::from(incarnation);
         let time = interval(time);
@@ -58,13 +62,18 @@ impl Times {
         self.latest = self.latest.max(time);
     }
 
-    /// Replaces the times of an incarnation with those that another store has under the index `there`.
-    pub(crate) fn copy_row(&mut self, incarnation: Incarnation, other: &Self, there: Incarnation) {
+    /// Replaces the times of an incarnation with those in `other`, where it has the index `other_index`.
+    pub(crate) fn copy_row(
+        &mut self,
+        incarnation: Incarnation,
+        other: &Self,
+        other_index: Incarnation,
+    ) {
         let at = usize::from(incarnation);
         self.rows.resize(self.rows.len().max(at + 1), Vec::new());
         self.rows[at] = other
             .rows
-            .get(usize::from(there))
+            .get(usize::from(other_index))
             .cloned()
             .unwrap_or_default();
         self.latest = self.latest.max(other.latest);
@@ -111,7 +120,8 @@ impl Times {
         }
     }
 
-    /// Returns the number of an incarnation's last change in an interval that began before a time.
+    /// Returns the number of an incarnation's last change in an interval that began before `time`. Returns
+    /// `u64::MAX` if all of its intervals did.
     pub(crate) fn last_before(&self, incarnation: Incarnation, time: u64) -> u64 {
         let row = self.rows.get(usize::from(incarnation));
         let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
@@ -146,8 +156,8 @@ impl Times {
         }
     }
 
-    /// Records that an incarnation's changes up to `last` were made by `time`, if their own times
-    /// are forgotten.
+    /// Lowers the times of an incarnation's changes up to `last` to `time`. Does nothing unless [`Self::forget`]
+    /// may have dated them later than they were made.
     pub(crate) fn backdate(&mut self, incarnation: Incarnation, last: u64, time: u64) {
         let Some(row) = self.rows.get_mut(usize::from(incarnation)) else {
             return;
@@ -159,6 +169,7 @@ impl Times {
         };
 
         if begin > time && (first == 0 || begin <= self.forgotten) {
+            // Split the interval, so that the changes after `last` keep their time.
             if row.get(end).is_none_or(|(next, _)| *next > last + 1) {
                 row.insert(end, (last + 1, begin));
             }
@@ -191,7 +202,7 @@ mod tests {
             [4, 9, 20].map(|number| of(&times, number)),
             [800, 800, 1_000]
         );
-        // Nothing is known of what came before.
+        // The times before the merged interval are lost.
         assert_eq!(
             [700, 1_000, 2_000].map(|time| times.last_before(1, time)),
             [0, 19, u64::MAX]

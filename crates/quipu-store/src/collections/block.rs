@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! length of the origin | origin | entry | entry | …
-//! origin: incarnation | number | time                          those of the first entry
+//! origin: incarnation | number | time
 //! entry:  length of the name and encoding | length of the value | name | value
 //! ```
 //!
-//! All numbers are varints. Values store numbers and times as differences from the origin, so one
-//! entry can change without touching the others. Lookup is a linear scan.
+//! All numbers are varints. The [origin](Origin) is the dot and the time of the value with which the block was
+//! created. Values store numbers and times as differences from the origin, so one entry can change without touching
+//! the others. Lookup is a linear scan.
 
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -46,10 +47,11 @@ pub(crate) trait Packed: Sized {
     /// Returns the origin of a block that begins with this value.
     fn origin(&self) -> Origin;
 
-    /// Returns true if the entry is to be removed.
+    /// Returns true if the value is empty. Storing such a value removes its entry.
     fn is_vacant(&self) -> bool;
 
-    /// Returns true for a rare kind of value. Blocks that never held one can skip searching for it.
+    /// Returns true if storing this value must set the block's flag. The flag marks a rare kind of value, so that a
+    /// search for it can skip [all other blocks](Block::may_have_flagged).
     fn is_flagged(&self) -> bool {
         false
     }
@@ -88,7 +90,8 @@ impl<V> Default for Block<V> {
 }
 
 impl<V: Packed> Block<V> {
-    /// Creates a block of these entries, if it can hold them.
+    /// Creates a block of `count` entries. Returns `None` if they are too many or too large, or if a value has no
+    /// encoding.
     pub(crate) fn of<'a>(
         count: usize,
         mut entries: impl Iterator<Item = (&'a [u8], V)>,
@@ -103,13 +106,13 @@ impl<V: Packed> Block<V> {
         self.bytes.is_empty()
     }
 
-    /// Returns false if no value is [flagged](Packed::is_flagged).
+    /// Returns true if a [flagged](Packed::is_flagged) value was stored. It may have been removed since.
     #[inline]
     pub(crate) fn may_have_flagged(&self) -> bool {
         self.bytes.first().is_some_and(|first| first & FLAG != 0)
     }
 
-    /// Number of bytes.
+    /// Returns the size of the block, in bytes.
     pub(crate) const fn size(&self) -> usize {
         self.bytes.len()
     }
@@ -130,6 +133,7 @@ impl<V: Packed> Block<V> {
         self.size() + OVERHEAD * self.entries().count()
     }
 
+    /// Returns the entries without decoding their values.
     pub(crate) fn entries(&self) -> impl Iterator<Item = BlockEntry<'_>> {
         let mut rest = &self.bytes[self.begin()..];
         std::iter::from_fn(move || {
@@ -161,7 +165,7 @@ impl<V: Packed> Block<V> {
         })
     }
 
-    /// Returns an entry, or the number of entries if there is none with this name.
+    /// Returns the entry with this name. If there is none, the error is the number of entries.
     #[inline]
     pub(crate) fn find(&self, name: &[u8]) -> Result<BlockEntry<'_>, usize> {
         let bytes = &self.bytes[..];
@@ -171,14 +175,15 @@ impl<V: Packed> Block<V> {
 
         while at + 1 < bytes.len() {
             let head = bytes[at];
-            let length = bytes[at + 1];
-            let size = usize::from(head >> ENCODING_BITS);
-            let mut end = at + 2 + size + usize::from(length);
+            let value_len = bytes[at + 1];
+            let name_len = usize::from(head >> ENCODING_BITS);
+            let mut end = at + 2 + name_len + usize::from(value_len);
 
             // Names often share their length and prefix, so compare the last byte first. Lengths
             // of more than one byte are rare, and take the slow path.
-            let may_match = size == name.len() && (size == 0 || bytes[at + 1 + size] == last);
-            if may_match || (head | length) > 127 {
+            let may_match =
+                name_len == name.len() && (name_len == 0 || bytes[at + 1 + name_len] == last);
+            if may_match || (head | value_len) > 127 {
                 let entry = self.take_entry(&mut &bytes[at..]);
                 if entry.name == name {
                     return Ok(entry);
@@ -196,25 +201,26 @@ impl<V: Packed> Block<V> {
     #[inline]
     fn take_entry<'a>(&self, rest: &mut &'a [u8]) -> BlockEntry<'a> {
         let from = self.size() - rest.len();
-        let (encoding, size, length) = if let [head @ ..128, short @ ..128, after @ ..] = *rest {
-            // Fast path: both lengths are single bytes.
-            *rest = after;
-            let encoding = head & ((1 << ENCODING_BITS) - 1);
-            (
-                encoding,
-                usize::from(head >> ENCODING_BITS),
-                usize::from(*short),
-            )
-        } else {
-            let head = take(rest);
-            let encoding = (head & ((1 << ENCODING_BITS) - 1)) as u8;
-            let size = usize::try_from(head >> ENCODING_BITS).unwrap_or(usize::MAX);
-            let length = usize::try_from(take(rest)).unwrap_or(usize::MAX);
-            (encoding, size, length)
-        };
+        let (encoding, name_len, value_len) =
+            if let [head @ ..128, short @ ..128, after @ ..] = *rest {
+                // Fast path: both lengths are single bytes.
+                *rest = after;
+                let encoding = head & ((1 << ENCODING_BITS) - 1);
+                (
+                    encoding,
+                    usize::from(head >> ENCODING_BITS),
+                    usize::from(*short),
+                )
+            } else {
+                let head = take(rest);
+                let encoding = (head & ((1 << ENCODING_BITS) - 1)) as u8;
+                let name_len = usize::try_from(head >> ENCODING_BITS).unwrap_or(usize::MAX);
+                let value_len = usize::try_from(take(rest)).unwrap_or(usize::MAX);
+                (encoding, name_len, value_len)
+            };
 
-        let (name, after) = rest.split_at(size);
-        let (value, after) = after.split_at(length);
+        let (name, after) = rest.split_at(name_len);
+        let (value, after) = after.split_at(value_len);
         *rest = after;
         BlockEntry {
             name,
@@ -224,6 +230,7 @@ impl<V: Packed> Block<V> {
         }
     }
 
+    /// Decodes the value of an entry of this block.
     pub(crate) fn value(&self, entry: &BlockEntry<'_>) -> V {
         V::unpack(entry.encoding, entry.value, &self.origin())
     }
@@ -238,8 +245,8 @@ impl<V: Packed> Block<V> {
         })
     }
 
-    /// Changes a value. If the result does not fit, leaves the block as it was and returns the
-    /// result as the error.
+    /// Changes the value under `name`, starting from the default if there is none. A vacant result removes the
+    /// entry. If the result does not fit, leaves the block as it was and returns the result as the error.
     pub(crate) fn change(&mut self, name: &[u8], change: impl FnOnce(&mut V)) -> Result<(), V>
     where
         V: Default,
@@ -253,12 +260,13 @@ impl<V: Packed> Block<V> {
         if fits { Ok(()) } else { Err(value) }
     }
 
-    /// Changes all values. `change` may only remove parts of a value, which keeps it encodable.
+    /// Changes all values, and removes those that become vacant. `change` may only remove parts of a value, which
+    /// keeps it encodable.
     pub(crate) fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut V)) {
         for (name, mut value) in std::mem::take(self).iter() {
             change(name, &mut value);
             if !value.is_vacant() {
-                // The block may become too large.
+                // No size limit applies, because the entry must not be lost.
                 let is_stored = self.put_within(self.size()..self.size(), name, &value, usize::MAX);
                 debug_assert!(is_stored, "the value has an encoding");
             }
@@ -317,8 +325,8 @@ impl<V: Packed> Block<V> {
         true
     }
 
-    /// Replaces the bytes at `span` with an entry; an empty span inserts. Returns false and changes
-    /// nothing if the value has no encoding, or the block would become too large.
+    /// Replaces the bytes at `span` with an entry; an empty span inserts, and a vacant value only removes. Returns
+    /// false and changes nothing if the value has no encoding, or the block would become too large.
     pub(crate) fn put(&mut self, span: Range<usize>, name: &[u8], value: &V) -> bool {
         if value.is_vacant() {
             self.replace(span, [&[]; 3]);
@@ -342,8 +350,9 @@ impl<V: Packed> Block<V> {
         is_stored
     }
 
-    /// Like [`Self::put`], but `pack` encodes the value and `max` limits the block's size in bytes.
-    /// `origin` must be the block's origin, unless the block is empty.
+    /// Like [`Self::put`], but `pack` encodes the value and `max` limits the block's size in bytes. The limit is
+    /// approximate: it counts the replaced entry too, but not the new entry's lengths. `origin` must be the block's
+    /// origin, unless the block is empty.
     pub(crate) fn put_with(
         &mut self,
         span: Range<usize>,
@@ -373,11 +382,11 @@ impl<V: Packed> Block<V> {
 
     /// Replaces a part of the bytes. Returns false and changes nothing if the new part has another length.
     pub(crate) fn overwrite(&mut self, span: Range<usize>, new: &[u8]) -> bool {
-        let is_same = span.len() == new.len();
-        if is_same {
+        let has_same_len = span.len() == new.len();
+        if has_same_len {
             self.bytes[span].copy_from_slice(new);
         }
-        is_same
+        has_same_len
     }
 
     /// Replaces the bytes at `span` with the concatenation of `parts`. Frees the block if no entry
@@ -417,6 +426,7 @@ impl<V: Packed> Block<V> {
             .map_or(0, |origin| 1 + usize::from(origin & !FLAG))
     }
 
+    /// Decodes the origin. Panics if the block is empty.
     pub(crate) fn origin(&self) -> Origin {
         let mut bytes = &self.bytes[1..];
         let dot = Dot::new(take_incarnation(&mut bytes), take(&mut bytes));
@@ -477,6 +487,7 @@ impl Origin {
     }
 }
 
+/// Appends the two varints that begin an entry. `length` is that of the encoded value.
 fn write_head(bytes: &mut Vec<u8>, name: &[u8], encoding: u8, length: usize) {
     write(
         bytes,

@@ -1,15 +1,17 @@
 //! A set of cell numbers: a bitmap with a Fenwick tree of its counts.
 //!
-//! Entries of a table never move, so a table that was once large can be nearly empty. With this set, walks
-//! skip free cells, and random choices never retry. A cell takes one bit, and every operation O(log n).
+//! Entries of a table never move, so a table that was once large can be nearly empty. With this set, iteration
+//! skips free cells, and a random choice never retries. A cell takes one bit, and every operation O(log n).
 
 const CELLS_PER_WORD: usize = 64;
 
 /// The number of bitmap words that one leaf of the tree counts.
 const WORDS_PER_GROUP: usize = 8;
 
+/// An ordered set of cell numbers that also finds a cell by its rank.
 #[derive(Clone, Default)]
 pub(crate) struct Cells {
+    /// The bitmap. Cell `n` is bit `n % 64` of word `n / 64`.
     words: Vec<u64>,
     /// The Fenwick tree over all groups except the last. A small set has none, and appending skips it.
     tree: Vec<u32>,
@@ -26,7 +28,7 @@ impl Cells {
         if self.words[word] & bit == 0 {
             self.words[word] |= bit;
             self.len += 1;
-            self.add(word / WORDS_PER_GROUP, 1);
+            self.adjust_count(word / WORDS_PER_GROUP, 1);
         }
     }
 
@@ -35,7 +37,7 @@ impl Cells {
         if self.word(word) & bit != 0 {
             self.words[word] &= !bit;
             self.len -= 1;
-            self.add(word / WORDS_PER_GROUP, -1);
+            self.adjust_count(word / WORDS_PER_GROUP, -1);
         }
     }
 
@@ -97,6 +99,7 @@ impl Cells {
         })
     }
 
+    /// Returns the word of the bitmap at an index, or 0 beyond its end.
     fn word(&self, word: usize) -> u64 {
         self.words.get(word).copied().unwrap_or(0)
     }
@@ -122,14 +125,16 @@ impl Cells {
         count
     }
 
+    /// Adds `by` to a group's count in the Fenwick tree.
     #[inline]
-    fn add(&mut self, mut group: usize, by: i32) {
+    fn adjust_count(&mut self, mut group: usize, by: i32) {
         while let Some(count) = self.tree.get_mut(group) {
             *count = count.wrapping_add_signed(by);
             group |= group + 1;
         }
     }
 
+    /// Extends the bitmap to `words` words, and the tree to all groups except the new last one.
     #[cold]
     fn grow(&mut self, words: usize) {
         self.words.resize(words, 0);
@@ -144,7 +149,7 @@ impl Cells {
     }
 }
 
-/// Returns the word of a cell, and its bit there.
+/// Returns the index of a cell's word, and the mask of its bit there.
 const fn bit_of(cell: u32) -> (usize, u64) {
     (
         cell as usize / CELLS_PER_WORD,
@@ -152,7 +157,7 @@ const fn bit_of(cell: u32) -> (usize, u64) {
     )
 }
 
-/// Returns the lowest cell among some bits of a word.
+/// Returns the cell of the lowest bit in `bits`, which belong to the word at index `word`.
 fn lowest(word: usize, bits: u64) -> Option<u32> {
     u32::try_from(word * CELLS_PER_WORD + bits.trailing_zeros() as usize).ok()
 }
@@ -164,20 +169,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cells_do_what_an_ordered_set_does() {
+    fn cells_match_a_btree_set() {
         let mut rng = fastrand::Rng::with_seed(4);
         for (spread, size) in [(1, 2000), (3, 400), (30, 40), (1000, 10)] {
             let mut cells = Cells::default();
             let mut set = BTreeSet::new();
             for step in 1..2000 {
                 let cell = rng.u32(..spread * step);
-                let known = set.range(cell..).next().copied().unwrap_or(cell);
+                let existing = set.range(cell..).next().copied().unwrap_or(cell);
                 if set.len() < size && rng.u8(..4) > 0 {
                     cells.insert(cell);
                     set.insert(cell);
                 } else {
-                    cells.remove(known);
-                    set.remove(&known);
+                    cells.remove(existing);
+                    set.remove(&existing);
                 }
 
                 let rank = rng.usize(..=set.len());

@@ -4,9 +4,10 @@
 //! element: encoding and length of the value | position | value
 //! ```
 //!
-//! Each position is delta-encoded against the previous one, as its [type](SimplePosition) defines. Usually
-//! an element comes from the next change of the same author, and the element takes one or two bytes besides
-//! its value. All numbers are varints. Snapshots contain chunks, so this encoding must never change.
+//! A *position* is the sort key of an element, such as a stream id. Each position is delta-encoded against the
+//! previous one, as its [type](SimplePosition) defines. Usually an element comes from the next change of the same
+//! author, and the element takes one or two bytes besides its value. All numbers are varints. Snapshots contain
+//! chunks, so this encoding must never change.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -21,23 +22,26 @@ use crate::buffer::SharedBytes;
 use crate::causal::{Dot, Incarnation};
 use crate::varint::{read, write};
 
-/// The position of an element with a single value, which is the common case.
+/// The compact form of a position, for the common element with a single value. It also identifies the change that
+/// wrote the value, so the element needs no separate dot.
 pub(crate) trait SimplePosition: Copy + Debug + PartialEq {
-    /// The position of any element.
+    /// The general form of a position, which any element has.
     type Position: Clone + Debug + Ord + From<Self> + Serialize + DeserializeOwned;
 
     /// The delta-encoding state: what the next element is encoded against.
     type Last: Copy + Debug + Default + PartialEq;
 
-    /// Returns the simple position of a value that was written at a position, if it has one.
+    /// Returns the simple position that represents both `position` and the dot and time of `write`, if there is
+    /// one.
     fn of(position: &Self::Position, write: &Write<'_>) -> Option<Self>;
 
+    /// Compares this position with a general one.
     fn compare(&self, position: &Self::Position) -> Ordering;
 
-    /// Returns the number of the change that wrote the value, and the [time](Write::time).
+    /// Returns the sequence number of the change that wrote the value, and its [time](Write::time).
     fn change(&self) -> (u64, u64);
 
-    /// Appends the difference to the previous elements. Returns one of the encodings 0 to 4.
+    /// Appends this position as a difference to `last`, and updates `last`. Returns the encoding used, from 0 to 4.
     fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8;
 
     /// Decodes what [`SimplePosition::pack`] wrote. Returns `None` for invalid bytes.
@@ -88,7 +92,7 @@ pub(crate) struct GeneralElement<'a, P> {
     pub(crate) others: Vec<Write<'a>>,
 }
 
-/// A value written at a position. Among concurrent writes, the greatest is visible.
+/// A value written at a position. Among concurrent writes, the greatest by time, value and dot is visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Write<'a> {
     /// The author's clock in milliseconds, or 0 for the value with which an element was pushed. In streams,
@@ -123,7 +127,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Returns the size of the element in bytes, without its position.
+    /// Returns the approximate encoded size in bytes. The position of a simple element is not counted.
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Simple { value, .. } => value.len() + 1,
@@ -145,7 +149,8 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         general
     }
 
-    /// Returns the position and the value of a valid general element with one very long value.
+    /// Returns the position and the write of a borrowed general element whose only value has at least
+    /// [`SharedBytes::MIN`] bytes. Returns `None` for any other element, and for invalid bytes.
     pub(super) fn long_write(&self) -> Option<(S::Position, Write<'a>)> {
         let Self::General(Cow::Borrowed(general)) = self else {
             return None;
@@ -158,16 +163,16 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         (others.is_empty() && visible.value.len() >= SharedBytes::MIN).then_some((at, visible))
     }
 
-    /// Translates the element's dots with `name`, to the incarnation indexes of another store. Returns
-    /// `None` if the bytes are corrupt.
-    pub(crate) fn translated(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
+    /// Maps the element's dots to the incarnation indexes of another store. Returns `None` if the bytes are
+    /// corrupt.
+    pub(crate) fn translated(self, translate: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
             Self::Simple {
                 incarnation,
                 at,
                 value,
             } => {
-                let incarnation = name(Dot::new(incarnation, 1)).incarnation();
+                let incarnation = translate(Dot::new(incarnation, 1)).incarnation();
                 Some(Self::Simple {
                     incarnation,
                     at,
@@ -179,7 +184,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
                     postcard::from_bytes(&general).ok()?;
                 let writes = std::iter::once(&mut general.visible).chain(&mut general.others);
                 for write in writes {
-                    write.dot = name(write.dot);
+                    write.dot = translate(write.dot);
                 }
                 Some(Element::of_general(&general))
             }
@@ -194,6 +199,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
+    /// Returns true if the visible value equals `wanted`.
     #[inline]
     pub(crate) fn has_value(&self, wanted: &[u8]) -> bool {
         match self {
@@ -202,6 +208,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
+    /// Compares the element's position with `position`.
     #[inline]
     pub(crate) fn compare(&self, position: &S::Position) -> Ordering {
         match self {
@@ -210,7 +217,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Removes the values for which `keep` is false.
+    /// Returns the element without the writes for which `keep` is false.
     #[inline]
     pub(super) fn filtered(
         &self,
@@ -247,7 +254,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         }
     }
 
-    /// Returns all values.
+    /// Returns all concurrent writes, the visible one first.
     pub(crate) fn writes(&self) -> impl Iterator<Item = Write<'_>> {
         let (visible, others) = match self {
             Self::Simple {
@@ -265,7 +272,8 @@ impl<'a, S: SimplePosition> Element<'a, S> {
         std::iter::once(visible).chain(others)
     }
 
-    /// Returns the values with their times, if the element is a part of a chunk.
+    /// Returns the time and the value of each write, the visible one first. Returns nothing for a general element
+    /// that owns its bytes, so use this only on elements that were read from a chunk.
     pub(crate) fn values(&self) -> impl Iterator<Item = (u64, &'a [u8])> {
         let (one, several) = match self {
             Self::Simple { at, value, .. } => (Some((at.change().1, *value)), None),
@@ -279,7 +287,8 @@ impl<'a, S: SimplePosition> Element<'a, S> {
             .chain(several.map(|write| (write.time, &write.value[..])))
     }
 
-    /// Returns the value that readers see, if the element is a part of a chunk.
+    /// Returns the visible value. It is empty for a general element that owns its bytes, so use this only on
+    /// elements that were read from a chunk.
     #[inline]
     pub(crate) fn value(self) -> &'a [u8] {
         match self {
@@ -309,6 +318,7 @@ impl<S: SimplePosition> Element<'static, S> {
     }
 }
 
+/// Returns the write that the parts of a simple element represent.
 #[inline]
 fn simple_write<S: SimplePosition>(incarnation: Incarnation, at: S, value: &[u8]) -> Write<'_> {
     let (number, time) = at.change();
@@ -351,7 +361,7 @@ impl<S: SimplePosition> ChunkCursor<S> {
         }
     }
 
-    /// Returns the number of elements in the chunk.
+    /// Returns the number of elements in the whole chunk, by decoding those after the cursor.
     pub(super) fn count(self, chunk: &[u8]) -> usize {
         let mut elements = Elements::at(chunk, self);
         self.index + std::iter::from_fn(|| elements.decode()).count()
@@ -449,6 +459,7 @@ impl<'a, S: SimplePosition> Elements<'a, S> {
         max
     }
 
+    /// Decodes the next element. Returns `None` at the end of the chunk, and for invalid bytes.
     #[expect(
         clippy::inline_always,
         reason = "the loops that skip elements keep the position in registers"
@@ -518,12 +529,14 @@ impl<S: SimplePosition> Encoder<S> {
         self.last
     }
 
+    /// Appends an element.
     pub(crate) fn add(&mut self, element: &Element<'_, S>) {
         let value = match element {
             Element::Simple { value, .. } => *value,
             Element::General(general) => &general[..],
         };
 
+        // The encoding is known only once the position is written. It is then added to the first byte.
         let head = self.bytes.len();
         self.add_length(value.len());
         self.bytes[head] |= if let Element::Simple {

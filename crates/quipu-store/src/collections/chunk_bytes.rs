@@ -13,6 +13,7 @@ pub(super) enum ChunkBytes {
 }
 
 impl ChunkBytes {
+    /// Stores a chunk in a shared buffer.
     pub(super) fn shared(bytes: Vec<u8>) -> Self {
         Self::Shared(Box::new(SharedBytes::new(bytes).into()))
     }

@@ -20,29 +20,33 @@ const STRIDE: usize = MAX_PACKED_ENTRIES.isqrt();
 /// The number of chunks in a block. Changing a [shared](ChunkList::share) list copies one block.
 const BLOCK: usize = 32;
 
+/// A sequence of non-empty chunks. A `chunk` argument is an index in their order, and a `cell` is the slot in which
+/// a chunk is stored.
 #[derive(Clone)]
 pub(crate) struct ChunkList<S: SimplePosition> {
-    /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
+    /// The chunks. Elements only move to higher cells, so a snapshot that walks the cells during changes misses
+    /// none.
     cells: Slab<ChunkBytes, BLOCK>,
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
+    /// The number of elements in all chunks.
     len: usize,
     /// The last position, if cached, and the state that the next element is encoded against.
     last: Option<(S, S::Last)>,
-    /// A chunk and a cursor in it, close to where the next search probably ends.
+    /// The index of a chunk and a cursor in it, close to where the next search probably ends.
     bookmark: (usize, ChunkCursor<S>),
 }
 
-/// Returns true if a chunk with `left` elements has room for `new`. An empty chunk takes one
-/// element of any size.
+/// Returns true if a chunk has room for `new` besides the `kept` elements that stay in it. If none stays, one
+/// element of any size fits.
 pub(super) fn has_room<S: SimplePosition>(
     chunk: &[u8],
-    left: usize,
+    kept: usize,
     new: &[Element<'_, S>],
 ) -> bool {
     let size = chunk.len() + new.iter().map(Element::size).sum::<usize>();
-    new.len() <= usize::from(left == 0)
-        || left + new.len() <= MAX_PACKED_ENTRIES && size <= MAX_PACKED_BYTES
+    new.len() <= usize::from(kept == 0)
+        || kept + new.len() <= MAX_PACKED_ENTRIES && size <= MAX_PACKED_BYTES
 }
 
 /// Reading.
@@ -62,21 +66,24 @@ impl<S: SimplePosition> ChunkList<S> {
         self.order.iter().map(|(_, count)| *count)
     }
 
-    /// Returns one more than the highest cell in use.
+    /// Returns an exclusive upper bound of the cells in use.
     pub(super) fn end(&self) -> usize {
         self.cells.end()
     }
 
+    /// Returns the bytes of the chunk in a cell. They are empty if the cell is free.
     #[inline]
     pub(super) fn cell(&self, cell: u32) -> &[u8] {
         self.cells.get(cell).map_or(&[], |chunk| chunk)
     }
 
+    /// Returns the bytes of the chunk at an index. They are empty beyond the last chunk.
     #[inline]
     pub(super) fn chunk(&self, at: usize) -> &[u8] {
         self.order.get(at).map_or(&[], |(cell, _)| self.cell(*cell))
     }
 
+    /// Returns the position of the last element, if it is cached.
     pub(super) fn cached_last(&self) -> Option<S> {
         self.last.map(|(last, _)| last)
     }
@@ -112,7 +119,8 @@ impl<S: SimplePosition> ChunkList<S> {
         (chunk, cursor)
     }
 
-    /// Returns the chunk and the cursor for a position, and whether an element is there.
+    /// Returns the chunk and the cursor at which an element with this position is or would be inserted, and true if
+    /// it exists.
     pub(super) fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
         // Try the bookmark first.
         let (marked, mark) = self.bookmark;
@@ -196,16 +204,19 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
+    /// Makes the chunks copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         self.cells.share();
     }
 
+    /// Caches the cursor of a position, so that searches at or just after it need not decode the whole chunk.
     pub(super) fn set_bookmark(&mut self, position: &S::Position) {
         let (chunk, cursor, _) = self.find(position);
         self.bookmark = (chunk, cursor);
     }
 
-    /// Takes the only chunk, if there is just one and it is small enough. Drop the list afterwards.
+    /// Takes the only chunk, if there is just one and it is small enough. The list is then invalid and must be
+    /// dropped.
     pub(super) fn take_only_chunk(&mut self) -> Option<Vec<u8>> {
         let &(cell, count) = self.order.front()?;
         if count != self.len || count > MAX_PACKED_ENTRIES {
@@ -239,11 +250,11 @@ impl<S: SimplePosition> ChunkList<S> {
                 // More pushes to the head will follow. The chunk is shrunk when it is full.
                 bytes.to_mut().reserve(new.iter().map(Element::size).sum());
             }
-            return self.replace_here(chunk, old, new);
+            return self.replace_in_place(chunk, old, new);
         }
 
         if removed > 0 {
-            self.replace_here(chunk, old, &[]);
+            self.replace_in_place(chunk, old, &[]);
             self.drop_empty(chunk..chunk + 1);
             return self.replace(chunk, &(old.start..old.start), new);
         }
@@ -267,7 +278,8 @@ impl<S: SimplePosition> ChunkList<S> {
         }
     }
 
-    /// Appends elements. Returns false if they are not certain to sort after the current last element.
+    /// Appends sorted elements, of which there must be at least one. Returns false and adds nothing if the list is
+    /// empty, if its last element is not simple, or if they do not sort after that.
     pub(super) fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
         if self.last.is_none()
             && let Some(index) = self.len.checked_sub(1)
@@ -313,8 +325,9 @@ impl<S: SimplePosition> ChunkList<S> {
         true
     }
 
-    /// Replaces elements of a chunk. If it becomes empty, [`ChunkList::drop_empty`] must follow.
-    pub(super) fn replace_here(
+    /// Replaces the elements between two cursors of a chunk, without checking that it has room. If it becomes
+    /// empty, [`ChunkList::drop_empty`] must follow.
+    pub(super) fn replace_in_place(
         &mut self,
         chunk: usize,
         old: &Range<ChunkCursor<S>>,
@@ -372,18 +385,18 @@ impl<S: SimplePosition> ChunkList<S> {
     pub(super) fn drop_empty(&mut self, chunks: Range<usize>) {
         if chunks.clone().any(|chunk| self.order[chunk].1 == 0) {
             self.reset_bookmark();
-            let left: Vec<_> = self
+            let non_empty: Vec<_> = self
                 .order
                 .drain(chunks.clone())
                 .filter(|(_, count)| *count > 0)
                 .collect();
-            for chunk in left.into_iter().rev() {
+            for chunk in non_empty.into_iter().rev() {
                 self.order.insert(chunks.start, chunk);
             }
         }
     }
 
-    /// Inserts chunks of these elements before a chunk.
+    /// Encodes elements into as many new chunks as they need, and inserts these at the index `chunk`.
     fn insert(&mut self, mut chunk: usize, elements: &[Element<'_, S>]) {
         if chunk == self.order.len() {
             self.last = None;

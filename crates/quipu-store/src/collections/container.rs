@@ -29,12 +29,13 @@ pub(crate) trait Container {
         !self.is_empty()
     }
 
-    /// Returns true if removing the entries one by one would take long.
+    /// Returns true if removing the entries one by one would be slow, so that they are better freed later as a
+    /// whole.
     fn is_large(&self) -> bool {
         self.end() >= LARGE
     }
 
-    /// Returns true if `test` is true for one of the changes that wrote the content.
+    /// Returns true if `test` is true for the dot of any entry.
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
 
     /// Removes and returns the content for which `is_old` is true: the part that an expiry hides.
@@ -42,12 +43,13 @@ pub(crate) trait Container {
     where
         Self: Sized;
 
-    /// Adds content that was split off. Some of it may be known already. The other entries keep their cells.
+    /// Adds back content that [`Self::split_off`] returned. Some of it may be present already. Existing entries
+    /// keep their cells.
     fn join(&mut self, other: Self)
     where
         Self: Sized;
 
-    /// Adds the changes of another store, which has `other` under the same key.
+    /// Joins `other`, which another store has under the same key. `sides` has the version of each store.
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64)
     where
         Self: Sized;
@@ -63,8 +65,8 @@ pub(crate) trait Container {
     /// Makes the entries copy-on-write, so that the following clones are cheap.
     fn share(&mut self) {}
 
-    /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes,
-    /// so an entry keeps its cell as long as it exists.
+    /// Returns an exclusive upper bound of the cells in use. A snapshot walks the cells in steps while the content
+    /// changes, so an entry keeps its cell as long as it exists.
     fn end(&self) -> usize;
 
     /// Returns the approximate size of a cell in a snapshot, in bytes.
@@ -75,9 +77,8 @@ pub(crate) trait Container {
     where
         Self: Sized;
 
-    /// Adds the entries of a snapshot. `name` translates their dots to the incarnation indexes of this
-    /// store.
-    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot)
+    /// Adds the entries of a snapshot. `translate` maps their dots to the incarnation indexes of this store.
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, translate: &impl Fn(Dot) -> Dot)
     where
         Self: Sized;
 }

@@ -22,6 +22,7 @@ impl<T: Default> CopyOnWrite<T> {
 }
 
 impl<T: Clone + Default> CopyOnWrite<T> {
+    /// Returns the value. Clones it only if another clone still shares it.
     pub(super) fn into_owned(self) -> T {
         match self {
             Self::Owned(value) => value,

@@ -3,13 +3,13 @@
 /// The iterator of the compact encoding, or that of the large one.
 ///
 /// It compiles to much less code than a chain of two flattened options.
-pub(crate) enum Either<F, M> {
-    Small(F),
-    Large(M),
+pub(crate) enum Either<S, L> {
+    Small(S),
+    Large(L),
 }
 
-impl<F: Iterator, M: Iterator<Item = F::Item>> Iterator for Either<F, M> {
-    type Item = F::Item;
+impl<S: Iterator, L: Iterator<Item = S::Item>> Iterator for Either<S, L> {
+    type Item = S::Item;
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
@@ -27,8 +27,8 @@ impl<F: Iterator, M: Iterator<Item = F::Item>> Iterator for Either<F, M> {
     }
 }
 
-impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEndedIterator
-    for Either<F, M>
+impl<S: DoubleEndedIterator, L: DoubleEndedIterator<Item = S::Item>> DoubleEndedIterator
+    for Either<S, L>
 {
     #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {

@@ -1,8 +1,8 @@
-//! The hash index of a table: the cells of names, by their hashes.
+//! The hash index of a table, which maps the hash of a name to its cell.
 //!
-//! The index is divided into shards of limited size. A full shard is split in two, so growth takes a short
-//! time however large the index is, and frees only memory that the next split uses again. A directory finds
-//! the shard of a hash by its first bits.
+//! This is extendible hashing: the index is divided into shards of limited size, and a directory maps the first
+//! bits of a hash to its shard. A full shard is split in two, so growth takes a short time however large the index
+//! is, and frees only memory that the next split uses again.
 
 use hashbrown::HashTable;
 
@@ -19,14 +19,15 @@ const MAX_SHARD_BITS: u32 = 24;
 pub(crate) struct Index {
     /// The shard for each value of the first `bits` bits. Empty while there is only one shard.
     directory: Vec<u32>,
+    /// The number of bits of a hash that index the directory (the global depth).
     bits: u32,
-    shards: Vec<IndexSegment>,
+    shards: Vec<IndexShard>,
 }
 
 #[derive(Clone, Default)]
-struct IndexSegment {
+struct IndexShard {
     cells: CopyOnWrite<HashTable<u32>>,
-    /// Number of first bits that all hashes of the shard have in common.
+    /// The number of first bits that all hashes of the shard have in common (the local depth).
     bits: u32,
 }
 
@@ -44,7 +45,7 @@ impl Index {
     /// Inserts a cell. `hash_of` returns the hash of any cell in the index.
     pub(crate) fn insert(&mut self, hash: u64, cell: u32, hash_of: impl Fn(u32) -> u64) {
         if self.shards.is_empty() {
-            self.shards = vec![IndexSegment::default()];
+            self.shards = vec![IndexShard::default()];
         }
         while self.shards[self.shard(hash)].cells.len() >= MAX_SHARD_LEN
             && self.shards[self.shard(hash)].bits < MAX_SHARD_BITS
@@ -96,7 +97,7 @@ impl Index {
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
 
-        let empty = || IndexSegment {
+        let empty = || IndexShard {
             cells: CopyOnWrite::Owned(HashTable::with_capacity(MAX_SHARD_LEN)),
             bits,
         };
@@ -111,6 +112,7 @@ impl Index {
         }
     }
 
+    /// Returns the index of the shard for a hash.
     #[inline]
     fn shard(&self, hash: u64) -> usize {
         self.directory

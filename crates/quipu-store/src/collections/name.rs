@@ -1,4 +1,4 @@
-//! Names of keys, fields and members.
+//! Compact storage for the names in a [table](super::table): short names inline, long ones on the heap.
 
 use std::num::NonZeroU8;
 
@@ -31,6 +31,7 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
         }
     }
 
+    /// Returns the [`Name`] for these bytes. Stores them here if they are too long to be inline.
     pub(crate) fn insert(&mut self, name: &[u8]) -> Name {
         let mut bytes = [0; MAX_INLINE];
         if let Some(inline) = bytes.get_mut(..name.len())
@@ -48,6 +49,7 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
         }
     }
 
+    /// Returns the bytes of a name that [`Self::insert`] returned.
     #[inline]
     pub(crate) fn get<'a>(&'a self, name: &'a Name) -> &'a [u8] {
         if name.length == OUT_OF_LINE {
@@ -71,6 +73,7 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
 }
 
 impl Name {
+    /// Returns the cell of a long name in [`LongNames`].
     const fn cell(&self) -> u32 {
         let [a, b, c, d, ..] = self.bytes;
         u32::from_le_bytes([a, b, c, d])

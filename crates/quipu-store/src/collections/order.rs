@@ -1,7 +1,7 @@
 //! The cells of a sorted set, ordered by score and name: a B-tree with subtree counts.
 //!
-//! The owner has the scores and names, so an entry needs no more memory than its cell. Finding, inserting and
-//! removing an entry takes O(log n), and a range of m entries O(log n + m).
+//! The scores and names stay in the sorted set's [table](Scores), so an entry needs no more memory than its cell
+//! number. Finding, inserting and removing an entry takes O(log n), and a range of m entries O(log n + m).
 //!
 //! Reading a member is likely a cache miss. Inner nodes therefore repeat the [key](SortKey) of each
 //! child's first entry, a removal finds its cell in the leaf by number, and a search in a leaf
@@ -23,7 +23,7 @@ const LEAF_GROWTH: usize = 16;
 /// length.
 const STRIDE: usize = 8;
 
-/// The owner of the cells.
+/// The table that has the score and the name of the member in each cell.
 pub(crate) trait Scores {
     fn score_at(&self, cell: u32) -> f64;
 
@@ -33,6 +33,7 @@ pub(crate) trait Scores {
     fn exceed_cache(&self) -> bool;
 }
 
+/// An order-statistic tree of cells: it finds the rank of a cell, and the cells in a range of ranks.
 #[derive(Clone, Default)]
 pub(crate) struct Order {
     root: TreeNode,
@@ -46,7 +47,7 @@ enum TreeNode {
     Inner(Vec<Child>),
 }
 
-/// A node that is not empty, with its summary.
+/// A non-empty subtree, with its size and its first entry.
 #[derive(Clone)]
 struct Child {
     /// The number of entries.
@@ -90,10 +91,10 @@ impl Order {
         count + in_leaf
     }
 
-    /// Returns the position of a cell, which must be there.
+    /// Returns the rank of a cell, counting from 0. The cell must be in the tree.
     pub(crate) fn rank(&self, cell: u32, scores: &impl Scores) -> usize {
         let key = SortKey::of(cell, scores);
-        let (count, leaf) = self.root.descend(|first| first.is_up_to(&key, scores));
+        let (count, leaf) = self.root.descend(|first| first.is_at_most(&key, scores));
         count + position_in(leaf, cell)
     }
 
@@ -125,7 +126,7 @@ impl Order {
         self.root.share_children();
     }
 
-    /// Returns the cells in a range of positions. Only the leaves that the iterator reaches are read.
+    /// Returns the cells in a range of ranks. Only the leaves that the iterator reaches are read.
     pub(crate) fn range(&self, range: Range<usize>) -> OrderedCells<'_> {
         OrderedCells {
             root: &self.root,
@@ -136,7 +137,7 @@ impl Order {
     }
 }
 
-/// The cells in a range of positions.
+/// An iterator over the cells in a range of ranks.
 pub(crate) struct OrderedCells<'a> {
     root: &'a TreeNode,
     range: Range<usize>,
@@ -190,7 +191,7 @@ impl SortKey {
 
     /// Returns true if this entry is less than or equal to `other`.
     #[inline]
-    fn is_up_to(&self, other: &Self, scores: &impl Scores) -> bool {
+    fn is_at_most(&self, other: &Self, scores: &impl Scores) -> bool {
         let prefix = u128::from_be_bytes(self.prefix);
         let other_prefix = u128::from_be_bytes(other.prefix);
         is_before(self.score, other.score, || {
@@ -202,7 +203,7 @@ impl SortKey {
     }
 }
 
-/// Compares two scores. `by_name` decides a tie.
+/// Returns true if `score` is less than `other`. For equal scores, returns the result of `by_name`.
 #[inline]
 #[expect(clippy::float_cmp, reason = "scores are compared exactly")]
 fn is_before(score: f64, other: f64, by_name: impl FnOnce() -> bool) -> bool {
@@ -223,7 +224,7 @@ impl Child {
     }
 
     /// Updates the first entry after a change of the node.
-    fn refresh(&mut self, scores: &impl Scores) {
+    fn refresh_first(&mut self, scores: &impl Scores) {
         let first = self.node.first();
         if first != self.first.cell {
             self.first = SortKey::of(first, scores);
@@ -274,7 +275,7 @@ impl TreeNode {
         }
     }
 
-    /// Inserts a cell. Returns the second half if the node was full.
+    /// Inserts a cell into this subtree. If this node was full, it is split, and the new right sibling is returned.
     fn insert(&mut self, key: &SortKey, scores: &impl Scores) -> Option<Self> {
         match self {
             Self::Leaf(cells) => {
@@ -286,7 +287,7 @@ impl TreeNode {
                     })
                 });
 
-                let mut second = split(cells, at);
+                let mut second = split_if_full(cells, at);
                 match &mut second {
                     Some(second) if at >= cells.len() => {
                         insert_cell(second, at - cells.len(), cell);
@@ -296,17 +297,17 @@ impl TreeNode {
                 second.map(Self::Leaf)
             }
             Self::Inner(children) => {
-                let at = search_children(children, |first| first.is_up_to(key, scores));
+                let at = search_children(children, |first| first.is_at_most(key, scores));
                 let child = &mut children[at];
                 let new = child.node.insert(key, scores);
                 child.len += 1;
-                child.refresh(scores);
+                child.refresh_first(scores);
 
                 // If the child was split, add its new sibling.
                 let new = Child::of(new?, scores);
                 child.len -= new.len;
                 let next = at + 1;
-                let mut second = split(children, next);
+                let mut second = split_if_full(children, next);
                 match &mut second {
                     Some(second) if next >= children.len() => {
                         second.insert(next - children.len(), new);
@@ -322,7 +323,7 @@ impl TreeNode {
         match self {
             Self::Leaf(cells) => _ = cells.remove(position_in(cells, key.cell)),
             Self::Inner(children) => {
-                let at = search_children(children, |first| first.is_up_to(key, scores));
+                let at = search_children(children, |first| first.is_at_most(key, scores));
                 let child = &mut children[at];
                 child.node.remove(key, scores);
                 child.len -= 1;
@@ -331,15 +332,15 @@ impl TreeNode {
                     return;
                 }
 
-                child.refresh(scores);
+                child.refresh_first(scores);
                 if let Some(last) = children.len().checked_sub(2) {
-                    join(children, at.min(last));
+                    merge_if_small(children, at.min(last));
                 }
             }
         }
     }
 
-    /// Returns the leaf with an entry, which must exist, and the position there.
+    /// Returns the leaf with the entry at rank `at`, which must exist, and the entry's index in that leaf.
     fn leaf(&self, mut at: usize) -> (&[u32], usize) {
         let children = match self {
             Self::Leaf(cells) => return (cells, at),
@@ -363,7 +364,7 @@ impl TreeNode {
     }
 }
 
-/// Returns the last child whose first entry passes the test, or the first child.
+/// Returns the index of the last child whose first entry passes the test, or 0 if there is none.
 fn search_children(children: &[Child], passes: impl Fn(&SortKey) -> bool) -> usize {
     children[1..].partition_point(|child| passes(&child.first))
 }
@@ -382,7 +383,7 @@ fn position_in(cells: &[u32], cell: u32) -> usize {
     skipped + rest.expect("the leaf has the cell")
 }
 
-/// Returns the number of cells that pass the test.
+/// Returns the number of cells that pass the test, which must be a prefix of the leaf.
 ///
 /// A binary search would stall on one cache miss after another. This search stalls only twice: once for the
 /// last entry of every group, and once for the remaining entries of the chosen group.
@@ -404,7 +405,7 @@ fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool
     start + group.partition_point(passes)
 }
 
-/// Inserts a cell into a leaf. Nearly all memory of an order is in its leaves, so they reserve little.
+/// Inserts a cell into a leaf. The leaves take nearly all memory of the tree, so they grow in small steps.
 fn insert_cell(cells: &mut Vec<u32>, at: usize, cell: u32) {
     if cells.len() == cells.capacity() {
         cells.reserve_exact(LEAF_GROWTH);
@@ -414,7 +415,7 @@ fn insert_cell(cells: &mut Vec<u32>, at: usize, cell: u32) {
 
 /// Splits a node if it is full, to make room for an entry at `at`, and returns the second part.
 /// An append leaves the first part full, because sets often grow at the end.
-fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
+fn split_if_full<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
     if entries.len() < MAX_WIDTH {
         return None;
     }
@@ -428,8 +429,8 @@ fn split<T>(entries: &mut Vec<T>, at: usize) -> Option<Vec<T>> {
     Some(second)
 }
 
-/// Joins a child with the next one if both are small.
-fn join(children: &mut Vec<Child>, at: usize) {
+/// Merges the child at `at` with the next one, if together they fill at most half a node.
+fn merge_if_small(children: &mut Vec<Child>, at: usize) {
     if children[at].node.width() + children[at + 1].node.width() > MAX_WIDTH / 2 {
         return;
     }
@@ -479,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_does_what_a_list_does() {
+    fn an_order_matches_a_sorted_vector() {
         let mut rng = fastrand::Rng::with_seed(3);
         let members = Members::new(100_000);
         for (steps, grows) in [(30_000, 5), (30_000, 9), (3_000, 5)] {

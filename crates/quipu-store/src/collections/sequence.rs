@@ -1,7 +1,8 @@
 //! Elements in the order of their positions, in [chunks](super::chunk): the content of lists and streams.
 //!
-//! There are two kinds of change. A *put* writes a value at a position, in place of what its author had seen
-//! there. A *cut* removes what its author had seen between two positions.
+//! There are two kinds of change. A [*put*](Sequence::put) writes a value at a position, and replaces the values
+//! that its author had seen there. A *cut* [removes](Sequence::retain) the values that its author had seen between
+//! two positions.
 //!
 //! A small sequence is one chunk. In a large one, both ends are found at once, a position in O(log n), and an
 //! index by counting the elements of all chunks before it.
@@ -20,6 +21,7 @@ use super::lazy_free::LARGE;
 use crate::buffer::SharedBytes;
 use crate::causal::{Dot, History, Sides};
 
+/// Elements sorted by position. Each element has one value, or several concurrent ones.
 #[derive(Clone)]
 pub(crate) enum Sequence<S: SimplePosition> {
     /// One chunk.
@@ -33,7 +35,7 @@ impl<S: SimplePosition> Default for Sequence<S> {
     }
 }
 
-/// The elements of a sequence from a cursor on.
+/// An iterator over the elements of a sequence, from a cursor on.
 pub(crate) struct Walk<'a, S: SimplePosition> {
     sequence: &'a Sequence<S>,
     chunk: usize,
@@ -100,6 +102,7 @@ impl<S: SimplePosition> Sequence<S> {
         self.walk(chunk, cursor)
     }
 
+    /// Returns the element at exactly this position.
     pub(crate) fn at(&self, position: &S::Position) -> Option<Element<'_, S>> {
         let (chunk, cursor, is_found) = self.find(position);
         if is_found {
@@ -138,7 +141,7 @@ impl<S: SimplePosition> Sequence<S> {
             .skip_while(move |element| element.compare(&position).is_gt())
     }
 
-    /// Returns the number of elements from one position up to another, exclusive, but at most `max`.
+    /// Returns the number of elements with a position in `from..until`, but at most `max`.
     pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
         let (first, start, _) = self.find(from);
         let (last, end, _) = self.find(until);
@@ -169,6 +172,7 @@ impl<S: SimplePosition> Sequence<S> {
         self.elements(self.len().checked_sub(1)?).next()
     }
 
+    /// Returns the elements of the chunks up to and including `last`, in reverse order.
     fn back_from_chunk(&self, last: usize) -> impl Iterator<Item = Element<'_, S>> {
         (0..=last).rev().flat_map(|chunk| {
             let mut elements = Vec::with_capacity(MAX_PACKED_ENTRIES);
@@ -186,6 +190,7 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
+    /// Returns the number of chunks.
     fn chunks(&self) -> usize {
         match self {
             Self::Small(_) => 1,
@@ -200,7 +205,8 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Returns the chunk and the cursor for a position, and whether an element is there.
+    /// Returns the chunk and the cursor at which an element with this position is or would be inserted, and true if
+    /// it exists.
     fn find(&self, position: &S::Position) -> (usize, ChunkCursor<S>, bool) {
         match self {
             Self::Small(chunk) => {
@@ -221,7 +227,7 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Adds elements in the order of their positions.
+    /// Inserts elements at their positions. Values that are at a position already stay, as concurrent ones.
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else {
             return;
@@ -255,7 +261,8 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Writes a value at a position, and removes the values there for which `replaces` is true.
+    /// Writes a value at a position. Removes the values there that have the same dot, or a dot for which `replaces`
+    /// is true.
     pub(crate) fn put(
         &mut self,
         at: &S::Position,
@@ -302,7 +309,8 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Removes the writes in a range of positions for which `keep` is false.
+    /// Removes the writes for which `keep` is false, and the elements that have none left. `range` limits this to
+    /// the positions from its first to its second, inclusive.
     pub(crate) fn retain(
         &mut self,
         range: Option<(&S::Position, &S::Position)>,
@@ -344,7 +352,7 @@ impl<S: SimplePosition> Sequence<S> {
         };
 
         let end = elements.cursor();
-        self.replace_here(chunk, &(start..end), new.as_slice());
+        self.replace_in_place(chunk, &(start..end), new.as_slice());
         if let Self::Large(large) = self {
             large.drop_empty(chunk..chunk + 1);
         }
@@ -362,6 +370,8 @@ impl<S: SimplePosition> Sequence<S> {
             SmallVec::<[(Range<ChunkCursor<S>>, Option<Element<'static, S>>); 1]>::new();
         let mut elements = Elements::at(self.chunk(chunk), start);
         let mut is_done = false;
+
+        // Collect the edits. Consecutive removals become one.
         while !is_done && let Some(element) = elements.next() {
             let order = until.map_or(Ordering::Less, |until| element.compare(until));
             is_done = order.is_ge();
@@ -381,7 +391,7 @@ impl<S: SimplePosition> Sequence<S> {
 
         // Apply back to front: an edit leaves only the cursors before it valid.
         for (old, new) in edits.iter().rev() {
-            self.replace_here(chunk, old, new.as_slice());
+            self.replace_in_place(chunk, old, new.as_slice());
         }
         is_done
     }
@@ -391,7 +401,7 @@ impl<S: SimplePosition> Sequence<S> {
         if let Self::Small(bytes) = self {
             let count = old.end.count(bytes);
             if has_room(bytes, count - (old.end.index - old.start.index), new) {
-                return self.replace_here(chunk, old, new);
+                return self.replace_in_place(chunk, old, new);
             }
             *self = Self::Large(ChunkList::of(std::mem::take(bytes).into_vec(), count).into());
         }
@@ -401,18 +411,23 @@ impl<S: SimplePosition> Sequence<S> {
     }
 
     /// Replaces the elements between two cursors of a chunk that has room for the new ones.
-    fn replace_here(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
+    fn replace_in_place(
+        &mut self,
+        chunk: usize,
+        old: &Range<ChunkCursor<S>>,
+        new: &[Element<'_, S>],
+    ) {
         match self {
             Self::Small(bytes) => {
                 let mut chunk = std::mem::take(bytes).into_vec();
                 splice(&mut chunk, old, new);
                 *bytes = chunk.into();
             }
-            Self::Large(large) => large.replace_here(chunk, old, new),
+            Self::Large(large) => large.replace_in_place(chunk, old, new),
         }
     }
 
-    /// Removes the values for which `test` is false.
+    /// Removes the writes whose dot fails `test`, in the whole sequence.
     pub(crate) fn keep(&mut self, test: &dyn Fn(Dot) -> bool) {
         if !self.has(test) {
             *self = Self::default();
@@ -421,17 +436,18 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Returns the elements of a chunk in a snapshot. `name` translates their dots to the incarnation
-    /// indexes of this store.
+    /// Returns the elements of a chunk in a snapshot, without corrupt ones. `translate` maps their dots to the
+    /// incarnation indexes of this store.
     pub(crate) fn translated_elements<'a>(
         chunk: &'a [u8],
-        name: &impl Fn(Dot) -> Dot,
+        translate: &impl Fn(Dot) -> Dot,
     ) -> Vec<Element<'a, S>> {
         Elements::new(chunk)
-            .filter_map(|element| element.translated(name))
+            .filter_map(|element| element.translated(translate))
             .collect()
     }
 
+    /// Returns the chunk in a cell, or `None` if the cell is free.
     fn cell(&self, cell: u32) -> Option<&[u8]> {
         let chunk = match self {
             Self::Small(chunk) if cell == 0 => &chunk[..],
@@ -542,18 +558,18 @@ impl<S: SimplePosition> Container for Sequence<S> {
             .collect()
     }
 
-    fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Vec<&Bytes>, translate: &impl Fn(Dot) -> Dot) {
         for chunk in snapshot {
-            // Renaming a general element would copy it once more.
+            // A very long value is put directly, because translating its element would copy it once more.
             if let Some((at, write)) = Elements::<S>::new(chunk)
                 .next()
                 .and_then(|long| long.long_write())
                 && self.at(&at).is_none()
             {
-                let dot = name(write.dot);
+                let dot = translate(write.dot);
                 self.put_long(&at, Write { dot, ..write });
             } else {
-                self.add(&Self::translated_elements(chunk, name));
+                self.add(&Self::translated_elements(chunk, translate));
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Values in numbered cells that never move.
 //!
 //! Cells are numbered from 0 and grouped into blocks. A full-sized block is never reallocated, so a large
-//! list grows without a pause. The operating system provides the memory of a block as it is filled.
+//! slab grows without a pause. The operating system provides the memory of a block as it is filled.
 
 use super::copy_on_write::CopyOnWrite;
 
@@ -12,7 +12,8 @@ pub(crate) const LARGE_BLOCK: usize = 16_384;
 /// fills, so that a small slab wastes little memory.
 const MANY_BLOCKS: usize = 16;
 
-/// Once a block has this many values, it grows by a quarter instead of doubling.
+/// Once a block has this many values, it grows by a quarter instead of doubling. The list of blocks grows one by
+/// one up to this length.
 const FEW: usize = 64;
 
 /// Values by cell, in blocks of `BLOCK` cells. A free cell holds the default value.
@@ -24,23 +25,25 @@ pub(crate) struct Slab<T, const BLOCK: usize = LARGE_BLOCK> {
 }
 
 impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
+    /// Returns the number of cells in use.
     pub(crate) fn len(&self) -> usize {
         self.end() - self.free.len()
     }
 
-    /// One more than the highest cell in use.
+    /// Returns an exclusive upper bound of the cells in use. It falls only when the slab becomes empty.
     pub(crate) fn end(&self) -> usize {
         self.blocks
             .last()
             .map_or(0, |last| (self.blocks.len() - 1) * BLOCK + last.len())
     }
 
-    /// Returns the size of the allocated cells that hold no value.
+    /// Returns the memory of the allocated cells that hold no value, in bytes.
     pub(crate) fn spare(&self) -> usize {
         let last = self.blocks.last().map_or(0, |last| last.capacity());
         (self.blocks.len().saturating_sub(1) * BLOCK + last - self.len()) * size_of::<T>()
     }
 
+    /// Returns the value at a cell, which is the default for a free one. Returns `None` from [`Self::end`] on.
     #[inline]
     pub(crate) fn get(&self, cell: u32) -> Option<&T> {
         let cell = cell as usize;
@@ -73,6 +76,7 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
         }
     }
 
+    /// Inserts a value at the end, and returns its cell.
     fn push(&mut self, value: T) -> u32 {
         let cell = self.end();
         if cell.is_multiple_of(BLOCK) {

@@ -4,7 +4,8 @@
 //! grows without a pause, a scan can stop and resume at a cell, and a [set of the cells in use](Cells) finds
 //! a random entry or the next one.
 //!
-//! Cost: O(1) for each operation; a cell takes 21 bytes, the value, and about 8 bytes of index.
+//! Cost: a lookup takes O(1), and an insertion or removal also updates the set of cells in O(log n). A cell takes
+//! 21 bytes, the value, and about 8 bytes of index.
 
 use std::hash::BuildHasher;
 use std::hint::black_box;
@@ -19,14 +20,15 @@ use super::index::Index;
 use super::name::{LongNames, Name};
 use super::slab::Slab;
 
-/// Number of random cells tried before the set of cells is searched. In a full table, trying is faster.
+/// The number of cells that [`Table::random`] tries before it searches the set of cells in use. In a full table,
+/// trying is faster.
 const TRIES: usize = 4;
 
 /// The number of cells in a block of a collection. Changing a [shared](Table::share) table copies
 /// one block.
 const SMALL_BLOCK: usize = 512;
 
-/// Entries by name.
+/// A map from byte strings (*names*) to values. Each entry has a cell number that never changes.
 #[derive(Clone)]
 pub(crate) struct Table<V, const BLOCK: usize = SMALL_BLOCK> {
     entries: Slab<Option<(Name, V)>, BLOCK>,
@@ -56,12 +58,12 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         self.len() == 0
     }
 
-    /// Returns the size of the allocated cells that have no entry.
+    /// Returns the memory of the allocated cells that have no entry, in bytes.
     pub(crate) fn spare(&self) -> usize {
         self.entries.spare()
     }
 
-    /// One more than the highest cell in use.
+    /// Returns an exclusive upper bound of the cells in use.
     pub(crate) fn end(&self) -> usize {
         self.entries.end()
     }
@@ -78,8 +80,8 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
             .find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
     }
 
-    /// Finds the cells of several names. Memory accesses for one name overlap with those for the others, so
-    /// this takes less time than searches in turn. [`u32::MAX`] stands for a name that was not found.
+    /// Replaces the content of `cells` with the cell of each name, or [`u32::MAX`] for a missing one. This is
+    /// faster than one search after the other, because the cache misses overlap.
     pub(crate) fn find_all<'a>(
         &self,
         names: impl Iterator<Item = &'a [u8]> + Clone,
@@ -116,7 +118,8 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         }
     }
 
-    /// Returns the cell that most likely has a name, without reading any entry.
+    /// Returns the cell that most likely has a name, without reading any entry. It may have another name: check
+    /// with [`Self::is_at`].
     #[inline]
     pub(crate) fn guess(&self, name: &[u8]) -> Option<u32> {
         self.index.find(self.hasher.hash_one(name), |_| true)
@@ -133,6 +136,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         self.value_at(self.find(name)?)
     }
 
+    /// Returns the name and the value at a cell.
     #[inline]
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], &V)> {
         let (name, value) = self.entries.get(cell)?.as_ref()?;
@@ -145,11 +149,13 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         self.entries.get(cell)?.as_ref().map(|(_, value)| value)
     }
 
+    /// Returns the value at a cell, for writing.
     #[inline]
     pub(crate) fn at_mut(&mut self, cell: u32) -> Option<&mut V> {
         self.entries.get_mut(cell)?.as_mut().map(|(_, value)| value)
     }
 
+    /// Returns the name at a cell, and its value for writing.
     #[inline]
     pub(crate) fn entry_mut(&mut self, cell: u32) -> Option<(&[u8], &mut V)> {
         let (name, value) = self.entries.get_mut(cell)?.as_mut()?;
@@ -185,6 +191,7 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         cell
     }
 
+    /// Removes the entry at a cell, and returns its value.
     pub(crate) fn remove(&mut self, cell: u32) -> Option<V> {
         let hash = self.hasher.hash_one(self.at(cell)?.0);
         self.index.remove(hash, cell);
@@ -241,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_does_what_a_map_does() {
+    fn a_table_matches_a_btree_map() {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut table: Table<u32> = Table::new(7);
         let mut map = BTreeMap::new();

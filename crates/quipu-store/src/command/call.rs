@@ -1,4 +1,4 @@
-//! Calling the handler of a command.
+//! Calls the handler of a command: checks the arguments, translates keys to stored names, and writes errors.
 
 use super::flag;
 use super::key_spec::KeyRange;
@@ -15,12 +15,14 @@ pub(super) enum Handler {
     OnKeys(fn(&mut Store, Args<'_>, &mut dyn Output) -> Result),
     /// A function that also finds keys by itself, in the database of its client.
     InDatabase(fn(&mut Store, Database, Args<'_>, &mut dyn Output) -> Result),
-    /// No function. A container has only subcommands, and [`run`](crate::run) executes a script.
+    /// No function. Used for containers, which have only subcommands, and for scripts, which [`run`](crate::run)
+    /// executes.
     Nothing,
 }
 
 impl CommandSpec {
-    /// Executes the command, unless it runs a script, and writes the reply.
+    /// Translates the keys among `args` to their stored names, executes the command, and writes the reply. Not for
+    /// scripts.
     pub(crate) fn call(
         &self,
         store: &mut Store,
@@ -66,7 +68,8 @@ impl CommandSpec {
         }
     }
 
-    /// Calls the handler, and writes the reply. The keys among the arguments have their stored names.
+    /// Checks the arguments, calls the handler, and records the use of the keys for eviction. Writes the reply or
+    /// the error. The keys among `args` must be stored names.
     pub(crate) fn call_with_names(
         &self,
         store: &mut Store,
@@ -104,7 +107,7 @@ impl CommandSpec {
     /// Records that the command has used its keys.
     #[cold]
     fn record_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
-        // Other sites receive the change that a command has made.
+        // Other sites learn of a write from its change. Only a read must be reported to them separately.
         let record = if self.writes {
             Keyspace::record_use
         } else {

@@ -22,7 +22,7 @@ pub const BLOCKING: Flags = 1 << 6;
 pub const LOADING: Flags = 1 << 7;
 /// Is allowed on a stale replica of Redis.
 pub const STALE: Flags = 1 << 8;
-/// Shows itself to `MONITOR`, before the commands that it calls.
+/// Is sent to `MONITOR` before it runs, so that it precedes the commands that it calls.
 pub const SKIP_MONITOR: Flags = 1 << 9;
 /// Is left out of Redis's slow log.
 pub const SKIP_SLOWLOG: Flags = 1 << 10;
@@ -55,13 +55,14 @@ pub const CONTAINER: Flags = 1 << 32;
 pub const SUBCOMMAND: Flags = 1 << 33;
 /// Can send something to other sites, although it is not a [`WRITE`]: a script's changes, or a message.
 pub const MAY_REPLICATE: Flags = 1 << 34;
-/// Takes constant time, apart from the length of a string. The slow log need not time it.
+/// Takes constant time, apart from the length of a string. The slow log need not measure it.
 pub const CONSTANT: Flags = 1 << 35;
 /// Does not count as a use of its keys, for eviction.
 pub const NO_TOUCH: Flags = 1 << 36;
 /// Counts as a use of its keys even after `CLIENT NO-TOUCH`.
 pub const TOUCH: Flags = 1 << 37;
-/// Reads elements by their order. With a later [`REMOVES`] on the same key, a transaction is a pop.
+/// Reads elements by their order. A transaction that follows it with a [`REMOVES`] command on the same key counts
+/// as a pop.
 pub const SELECTS: Flags = 1 << 38;
 /// Removes elements of an ordered collection without returning them.
 pub const REMOVES: Flags = 1 << 39;
@@ -77,7 +78,7 @@ pub const RUNS_QUEUE: Flags = 1 << 43;
 pub const ALLOW_SUBSCRIBED: Flags = 1 << 44;
 /// Is allowed while `CLIENT PAUSE` holds all commands.
 pub const ALLOW_PAUSED: Flags = 1 << 45;
-/// Is answered while a script is busy, although Redis does not answer it.
+/// Is allowed while a script is busy, unlike in Redis.
 pub const BESIDE_SCRIPTS: Flags = 1 << 46;
 /// Is refused while the site loads a snapshot, so that health checks see that it is not ready.
 pub const NEEDS_DATA: Flags = 1 << 47;

@@ -1,4 +1,4 @@
-//! Key specifications: where the keys of a command are, and what it does with them.
+//! Key specifications: the positions of a command's keys, and its access to each.
 //!
 //! Positions count from the command's name at 0. Cluster clients route by them, and ACLs check the access.
 
@@ -115,7 +115,8 @@ impl KeyRange {
 }
 
 impl KeySearch {
-    /// Returns the key indexes in the arguments after the name. It skips those that need a parser.
+    /// Returns the indexes of the keys in `args`, the arguments after the name. The result is empty for the
+    /// searches that need the command's parser.
     pub(super) fn find(self, args: &[&[u8]]) -> StepBy<Range<usize>> {
         match self {
             Self::Range(KeyRange { first, last, step }) => {

@@ -1,4 +1,4 @@
-//! A table of commands with a hash index, built by the compiler.
+//! A table of commands with a hash index, built at compile time.
 
 use super::flag::{CONTAINER, SUBCOMMAND};
 use super::spec::{CommandGroup, CommandSpec};
@@ -7,7 +7,7 @@ use crate::protocol::Output;
 /// The number of slots of an index. With at most a quarter in use, most lookups compare one name.
 const SLOTS: usize = 1024;
 
-/// The maximum length of a name. Longer arguments are not hashed.
+/// The maximum length of a name. A lookup hashes only this many bytes of an argument.
 const MAX_NAME_LEN: usize = 32;
 
 /// The commands of one group, each with its handler.
@@ -47,7 +47,7 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
             while let [(spec, handler), other_entries @ ..] = entries {
                 table.specs[at as usize] = spec.in_table(first_id + at as usize, *group);
                 table.handlers[at as usize] = *handler;
-                table.index(at);
+                table.add_to_index(at);
                 at += 1;
                 entries = other_entries;
             }
@@ -56,7 +56,8 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
         table
     }
 
-    const fn index(&mut self, at: u16) {
+    /// Adds the command at `at` to the hash index, and flags it as a subcommand if its name contains `|`.
+    const fn add_to_index(&mut self, at: u16) {
         let spec = &mut self.specs[at as usize];
         let mut name = spec.name.as_bytes();
         let mut slot = hash(0, name) % SLOTS;
@@ -98,6 +99,7 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
         Some(spec)
     }
 
+    /// Returns the top-level command with this name.
     fn command(&self, name: &[u8]) -> Option<&CommandSpec> {
         let is_wanted = |spec: &&CommandSpec| name.eq_ignore_ascii_case(spec.name.as_bytes());
         self.candidates(0, name)

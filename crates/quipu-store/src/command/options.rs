@@ -13,7 +13,7 @@ use crate::types::stream::commands::reading::ReadOptions;
 use crate::types::zset::commands::geo;
 
 /// Returns true if an option is among the arguments from an index on.
-fn has(args: Args<'_>, from: usize, option: &str) -> bool {
+fn has_option(args: Args<'_>, from: usize, option: &str) -> bool {
     args.iter().skip(from).any(|arg| is(arg, option))
 }
 
@@ -37,30 +37,33 @@ pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> 
 
 /// Returns true for `SET` with `GET`.
 pub(super) fn has_get(args: Args<'_>) -> bool {
-    has(args, 2, "get")
+    has_option(args, 2, "get")
 }
 
+/// Narrows the access of `SET`: without `GET`, it does not read the key.
 pub(super) fn set_access(args: Args<'_>) -> Option<Access> {
     (!has_get(args)).then_some(REPLACES)
 }
 
+/// Narrows the access of `DELEX`: without a condition, it only removes the key.
 pub(super) fn delex_access(args: Args<'_>) -> Option<Access> {
     (args.len() == 1).then_some(UNLINKS)
 }
 
-/// Returns true if `ACKED` is among the arguments from `FROM` on. Two sites that each acknowledge an entry for
-/// one group would otherwise both keep it for the other group.
+/// Returns true if `ACKED` is among the arguments from `FROM` on. Such a call runs at the home. Otherwise two sites
+/// could each acknowledge an entry for one group, and both keep it for the other group.
 pub(super) fn has_acked<const FROM: usize>(_: &Store, _: Database, args: Args<'_>) -> bool {
-    has(args, FROM, "acked")
+    has_option(args, FROM, "acked")
 }
 
 /// Returns true for `HSETEX` with `FNX`.
 pub(super) fn has_fnx(_: &Store, _: Database, args: Args<'_>) -> bool {
-    has(args, 1, "fnx")
+    has_option(args, 1, "fnx")
 }
 
+/// Narrows the access of `BITFIELD`: without `SET` and `INCRBY`, it only reads.
 pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
-    (!has(args, 1, "set") && !has(args, 1, "incrby")).then_some(READS)
+    (!has_option(args, 1, "set") && !has_option(args, 1, "incrby")).then_some(READS)
 }
 
 /// Returns true for the forms of `QUIPU.STOCK` and `QUIPU.WINDOW` that change nothing.
@@ -87,10 +90,12 @@ pub(super) fn pop_at_source(args: Args<'_>) -> &'static str {
     if is(args[2], "left") { "LPOP" } else { "RPOP" }
 }
 
+/// Returns the index of the key after `STORE` in `SORT`, as a range of at most one index.
 pub(super) fn sort_destination(args: Args<'_>) -> Range<usize> {
-    sort::target(args).map_or(0..0, |at| at..at + 1)
+    sort::destination_index(args).map_or(0..0, |at| at..at + 1)
 }
 
+/// Returns the index of the key after `STORE` or `STOREDIST`, as a range of at most one index.
 pub(super) fn geo_destination(args: Args<'_>) -> Range<usize> {
     geo::target(args).map_or(0..0, |at| at..at + 1)
 }

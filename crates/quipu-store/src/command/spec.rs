@@ -1,6 +1,7 @@
 //! The specification of a command: all that is known about it without running it.
 //!
-//! Here, a `call` is the command's name and its `args`. These include the name of a subcommand.
+//! In this module, a `call` is the command's name followed by its `args`. The `args` include the name of a
+//! subcommand. A *container* is a command that has only subcommands, such as `XGROUP`.
 
 use std::ops::Range;
 
@@ -12,7 +13,7 @@ use crate::protocol::{Args, ErrorReply, Output, is};
 use crate::script::state::ScriptSource;
 use crate::store::Store;
 
-/// Maximum length of a call that takes microseconds, if its time depends on the number of arguments.
+/// Maximum length of a fast call that adds data and still [counts as quick](CommandSpec::is_quick_with).
 const FEW_ARGS: usize = 8;
 
 /// A command. `COMMAND`, ACLs, routing and the manual's list are derived from it.
@@ -22,15 +23,15 @@ pub struct CommandSpec {
     pub name: &'static str,
     /// A small number that no other command has.
     pub id: usize,
-    /// The length of a call. A negative value is the minimum, negated.
+    /// The length of a call, including the name. As in Redis, `-n` means at least `n`.
     pub arity: i32,
     /// The flags.
     pub flags: Flags,
-    /// True if the command can change something at this site or at others.
+    /// True if the command can change data or replicate something: it has `WRITE` or `MAY_REPLICATE`.
     pub writes: bool,
-    /// True if the command is refused when memory is full.
+    /// True if the command can need more memory, and so is refused when memory is full.
     pub grows: bool,
-    /// The part of the manual.
+    /// The group under which the manual and `COMMAND DOCS` list the command.
     pub group: CommandGroup,
     /// The ACL categories.
     pub categories: Categories,
@@ -49,21 +50,29 @@ pub struct CommandSpec {
     /// The purpose, in a few words.
     pub summary: &'static str,
     key_specs: [Option<KeySpec>; 3],
+    /// Finds the indexes of the keys that follow keywords.
     parse_keys: Option<fn(Args<'_>) -> Range<usize>>,
+    /// Returns a narrower access to the keys, if the options of a call allow one.
     narrow_access: Option<fn(Args<'_>) -> Option<Access>>,
+    /// Returns true if a call is coordinated, and so runs at the home.
     home: Option<fn(&Store, Database, Args<'_>) -> bool>,
     /// The minimum number of arguments with which a call can run at the home. Shorter calls skip the `home`
     /// predicate.
     home_from: u8,
-    only_reads: Option<Test>,
-    hands_out: Option<Test>,
+    /// Returns true if a call of a writing command only reads.
+    only_reads: Option<ArgsPredicate>,
+    /// Returns true if a call may return the only copy of a value.
+    hands_out: Option<ArgsPredicate>,
+    /// Returns the name of the command that puts popped elements back.
     undo: Option<fn(Args<'_>) -> &'static str>,
+    /// Returns the name of the command that only removes what a call moves out of its first key.
     source_removal: Option<fn(Args<'_>) -> &'static str>,
+    /// The position and the keyword after which the arguments may be passwords.
     secrets: Option<(usize, &'static str)>,
 }
 
-/// A condition on the arguments.
-type Test = fn(Args<'_>) -> bool;
+/// A predicate on the arguments of a call.
+type ArgsPredicate = fn(Args<'_>) -> bool;
 
 /// A group of commands in the manual and in `COMMAND DOCS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,7 +144,7 @@ pub enum Routing {
 
 /// The builders, for the tables of commands.
 impl CommandSpec {
-    /// Returns a command without keys that runs at every site.
+    /// Returns a command that has no keys and is not coordinated. The other builders add to it.
     pub const fn new(name: &'static str, arity: i32, flags: Flags) -> Self {
         Self {
             name,
@@ -201,7 +210,7 @@ impl CommandSpec {
         self.search(KeySearch::Range(KeyRange { first, last, step }), access)
     }
 
-    /// Adds a key specification.
+    /// Adds a key specification. A command can have up to three.
     pub const fn search(mut self, search: KeySearch, access: Access) -> Self {
         let mut free = 0;
         while self.key_specs[free].is_some() {
@@ -258,8 +267,7 @@ impl CommandSpec {
         }
     }
 
-    /// Marks a command that runs at the home: it hands something out, picks a winner, or decides in
-    /// steps.
+    /// Marks a coordinated command, such as a pop or a conditional write: all its calls run at the home.
     pub const fn home(self) -> Self {
         self.home_if(|_, _, _| true)
     }
@@ -281,7 +289,7 @@ impl CommandSpec {
     }
 
     /// Marks a writing command of which some calls only read.
-    pub const fn reads_if(self, test: Test) -> Self {
+    pub const fn reads_if(self, test: ArgsPredicate) -> Self {
         Self {
             only_reads: Some(test),
             ..self
@@ -289,14 +297,15 @@ impl CommandSpec {
     }
 
     /// Marks a command whose reply can be the only copy of a value, so that a home must not drop it.
-    pub const fn hands_out_if(self, test: Test) -> Self {
+    pub const fn hands_out_if(self, test: ArgsPredicate) -> Self {
         Self {
             hands_out: Some(test),
             ..self
         }
     }
 
-    /// Marks a command that takes elements at the home. `undo` names the command that puts them back.
+    /// Marks a pop: it runs at the home, and hands out the elements that it removes. `undo` names the command that
+    /// puts them back.
     pub const fn pops(self, undo: fn(Args<'_>) -> &'static str) -> Self {
         Self {
             undo: Some(undo),
@@ -361,19 +370,20 @@ impl CommandSpec {
 }
 
 impl CommandSpec {
-    /// Returns true if the command has one of these flags.
+    /// Returns true if the command has any of these flags.
     #[inline]
     pub const fn has(&self, flags: Flags) -> bool {
         self.flags & flags != 0
     }
 
-    /// Returns true if a call takes microseconds. The commands of a transaction are measured one by one.
+    /// Returns true if every call takes only microseconds, and so need not be timed. The commands of a transaction
+    /// are timed one by one.
     #[inline]
     pub const fn is_quick(&self) -> bool {
         self.has(flag::CONSTANT | flag::NO_QUEUE)
     }
 
-    /// Returns true if a call with so many arguments, its name included, takes microseconds.
+    /// Returns true if a call of length `args`, including the name, takes only microseconds.
     #[inline]
     pub const fn is_quick_with(&self, args: usize) -> bool {
         // For a pop, any extra argument is a count, which can make the call slow.
@@ -402,7 +412,7 @@ impl CommandSpec {
         call.first().is_some_and(|name| is(name, self.name))
     }
 
-    /// Returns true if the command can be called with this many arguments, including the name.
+    /// Returns true if a call of this length, including the name, satisfies the command's arity.
     #[inline]
     pub const fn takes(&self, length: usize) -> bool {
         let min = self.arity.unsigned_abs() as usize;
@@ -445,7 +455,8 @@ impl CommandSpec {
         format!("ERR {name} is called with {forms}").into()
     }
 
-    /// Writes the reply to a failed call. A command with several forms lists them for `HELP`.
+    /// Writes the reply to a failed call. [`ErrorReply::MISUSE`] is replaced with an error that names the command,
+    /// or with the list of its forms if the only argument is `HELP`.
     #[cold]
     pub(crate) fn write_error(&self, error: &ErrorReply, args: &[&[u8]], out: &mut dyn Output) {
         match (self.name.split_once('|'), args) {
@@ -486,7 +497,7 @@ impl CommandSpec {
         self.has(flag::SUBCOMMAND) as usize
     }
 
-    /// Returns the name of a subcommand of this container, without the container's.
+    /// Returns the part of `other`'s name after `|`, if `other` is a subcommand of this container.
     pub fn subcommand_name(&self, other: &Self) -> Option<&'static str> {
         other.name.strip_prefix(self.name)?.strip_prefix('|')
     }
@@ -541,9 +552,11 @@ impl CommandSpec {
         self.keys_in(&call[1..]).map(|at| call[at + 1]).collect()
     }
 
-    /// Returns true if a key of a call belongs to the server, or would be one of another database.
+    /// Returns true if a key of a call begins with [`RESERVED`]. Such a key would address the server's own data or
+    /// another database.
     #[inline]
     pub fn has_reserved_key(&self, call: &[&[u8]]) -> bool {
+        // The prefix begins with a zero byte, so most calls need no search for their keys.
         call.iter().any(|arg| arg.first() == Some(&0)) && self.names_reserved_key(call)
     }
 
@@ -585,8 +598,9 @@ impl CommandSpec {
         self.home.is_some_and(|test| test(store, database, args))
     }
 
-    /// Returns true if the command has the same meaning at every site, so that any can run it for a client.
-    /// Cursors and the shares of stocks belong to one site.
+    /// Returns true if the command has the same meaning at every site, so that it can be forwarded. These are
+    /// publishing and the store's commands on keys, except scans and Quipu's own commands: cursors and the shares
+    /// of stocks belong to one site.
     pub fn is_portable(&self) -> bool {
         let has_keys = self.key_specs[0].is_some() && self.is_store();
         has_keys && self.group != CommandGroup::QUIPU && !self.name.ends_with("scan")
@@ -623,7 +637,7 @@ impl CommandSpec {
         self.has(flag::BEGINS_BATCH) && args.len() > 1
     }
 
-    /// Returns the position in a call from which the arguments may be passwords.
+    /// Returns the position in a call from which the arguments may be passwords, or the call's length if none is.
     pub fn secrets_from(&self, call: &[&[u8]]) -> usize {
         match self.secrets {
             Some((at, keyword)) if call.get(at).is_some_and(|arg| is(arg, keyword)) => at + 1,

@@ -68,6 +68,7 @@ impl Spec {
     }
 }
 
+/// Replies to the subcommand `HELP` of a container.
 fn help(container: &str, out: &mut dyn Output) -> Result {
     let container = Spec::find(&[container]).ok_or(ErrorReply::MISUSE)?;
     write_help(container, COMMANDS.iter(), out);
@@ -76,8 +77,9 @@ fn help(container: &str, out: &mut dyn Output) -> Result {
 
 /// A write that can need more memory.
 const GROW: Flags = WRITE | DENY_OOM;
-/// Redis calls the command fast, and its time does not depend on the number of arguments.
+/// A command that Redis flags as fast, and that takes constant time.
 const QUICK: Flags = FAST | CONSTANT;
+/// The flags of all commands that run a script.
 const SCRIPT: Flags = NO_SCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS;
 
 const SECTIONS: &[Section<'_, Handler>] = &[
@@ -473,7 +475,7 @@ const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.state|generation", -3, READ).key(2, INSPECTS).doc("key [known]", "Names the creation of the key, to detect a removal"), OnKeys(state::generation)),
     (Spec::new("quipu.state|changes", 4, READ).key(2, READS).doc("key cursor", "Reads the latest deltas"), OnKeys(state::changes)),
     (Spec::help("quipu.state|help"), OnKeys(|_, _, out| help("quipu.state", out))),
-    (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
+    (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::is_unforced_change).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix site|NONE|REMOVE [FORCE|FIXED] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),
     (Spec::new("quipu.consistency", -1, WRITE | CONFIGURES).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix LOCAL|DECISIONS|STRONG|REMOVE]", "Lists or sets consistency modes"), OnKeys(homes::consistency)),

@@ -14,7 +14,7 @@ impl CommandSpec {
         self.blocking.is_some()
     }
 
-    /// Returns true if a call waits when its keys have nothing for it.
+    /// Returns true if this call blocks when its keys have no data for it.
     pub fn waits(&self, args: &[&[u8]]) -> bool {
         match self.blocking {
             None => false,
@@ -24,7 +24,8 @@ impl CommandSpec {
         }
     }
 
-    /// Returns the indexes of the keys from which a call reads or takes.
+    /// Returns the indexes of the keys whose values a call reads or pops. For `BLMOVE`, that excludes the
+    /// destination.
     pub fn sources(&self, args: &[&[u8]]) -> impl Iterator<Item = usize> + use<> {
         self.accesses(args)
             .filter(|(_, access)| access & EXPOSES != 0)
@@ -64,7 +65,8 @@ impl CommandSpec {
             .is_some_and(|reading| reading.block.is_some())
     }
 
-    /// Returns the parsed arguments of a call that reads streams.
+    /// Returns the parsed arguments of `XREAD` or `XREADGROUP`. Returns `None` for other commands, and for invalid
+    /// arguments.
     pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<ReadOptions<'a>> {
         match self.blocking? {
             Blocking::Stream => ReadOptions::parse(args, false).ok(),

@@ -4,7 +4,7 @@
 //! therefore contains only the part of its key that differs from the previous one:
 //!
 //! ```text
-//! length of the common prefix | length of the rest | rest | sum | increment
+//! length of the common prefix | length of the rest | rest | author's new sum | amount added
 //! ```
 //!
 //! All numbers are varints. The common prefix is limited, so that corrupt bytes cannot describe
@@ -19,6 +19,7 @@ const MAX_PREFIX: usize = 64;
 /// Maximum number of increments in a [`Lookahead`].
 const MAX_LOOKAHEAD: usize = 32;
 
+/// Encodes the increments of one frame.
 #[derive(Default)]
 pub(crate) struct IncrementWriter {
     bytes: Vec<u8>,
@@ -61,9 +62,11 @@ impl IncrementWriter {
     }
 }
 
+/// Decodes what an [`IncrementWriter`] wrote.
 #[derive(Clone)]
 pub(crate) struct IncrementReader<'a> {
     rest: &'a [u8],
+    /// The key of the previous increment.
     key: Vec<u8>,
 }
 
@@ -83,12 +86,12 @@ impl Increment<'_> {
     }
 }
 
-/// Decoded increments whose keys are looked up together.
+/// A batch of decoded increments, so that their keys can be looked up together.
 #[derive(Default)]
 pub(crate) struct Lookahead {
     /// The keys, one after the other.
     keys: Vec<u8>,
-    /// For each increment: the end of its key, and both sums.
+    /// For each increment: the end of its key in `keys`, its `total` and its `before`.
     increments: Vec<(usize, i64, i64)>,
 }
 
@@ -147,7 +150,7 @@ impl<'a> IncrementReader<'a> {
         })
     }
 
-    /// Returns true if the bytes are exactly this many increments.
+    /// Returns true if the remaining bytes are exactly `count` valid increments.
     pub(crate) fn are_valid(mut self, count: u64) -> bool {
         (0..count).all(|_| self.next().is_some()) && self.rest.is_empty()
     }

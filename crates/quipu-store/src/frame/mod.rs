@@ -1,4 +1,5 @@
-//! Frames: the changes that one site made between two receipts of changes from other sites.
+//! Frames: the unit of logging and replication. A frame holds consecutive changes of one site, between which the
+//! site applied no change of another, so they all have the same causal dependencies.
 //!
 //! `increments.rs` has the compact encoding of increments at the end of a frame.
 
@@ -38,13 +39,16 @@ pub struct Frame {
 /// The part of a frame before its changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
+    /// The format version.
     pub(crate) version: u8,
     pub(crate) incarnation: ReplicaId,
+    /// The number of the first change.
     pub(crate) first: u64,
+    /// The number of changes, including the increments.
     pub(crate) count: u64,
     /// Number of changes at the end that are increments, for an [`IncrementReader`].
     pub(crate) increments: u64,
-    /// The author's clock in ms since 1970. It has hidden all keys with an expiry up to this time.
+    /// The author's clock in ms since 1970. The author has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
     /// The author's new causal dependencies: the latest seen change of each other incarnation, listed only
     /// if it has advanced since the author's previous frame.
@@ -72,6 +76,7 @@ pub enum FrameError {
 }
 
 impl Frame {
+    /// Encodes a frame from its header, its encoded changes and its encoded increments.
     pub(crate) fn new(header: &Header, changes: &Rope, increments: &[u8]) -> Self {
         let mut bytes = Rope::with_capacity(HEADER_SIZE + changes.owned_len() + increments.len());
         bytes.encode(header);
@@ -82,9 +87,8 @@ impl Frame {
         Self::of(header, bytes)
     }
 
-    /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores
-    /// ignore it. It is never sent, because a frame without changes is never missing from a peer's version.
-    /// Since format 6.
+    /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores ignore it.
+    /// It is never sent, because no peer's version can lack a frame without changes. Since format 6.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
         let header = Header {
             version: FORMAT,
@@ -104,6 +108,7 @@ impl Frame {
         (header.count == 0).then_some(record)
     }
 
+    /// Wraps the bytes of a frame whose header is decoded already.
     pub(crate) const fn of(header: &Header, bytes: Rope) -> Self {
         Self {
             incarnation: header.incarnation,
@@ -131,7 +136,8 @@ impl Frame {
         Ok(take_header(bytes.piece_at(0))?.0.seen)
     }
 
-    /// Returns the keys that the frame removes as a whole.
+    /// Returns the stored names of the keys that the frame removes as a whole, apart from a flush. Returns none if
+    /// the frame is corrupt.
     pub fn removed_keys(&self) -> Vec<Vec<u8>> {
         let changes = Parsed::parse(&self.bytes)
             .map(|parsed| parsed.changes)
@@ -144,7 +150,8 @@ impl Frame {
     }
 }
 
-/// Returns the keys that a frame changes, and whether it contains a flush. Stops at corrupt bytes.
+/// Returns the stored name of the key of each change in a frame, and true if the frame contains a flush. Names may
+/// repeat. Stops at corrupt bytes.
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let mut keys = Vec::new();
     let mut has_flush = false;
@@ -173,7 +180,8 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     (keys, has_flush)
 }
 
-/// Returns the results in a frame, each with the requesting incarnation and its request number.
+/// Returns the recorded replies to coordinated commands in a frame, each with the requesting incarnation and its
+/// request number. Returns none if the frame is corrupt.
 pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
     Parsed::parse(frame)
         .into_iter()
@@ -189,7 +197,7 @@ pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8]
         })
 }
 
-/// Returns the format with which bytes begin, if this program can read it.
+/// Returns the format version in the first byte. Fails if this program cannot read it.
 pub(crate) fn check_format(bytes: &[u8]) -> Result<u8, FrameError> {
     match bytes.first() {
         Some(&format @ OLDEST..=FORMAT) => Ok(format),
@@ -224,6 +232,7 @@ fn take_header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
 }
 
 impl<'a> Parsed<'a> {
+    /// Decodes the header and the changes, and validates the increments.
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, FrameError> {
         let (header, mut rest) = header(bytes)?;
         if header.count == 0 {
@@ -284,7 +293,7 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
-/// Returns true if a frame can change what clients see under one of these stored names.
+/// Returns true if a frame can change what clients see under one of these stored names, or if it is corrupt.
 pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
     let Ok(Parsed {
         changes,

@@ -1,4 +1,4 @@
-//! Databases: their sizes, and moving keys between them.
+//! The commands on whole databases: `DBSIZE`, `FLUSHDB`, `FLUSHALL`, `MOVE` and `SWAPDB`.
 
 use super::keys::rename_key;
 use crate::database::{DATABASES, Database, RESERVED, key_at};
@@ -11,6 +11,7 @@ const OUT_OF_RANGE: ErrorReply = ErrorReply::new("ERR DB index is out of range")
 pub(crate) const SAME: ErrorReply =
     ErrorReply::new("ERR source and destination objects are the same");
 
+/// Parses the number of a database.
 fn database_number(text: &[u8]) -> Result<usize> {
     usize::try_from(integer(text)?)
         .ok()
@@ -33,7 +34,8 @@ pub(crate) fn dbsize(
     reply(out, count_keys(store, database))
 }
 
-/// Returns the exact number of keys in a database.
+/// Returns the exact number of keys in a database. First brings the count of expired keys up to date, which takes
+/// time for each key that has expired since.
 pub fn count_keys(store: &mut Store, database: Database) -> usize {
     store.keys.count_hidden(usize::MAX);
     store.len_of(database)
@@ -52,7 +54,8 @@ pub(crate) fn flushdb(
     flush(store, Some(database), mode, out)
 }
 
-/// Removes the keys of one database, or of all. This is one change if no other keys must stay.
+/// Removes the keys of one database, or of all for `None`. If no other keys must stay, it tries to do so with one
+/// change. Otherwise each key is removed by a change of its own.
 fn flush(
     store: &mut Store,
     database: Option<Database>,
@@ -94,16 +97,16 @@ pub(crate) fn flushed_keys(store: &Store, namespace: Option<u8>) -> Vec<Vec<u8>>
         .from(0)
         .filter_map(|cell| store.keys.at(cell))
         .filter(|(name, content)| {
-            // A value that this site lacks would appear later.
+            // Invisible content must be removed too. A value that this site still lacks would appear later.
             let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
             // So would an expired field whose TTL another site extends.
             let has_value = has_value || content.part().is_some_and(Fields::has_expiries);
-            // A `PERSIST` without a value would prolong values that arrive later.
-            let is_kept =
+            // A `PERSIST` without a value would remove the TTL of values that arrive later.
+            let has_persist =
                 |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
-            let is_there =
-                has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);
-            is_there && *name != RESERVED
+            let has_content =
+                has_value || content.expiry() != NEVER || content.object().is_some_and(has_persist);
+            has_content && *name != RESERVED
         });
     keys.map(|(name, _)| name.to_vec()).collect()
 }

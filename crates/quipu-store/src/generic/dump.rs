@@ -31,17 +31,18 @@ pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     reply(out, seal_dump(bytes, version))
 }
 
-/// Generates the functions that pass a whole value to its type.
+/// Generates the functions that dispatch a whole value to its data type, for the list that `with_types!` passes.
 macro_rules! transfers {
     ($($(#[$only:meta])* $kind:ident($content:ident) = $name:literal,)*) => {
-        /// Writes the content that readers see in a part under a key that has no value.
+        /// Writes the visible content of `part`, a collection or another typed value, under `key`. The key must
+        /// have no value.
         pub(super) fn copy_part(store: &mut Store, key: &[u8], part: &AnyPart) {
             match part {
                 $($(#[$only])* AnyPart::$kind(part) => part.copy_to(store, key),)*
             }
         }
 
-        /// Fails if some site cannot read the type of a value yet.
+        /// Fails if the cluster's format does not support the value's type yet.
         fn check_format(store: &Store, value: &Value) -> Result {
             $($(#[$only])* types::$content::check_dump(store, value)?;)*
             Ok(())
@@ -66,8 +67,9 @@ fn is_empty(value: &Value) -> bool {
     matches!(value, Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty())
 }
 
-/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ
-/// frequency]`. `FREQ` counts under an LFU policy and `IDLETIME` otherwise.
+/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`.
+///
+/// `FREQ` applies under an LFU policy, and `IDLETIME` otherwise.
 pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, ttl, payload, options @ ..] = args else {
         return Err(ErrorReply::SYNTAX);
@@ -85,7 +87,7 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
     let ttl: u64 = unsigned(ttl, "ERR Invalid TTL value, must be >= 0")?;
     let (content, version) = open_dump(payload).ok_or(CORRUPT)?;
-    // The source of a replay removes expired fields itself.
+    // During a replay, keep expired fields: the Redis that this site follows removes them itself.
     let now = if store.replay.is_running() {
         0
     } else {
@@ -256,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_delivered_together_is_restored_together() {
+    fn entries_that_were_delivered_together_are_restored_with_few_changes() {
         let [mut paris, mut tokyo] = pair();
         (1..=200).for_each(|n| _ = say(&mut paris, &format!("XADD s {n}-0 a 1")));
         say_all(
@@ -287,16 +289,16 @@ mod tests {
             busy,
             Reply::Error("BUSYKEY Target key name already exists.".into())
         );
-        let there = |ttl| (ok(), bulk("new"), Reply::Integer(ttl));
+        let with_ttl = |ttl| (ok(), bulk("new"), Reply::Integer(ttl));
         assert_eq!(
             restore(&[b"500", b"REPLACE", b"IDLETIME", b"5"]),
-            there(500)
+            with_ttl(500)
         );
         assert_eq!(
             restore(&[b"1000700", b"absttl", b"replace", b"freq", b"5"]),
-            there(700)
+            with_ttl(700)
         );
-        assert_eq!(restore(&[b"0", b"REPLACE"]), there(-1));
+        assert_eq!(restore(&[b"0", b"REPLACE"]), with_ttl(-1));
         assert_eq!(
             restore(&[b"5", b"REPLACE", b"ABSTTL"]),
             (ok(), Reply::Null, Reply::Integer(-2))

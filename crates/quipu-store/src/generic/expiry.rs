@@ -1,4 +1,4 @@
-//! `EXPIRE` and other commands for expiries.
+//! `EXPIRE`, `PERSIST`, `TTL` and their variants.
 
 use crate::causal::real_expiry;
 use crate::keyspace::{Content, NEVER};
@@ -6,7 +6,7 @@ use crate::protocol::{Args, Output, Result, Unit, integer, is, reply};
 use crate::store::class::GENERIC;
 use crate::store::{Store, Ttl};
 
-/// Conditions of `EXPIRE`.
+/// The options of `EXPIRE`: `NX`, `XX`, `GT` and `LT`, in this order.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "one for each option")]
 struct Conditions {
@@ -49,17 +49,19 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// A key without an expiry counts as one whose expiry never comes.
+    /// Returns true if the expiry may change from `current` to `new`. No expiry is [`NEVER`], which is later than
+    /// any other.
     const fn allow(&self, current: u64, new: u64) -> bool {
-        let has_one = current != NEVER;
-        !(self.if_persistent && has_one
-            || self.if_expiring && !has_one
+        let has_expiry = current != NEVER;
+        !(self.if_persistent && has_expiry
+            || self.if_expiring && !has_expiry
             || self.if_later && new <= current
             || self.if_earlier && new >= current)
     }
 }
 
-/// `EXPIRE` and its relatives. `command` is the name for errors.
+/// `EXPIRE`, `PEXPIRE`, `EXPIREAT` and `PEXPIREAT`. `command` is the name for errors. An expiry in the past deletes
+/// the key.
 pub(crate) fn expire(
     store: &mut Store,
     args: Args<'_>,
@@ -77,8 +79,8 @@ pub(crate) fn expire(
     };
     let allowed = conditions.allow(real_expiry(current), expiry);
     if allowed {
-        let stays = store.expire_at(key, expiry);
-        store.raise(GENERIC, if stays { "expire" } else { "del" }, key);
+        let still_exists = store.expire_at(key, expiry);
+        store.raise(GENERIC, if still_exists { "expire" } else { "del" }, key);
     }
     reply(out, allowed)
 }
@@ -91,7 +93,8 @@ pub(crate) fn persist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     reply(out, had_expiry)
 }
 
-/// Replies with the expiry, -1 if there is none, or -2 if there is no key. A TTL is rounded to its unit.
+/// `TTL`, `PTTL`, `EXPIRETIME` and `PEXPIRETIME`. Replies with -1 if there is no expiry, or -2 if there is no key.
+/// A TTL is rounded to the nearest unit, and an absolute time is rounded down.
 pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Output) -> Result {
     let ttl: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,

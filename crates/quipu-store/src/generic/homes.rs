@@ -19,8 +19,8 @@ const NOT_ELECTED: &str = "ERR these keys have no elected home yet: use AUTO wit
 const NO_LOCK: &str =
     "ERR this key is not a lock: only SET with NX or a script writes one, at its home";
 
-/// Returns true if this call moves a home with its consent.
-pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
+/// Returns true if a call of `QUIPU.HOME` changes a home without `FORCE`. It must then run at the current home.
+pub(crate) fn is_unforced_change(_: &Store, _: Database, args: Args<'_>) -> bool {
     args.len() == 2 || args.len() == 3 && !is(args[2], "force")
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
 /// `*` is the default prefix. `FIXED` keeps a home that waits for voters from becoming an elected one.
 pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, site, forced) = match args {
-        [] => return reply(out, list(store)),
+        [] => return reply(out, list_homes(store)),
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
         [prefix, site, fixed] if is(fixed, "fixed") && !is(site, "auto") => {
@@ -51,7 +51,7 @@ pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
     change_home(store, prefix, site, false)
 }
 
-/// Returns the prefix that an argument names.
+/// Converts an argument to a key prefix. `*` stands for the empty prefix, which matches all keys.
 fn named_prefix(argument: &[u8]) -> &[u8] {
     match key_at(argument) {
         b"*" => b"",
@@ -59,26 +59,28 @@ fn named_prefix(argument: &[u8]) -> &[u8] {
     }
 }
 
+/// Gives a prefix the home `site`: the name of a member, `NONE`, `AUTO` or `REMOVE`. With `forced`, the new home
+/// need not be linked, and the other prefixes of an elected home move too.
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
     let prefix = named_prefix(prefix);
     store.require(HOMES, "homes")?;
 
     // A member with the name of a keyword takes precedence.
-    if is(site, "remove") && member(store, site).is_err() {
-        return remove(store, prefix, forced);
+    if is(site, "remove") && parse_member(store, site).is_err() {
+        return remove_home(store, prefix, forced);
     }
-    if is(site, "auto") && member(store, site).is_err() {
+    if is(site, "auto") && parse_member(store, site).is_err() {
         return if forced {
             Err(ErrorReply::new(NO_FORCE))
         } else {
-            elect(store, prefix)
+            make_elected(store, prefix)
         };
     }
 
     let site = if is(site, "none") {
         NodeName::new("")
     } else {
-        member(store, site)?
+        parse_member(store, site)?
     };
     let site = site.as_str();
     if !forced {
@@ -94,11 +96,12 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
             store.set_home(&other, site, true);
         }
     }
-    name_home(store, prefix, site, forced);
+    assign_home(store, prefix, site, forced);
     Ok(())
 }
 
-fn elect(store: &mut Store, prefix: &[u8]) -> Result {
+/// Makes the home of a prefix an elected one, unless it is already.
+fn make_elected(store: &mut Store, prefix: &[u8]) -> Result {
     if store
         .homes
         .all()
@@ -106,14 +109,14 @@ fn elect(store: &mut Store, prefix: &[u8]) -> Result {
         .is_none_or(|home| home.site != ELECTED)
     {
         bootstrap_raft_group(store)?;
-        name_home(store, prefix, ELECTED, false);
+        assign_home(store, prefix, ELECTED, false);
     }
     Ok(())
 }
 
 /// Asks the leader to hand over to another voter.
 fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
-    let name = member(store, site)?;
+    let name = parse_member(store, site)?;
     let site = name.as_str();
     let group = match store.homes.raft_group() {
         Some(group) if is_elected(store, prefix) => group,
@@ -135,6 +138,7 @@ fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
     Ok(())
 }
 
+/// Returns true if the home that applies to a prefix, its own or that of a shorter prefix, is elected.
 fn is_elected(store: &Store, prefix: &[u8]) -> bool {
     store
         .homes
@@ -142,7 +146,8 @@ fn is_elected(store: &Store, prefix: &[u8]) -> bool {
         .is_some_and(|(_, home)| home.site == ELECTED)
 }
 
-fn name_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
+/// Sets the home of a prefix. Also removes the mode that was chosen for it, unless it is the empty prefix.
+fn assign_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
     store.set_home(prefix, site, forced);
     // Naming the home of a prefix also determines which commands run there.
     if !prefix.is_empty() && store.homes.chosen_mode(prefix).is_some() {
@@ -160,7 +165,8 @@ fn check_new_home(store: &Store, site: &str) -> Result {
     store.peers.check_clock(site)
 }
 
-fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
+/// Removes the home of a prefix, so that the home of the next shorter prefix applies.
+fn remove_home(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if prefix.is_empty() {
         return Err("ERR the home of * cannot be removed: NONE lets every site decide".into());
     }
@@ -212,7 +218,7 @@ pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     reply(out, OK)
 }
 
-/// `QUIPU.FENCE key`: a number that grows with each holder of a lock.
+/// `QUIPU.FENCE key`: replies with the fencing token of a lock, or with a null if the key does not exist.
 pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     match store.fencing_token(args[0]) {
         None if store.has(args[0]) => Err(ErrorReply::new(NO_LOCK)),
@@ -224,7 +230,7 @@ pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 /// Returns each prefix with its home, as `QUIPU.HOME` names them.
-fn list(store: &Store) -> Vec<(&[u8], Vec<u8>)> {
+fn list_homes(store: &Store) -> Vec<(&[u8], Vec<u8>)> {
     let mut long_names = SiteNames::default();
     long_names.read(store);
     let name = |site| match site {
@@ -247,9 +253,9 @@ const fn display_prefix(prefix: &[u8]) -> &[u8] {
     if prefix.is_empty() { b"*" } else { prefix }
 }
 
-/// Returns the name of a site, if it is a member.
-fn member(store: &Store, site: &[u8]) -> Result<NodeName> {
-    // The empty field is not a site.
+/// Parses the name of a site. Fails unless it is a member of the cluster.
+fn parse_member(store: &Store, site: &[u8]) -> Result<NodeName> {
+    // Each member has a field of the reserved key. The field with the empty name is not a site.
     let name = std::str::from_utf8(site)
         .ok()
         .filter(|name| !name.is_empty())

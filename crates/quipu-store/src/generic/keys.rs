@@ -56,11 +56,12 @@ pub(crate) fn randomkey(
             .is_some_and(|(name, _)| database.key_of(name).is_some() && store.has(name))
     };
 
+    // The generator is cloned and written back, because `is_visible` borrows the store.
     let mut rng = store.rng.clone();
     let cell = (0..100)
         .map_while(|_| cells.random(&mut rng))
         .find(is_visible);
-    // Nearly all keys are hidden or removed.
+    // If all draws missed, nearly all keys are expired or removed. Choose among the visible ones.
     let cell = cell.or_else(|| rng.choice(cells.from(0).filter(is_visible).collect::<Vec<_>>()));
     let key = cell.and_then(|cell| database.key_of(table.at(cell)?.0));
     let result = reply(out, key);
@@ -109,7 +110,7 @@ pub fn scan_keys<'a>(
     scan_keys_in(store, &|_| store, database, args)
 }
 
-/// Pages through the names of a store like [`scan_keys`]. `store_of` returns the store with a key's content.
+/// Like [`scan_keys`], but reads the content of each name from the store that `store_of` returns for it.
 pub(crate) fn scan_keys_in<'a>(
     store: &'a Store,
     store_of: &dyn Fn(&[u8]) -> &'a Store,
@@ -154,7 +155,7 @@ pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn O
         return reply(out, Null);
     }
     if store.keys.is_lfu() {
-        return Err(ErrorReply::NO_TIMES);
+        return Err(ErrorReply::IDLE_TIME_NOT_TRACKED);
     }
     reply(out, store.keys.idle_millis(args[0]) / 1000)
 }
@@ -164,7 +165,7 @@ pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
         return reply(out, Null);
     }
     if !store.keys.is_lfu() {
-        return Err(ErrorReply::NO_COUNTS);
+        return Err(ErrorReply::FREQUENCY_NOT_TRACKED);
     }
     reply(out, i64::from(store.keys.frequency(args[0])))
 }
@@ -191,10 +192,9 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     )
 }
 
-/// Replaces the content of `to` with a copy of the content of `from`. Returns false if `from` does not
-/// exist.
+/// Replaces the content and the expiry of `to` with those of `from`. Returns false if `from` does not exist.
 ///
-/// Like Redis, this raises `new` even if it replaces a key.
+/// Like Redis, this raises the keyspace event `new` even if it replaces a key.
 fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     let Some(content) = store.get(from) else {
         return false;
@@ -232,8 +232,8 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     true
 }
 
-/// Moves the content of one key to another, and raises a keyspace event for each key. Returns false if the
-/// source key does not exist.
+/// Moves the content of one key to another, and raises a keyspace event for each key. Returns false if the source
+/// key does not exist. Fails for a stock of which other sites hold units.
 pub(crate) fn rename_key(
     store: &mut Store,
     from: &[u8],
@@ -260,11 +260,11 @@ pub(crate) fn rename(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 pub(crate) fn renamenx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.get(args[0]).ok_or(ErrorReply::NO_SUCH_KEY)?;
-    let free = !store.has(args[1]);
-    if free {
+    let is_free = !store.has(args[1]);
+    if is_free {
         rename_key(store, args[0], args[1], RENAME_EVENTS)?;
     }
-    reply(out, free)
+    reply(out, is_free)
 }
 
 pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

@@ -1,4 +1,4 @@
-//! `SORT`: the elements of a list, set or sorted set, by themselves or by the values of other keys.
+//! `SORT`: sorts the elements of a list, set or sorted set by their own values, or by the values of other keys.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -15,7 +15,8 @@ use crate::types::list::commands::{push_elements, require_format};
 use crate::types::string::value::MAX_STRING_LEN;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
-/// Maximum bytes that `SORT` copies from other keys. Patterns can repeat a key, so the size of the data is not a bound.
+/// Maximum number of bytes that `SORT` copies from other keys. Patterns can name one key many times, so the size of
+/// the data does not bound the copies.
 const MAX_COPIED_BYTES: usize = MAX_STRING_LEN;
 
 const TOO_LARGE: ErrorReply = ErrorReply::new(
@@ -26,13 +27,15 @@ const TOO_LARGE: ErrorReply = ErrorReply::new(
 struct Sort<'a> {
     /// The database of the keys that patterns name.
     database: Database,
-    /// The pattern of the keys with the values by which elements are compared.
+    /// The `BY` pattern, which names the key that each element is sorted by.
     by: Option<&'a [u8]>,
-    /// The patterns of the keys with the values of the reply.
+    /// The `GET` patterns, which name the keys whose values replace each element in the result.
     gets: Vec<&'a [u8]>,
+    /// The offset and the count of `LIMIT`. A negative count means all.
     limit: (i64, i64),
     is_descending: bool,
     is_alphabetic: bool,
+    /// The key after `STORE`.
     target: Option<&'a [u8]>,
 }
 
@@ -67,8 +70,8 @@ impl<'a> Sort<'a> {
         Ok(sort)
     }
 
-    /// Returns the selected elements in their order.
-    fn run<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
+    /// Returns the elements of `key` in the requested order, within the limit.
+    fn select<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
         // A pattern without `*` disables sorting.
         let by = self.by.filter(|pattern| pattern.contains(&b'*'));
         let keeps_order = self.by.is_some() && by.is_none();
@@ -104,12 +107,13 @@ impl<'a> Sort<'a> {
         elements: Vec<&'b [u8]>,
         by: Option<&[u8]>,
     ) -> Result<Vec<&'b [u8]>> {
+        // A set has no order to keep, so a `BY` pattern without `*` sorts it alphabetically.
         let is_alphabetic = self.is_alphabetic || self.by.is_some() && by.is_none();
         let mut weighed = Vec::with_capacity(elements.len());
         let mut copied = 0;
         for element in elements {
             let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| {
-                find(store, self.database, pattern, element)
+                look_up(store, self.database, pattern, element)
             });
             let weight = if is_alphabetic {
                 if let Some(Cow::Owned(copy)) = &value {
@@ -120,7 +124,7 @@ impl<'a> Sort<'a> {
                 }
                 Weight::Text(value)
             } else {
-                Weight::Number(value.map_or(Ok(0.0), |value| number(&value))?)
+                Weight::Number(value.map_or(Ok(0.0), |value| parse_weight(&value))?)
             };
             weighed.push((weight, element));
         }
@@ -141,8 +145,9 @@ impl<'a> Sort<'a> {
         Ok(weighed.into_iter().map(|(_, element)| element).collect())
     }
 
-    /// Returns the parts of the result. Each is looked up when the iterator reaches it.
-    fn parts<'b>(
+    /// Returns the values of the result: each element, or the value of each `GET` pattern for it. A value is looked
+    /// up only when the iterator reaches it.
+    fn result_values<'b>(
         &self,
         store: &'b Store,
         elements: &[&'b [u8]],
@@ -155,15 +160,16 @@ impl<'a> Sort<'a> {
             own.into_iter().chain(
                 self.gets
                     .iter()
-                    .map(move |pattern| find(store, self.database, pattern, element)),
+                    .map(move |pattern| look_up(store, self.database, pattern, element)),
             )
         })
     }
 
-    fn write(&self, store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
-        let elements = self.run(store, key)?;
+    /// Sorts the elements of `key`, and writes the result as the reply.
+    fn write_reply(&self, store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
+        let elements = self.select(store, key)?;
         out.array(elements.len().saturating_mul(self.gets.len().max(1)));
-        for part in self.parts(store, &elements) {
+        for part in self.result_values(store, &elements) {
             if out.is_full() {
                 break;
             }
@@ -173,7 +179,7 @@ impl<'a> Sort<'a> {
     }
 }
 
-/// Returns the elements of a key. `indexes` selects some of a list or a sorted set, by its length.
+/// Returns the elements of a key. For a list or a sorted set, `indexes` maps its length to the range to return.
 fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Result<Vec<&[u8]>> {
     match content.kind() {
         Some(Kind::Set) => Ok(content
@@ -204,7 +210,8 @@ enum Weight<'a> {
     Number(f64),
 }
 
-fn number(text: &[u8]) -> Result<f64> {
+/// Parses a value as a numeric weight. An empty value is 0.
+fn parse_weight(text: &[u8]) -> Result<f64> {
     let number = if text.is_empty() {
         Some(0.0)
     } else {
@@ -217,7 +224,7 @@ fn number(text: &[u8]) -> Result<f64> {
 
 /// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key,
 /// `->` comes before a field of a hash, and `#` stands for the element itself.
-fn find<'a>(
+fn look_up<'a>(
     store: &'a Store,
     database: Database,
     pattern: &[u8],
@@ -234,7 +241,8 @@ fn find<'a>(
     }
 }
 
-/// Returns the key that a pattern names for an element, and the field if it names one.
+/// Returns the key that a pattern names for an element, and the field if it names one. Returns `None` if the
+/// pattern has no `*`, or if the key would be reserved.
 pub(crate) fn key_for_element<'a>(
     pattern: &'a [u8],
     element: &[u8],
@@ -255,7 +263,8 @@ pub(crate) fn key_for_element<'a>(
     (!key.starts_with(RESERVED)).then_some((key, field))
 }
 
-/// Returns the patterns of a call that name keys, and the elements for which it may look these up.
+/// Returns the `BY` and `GET` patterns of a call that contain `*`, and all elements of its key. Together they name
+/// the other keys that the call may read. Both are empty if there is no such pattern, or if the call is invalid.
 pub(crate) fn patterns_and_elements<'a>(
     store: &Store,
     database: Database,
@@ -282,12 +291,12 @@ pub(crate) fn patterns_and_elements<'a>(
     (patterns, elements.into_iter().map(<[u8]>::to_vec).collect())
 }
 
-/// Returns the position of the key after the last `STORE`.
-pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
+/// Returns the index in `args` of the key after the last `STORE`.
+pub(crate) fn destination_index(args: &[&[u8]]) -> Option<usize> {
     let mut at = 1;
     let mut target = None;
     while let Some(option) = args.get(at) {
-        let used = match () {
+        let value_count = match () {
             () if is(option, "limit") => 2,
             () if is(option, "by") || is(option, "get") => 1,
             () if is(option, "store") => {
@@ -296,11 +305,12 @@ pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
             }
             () => 0,
         };
-        at += 1 + used;
+        at += 1 + value_count;
     }
     target
 }
 
+/// `SORT`. With `STORE`, replaces the destination with a list of the result, and replies with its length.
 pub(crate) fn sort(
     store: &mut Store,
     database: Database,
@@ -309,13 +319,14 @@ pub(crate) fn sort(
 ) -> Result {
     let sort = Sort::parse(database, &args[1..], true)?;
     let Some(target) = sort.target else {
-        return sort.write(store, args[0], out);
+        return sort.write_reply(store, args[0], out);
     };
 
-    let elements = sort.run(store, args[0])?;
+    let elements = sort.select(store, args[0])?;
     if !sort.gets.is_empty() {
+        // Check the size of the result before copying it.
         let mut sizes = sort
-            .parts(store, &elements)
+            .result_values(store, &elements)
             .map(|part| ENTRY + part.map_or(0, |part| part.len()));
         sizes
             .try_fold(MAX_COPIED_BYTES, usize::checked_sub)
@@ -323,7 +334,7 @@ pub(crate) fn sort(
     }
 
     let values: Vec<_> = sort
-        .parts(store, &elements)
+        .result_values(store, &elements)
         .map(|part| part.unwrap_or_default().into_owned())
         .collect();
 
@@ -346,5 +357,5 @@ pub(crate) fn sort_ro(
     args: Args<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    Sort::parse(database, &args[1..], false)?.write(store, args[0], out)
+    Sort::parse(database, &args[1..], false)?.write_reply(store, args[0], out)
 }

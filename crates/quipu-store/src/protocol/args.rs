@@ -14,7 +14,7 @@ pub(crate) const fn is(arg: &[u8], keyword: &str) -> bool {
     arg.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
-/// Returns the meaning of an argument, if it is one of the keywords.
+/// Returns the value that `keywords` pairs with an argument. Case is ignored.
 pub(crate) fn choice<T: Copy>(arg: &[u8], keywords: &[(&str, T)]) -> Option<T> {
     keywords
         .iter()
@@ -30,15 +30,17 @@ impl<'a> OptionParser<'a> {
         !self.0.is_empty()
     }
 
+    /// Consumes the next argument and returns true if it is the keyword `name`.
     pub(crate) fn flag(&mut self, name: &str) -> bool {
         self.values(name, 0).is_some()
     }
 
+    /// Consumes the keyword `name` and its value, if they are next, and returns the value.
     pub(crate) fn value(&mut self, name: &str) -> Option<&'a [u8]> {
         self.values(name, 1).map(|values| values[0])
     }
 
-    /// Returns the `count` values of an option, if the option is next and has that many.
+    /// Consumes the keyword `name` and `count` values, if they are next, and returns the values.
     pub(crate) fn values(&mut self, name: &str, count: usize) -> Option<Args<'a>> {
         let (_, rest) = self
             .0
@@ -50,11 +52,12 @@ impl<'a> OptionParser<'a> {
     }
 }
 
+/// Parses a 64-bit integer. Fails with Redis's error.
 pub(crate) fn integer(text: &[u8]) -> Result<i64> {
     crate::number::parse_integer(text).ok_or(ErrorReply::NOT_INTEGER)
 }
 
-/// Parses an integer. Fails with `error` if it does not fit the unsigned type.
+/// Parses an integer. Fails with `error` if it is outside the range of `T`, and like [`integer`] for other text.
 pub(crate) fn unsigned<T: TryFrom<i64>>(text: &[u8], error: &'static str) -> Result<T> {
     T::try_from(integer(text)?).map_err(|_| ErrorReply::new(error))
 }
@@ -64,7 +67,7 @@ pub(crate) fn saturating_usize(text: &[u8]) -> Result<usize> {
     Ok(usize::try_from(integer(text)?).unwrap_or(0))
 }
 
-/// Parses a count. Fails with `error` if it is below `min`, or no integer.
+/// Parses a count. Fails with `error` if it is below `min`, or not an integer.
 pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<usize> {
     unsigned(text, error)
         .ok()
@@ -72,6 +75,7 @@ pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<u
         .ok_or(ErrorReply::new(error))
 }
 
+/// Returns `limit`, or `usize::MAX` for 0, which means "no limit" in options such as `COUNT`.
 pub(crate) const fn zero_as_unlimited(limit: usize) -> usize {
     if limit == 0 { usize::MAX } else { limit }
 }
@@ -90,7 +94,8 @@ pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
     if range.is_empty() { 0..0 } else { range }
 }
 
-/// Parses a number as Redis does. Numbers that are too large or too small for a double are errors.
+/// Parses a double as Redis does, including `inf` and hexadecimal. Returns `None` for NaN, and for a decimal that
+/// overflows or underflows.
 pub(crate) fn float(text: &[u8]) -> Option<f64> {
     // Most scores are integers. Up to 15 digits, each has an exact double.
     if (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
@@ -100,20 +105,24 @@ pub(crate) fn float(text: &[u8]) -> Option<f64> {
         #[expect(clippy::cast_precision_loss, reason = "the number is small enough")]
         return Some(integer as f64);
     }
+
     let text = std::str::from_utf8(text).ok()?;
     let Ok(number) = text.parse::<f64>() else {
         let hexadecimal = text.contains(['x', 'X']).then_some(text)?;
         return Some(Number::parse(hexadecimal.as_bytes())?.to_float());
     };
+
+    // Rust rounds an overflow to infinity and an underflow to zero. Only the digits reveal either.
     let mantissa = || text.split(['e', 'E']).next().unwrap_or_default();
-    let is_out = if number.is_infinite() {
+    let is_out_of_range = if number.is_infinite() {
         text.contains(|digit: char| digit.is_ascii_digit())
     } else {
         number == 0.0 && mantissa().contains(|digit: char| ('1'..='9').contains(&digit))
     };
-    (!number.is_nan() && !is_out).then_some(number)
+    (!number.is_nan() && !is_out_of_range).then_some(number)
 }
 
+/// Parses a timeout in milliseconds.
 pub(crate) fn milliseconds(text: &[u8]) -> Result<u64> {
     let millis = integer(text).map_err(|_| "ERR timeout is not an integer or out of range")?;
     u64::try_from(millis).map_err(|_| ErrorReply::new("ERR timeout is negative"))
@@ -138,6 +147,7 @@ pub(crate) fn seconds(text: &[u8]) -> Result<u64> {
 /// The form of a time argument: its unit, and whether it counts from now or from 1970.
 #[derive(Clone, Copy)]
 pub(crate) struct Unit {
+    /// The length of the unit, in milliseconds.
     pub(crate) millis: i64,
     pub(crate) from_now: bool,
 }
@@ -160,7 +170,8 @@ pub(crate) const MILLIS_AT: Unit = Unit {
 };
 
 impl Unit {
-    /// Returns the expiry in milliseconds since 1970. Earlier times become 0.
+    /// Converts a time argument to milliseconds since 1970. Earlier times become 0. Fails on overflow, with an
+    /// error that names `command`.
     pub(crate) fn expiry(self, time: i64, now: u64, command: &str) -> Result<u64> {
         let from = if self.from_now {
             i64::try_from(now).unwrap_or(i64::MAX)
@@ -184,7 +195,7 @@ pub(crate) fn optional_count(args: Args<'_>) -> Result<Option<usize>> {
     }
 }
 
-/// Parses `key ... timeout`, and returns the keys.
+/// Validates the timeout of `key ... timeout`, and returns the keys.
 pub(crate) fn keys_before_timeout(args: Args<'_>) -> Result<Args<'_>> {
     let (timeout, keys) = args.split_last().ok_or(ErrorReply::SYNTAX)?;
     seconds(timeout).map(|_| keys)

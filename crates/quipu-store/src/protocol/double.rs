@@ -6,13 +6,15 @@
 /// The largest magnitude up to which a whole number is written as an integer: 2^62.
 const MAX_INTEGER: f64 = 4_611_686_018_427_387_904.0;
 
-/// The most decimal places, or zeros at the end of an integer, that need no exponent.
+/// The maximum number of decimal places that are written without an exponent, outside of [`PLAIN`].
 const MAX_PLACES: usize = 6;
+/// The maximum number of trailing zeros of an integer that are written without an exponent.
 const MAX_ZEROS: usize = 7;
 
 /// Numbers with a magnitude in this range are never written with an exponent.
 const PLAIN: std::ops::Range<f64> = 0.001..10_000.0;
 
+/// Formats a double as Redis does in replies.
 pub(crate) fn format_double(value: f64) -> String {
     if let Some(integer) = as_integer(value) {
         return itoa::Buffer::new().format(integer).to_owned();
@@ -23,14 +25,14 @@ pub(crate) fn format_double(value: f64) -> String {
     }
     match value.abs() {
         0.0 => text.push('0'),
-        size if size.is_nan() => text.push_str("nan"),
+        magnitude if magnitude.is_nan() => text.push_str("nan"),
         f64::INFINITY => text.push_str("inf"),
-        size => write_finite(size, &mut text),
+        magnitude => write_finite(magnitude, &mut text),
     }
     text
 }
 
-/// Returns a double as an integer, if it is written like one.
+/// Converts a double to an integer, if Redis writes it as one: it is whole, not -0, and at most 2^62 in magnitude.
 #[inline]
 #[expect(
     clippy::cast_possible_truncation,
@@ -44,9 +46,9 @@ pub(crate) fn as_integer(value: f64) -> Option<i64> {
 }
 
 /// Appends a positive number that is a fraction, or beyond [`MAX_INTEGER`].
-fn write_finite(size: f64, out: &mut String) {
+fn write_finite(magnitude: f64, out: &mut String) {
     let mut buffer = zmij::Buffer::new();
-    let shortest = buffer.format_finite(size);
+    let shortest = buffer.format_finite(magnitude);
     // The usual fractions already have the right notation.
     let places = shortest
         .bytes()
@@ -54,7 +56,7 @@ fn write_finite(size: f64, out: &mut String) {
         .take_while(u8::is_ascii_digit)
         .count();
     let is_plain = shortest[..shortest.len() - places].ends_with('.');
-    if is_plain && (places <= MAX_PLACES || PLAIN.contains(&size)) {
+    if is_plain && (places <= MAX_PLACES || PLAIN.contains(&magnitude)) {
         return out.push_str(shortest);
     }
 
@@ -72,7 +74,7 @@ fn write_finite(size: f64, out: &mut String) {
     } else {
         let (first, rest) = digits.split_at(1);
         let exponent = scale + rest.len().cast_signed();
-        let (point, letter) = (
+        let (point, marker) = (
             if rest.is_empty() { "" } else { "." },
             if exponent < 0 { "e" } else { "e+" },
         );
@@ -80,7 +82,7 @@ fn write_finite(size: f64, out: &mut String) {
             first,
             point,
             rest,
-            letter,
+            marker,
             itoa::Buffer::new().format(exponent),
         ]);
     }

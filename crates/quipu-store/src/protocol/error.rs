@@ -13,13 +13,13 @@ pub(crate) type Result<T = (), E = ErrorReply> = std::result::Result<T, E>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorReply(Cow<'static, str>);
 
-/// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
-const REPEATED: usize = 128;
+/// Maximum number of bytes that an error quotes of an unknown name, and of the arguments after it.
+const MAX_QUOTED_BYTES: usize = 128;
 
 /// The error reply for a value or an argument that is not a 64-bit integer.
 pub const NOT_INTEGER: &str = "ERR value is not an integer or out of range";
 
-// The beginnings of the errors that `ReplyErrorKind` recognizes.
+// The prefixes of the errors that `ReplyErrorKind` recognizes.
 pub(crate) const STATE_MISMATCH: &str = "WRONGTYPE the key holds a state of another type";
 pub(crate) const ID_CONFLICT: &str = "ERR this id was counted with";
 pub(crate) const OLDER_SITES: &str = "ERR some sites of the cluster run an older Quipu";
@@ -47,7 +47,7 @@ pub enum ReplyErrorKind {
 impl ReplyErrorKind {
     /// Classifies the text of an error reply, which may come from another site.
     pub fn of(reply: &str) -> Option<Self> {
-        let beginnings = [
+        let prefixes = [
             (ErrorReply::NOT_INTEGER, Self::NotInteger),
             (ErrorReply::FIELD_NOT_INTEGER, Self::NotInteger),
             (ErrorReply::NOT_FLOAT, Self::NotFloat),
@@ -59,9 +59,9 @@ impl ReplyErrorKind {
             (ErrorReply::new(OLDER_SITES), Self::OlderSites),
             (ErrorReply::new(UNKNOWN_COMMAND), Self::UnknownCommand),
         ];
-        beginnings
+        prefixes
             .into_iter()
-            .find(|(beginning, _)| reply.starts_with(&*beginning.0))
+            .find(|(prefix, _)| reply.starts_with(&*prefix.0))
             .map(|(_, kind)| kind)
     }
 }
@@ -78,16 +78,17 @@ impl ErrorReply {
         Self::new("ERR numbers beyond 1.7e21 need the newest release of Quipu at every site");
     pub(crate) const OVERFLOW: Self = Self::new("ERR increment or decrement would overflow");
     pub(crate) const SYNTAX: Self = Self::new("ERR syntax error");
-    /// The arguments fit no form of the command. The reply is made from its specification.
+    /// The arguments match no form of the command. The caller replaces this with an error from the command's
+    /// specification.
     pub(crate) const MISUSE: Self = Self::new("ERR wrong arguments");
     pub(crate) const NO_SUCH_KEY: Self = Self::new("ERR no such key");
     pub(crate) const TOO_LONG: Self =
         Self::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
 
-    pub(crate) const NO_TIMES: Self = Self::new(
+    pub(crate) const IDLE_TIME_NOT_TRACKED: Self = Self::new(
         "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.",
     );
-    pub(crate) const NO_COUNTS: Self = Self::new(
+    pub(crate) const FREQUENCY_NOT_TRACKED: Self = Self::new(
         "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.",
     );
 
@@ -113,12 +114,12 @@ impl ErrorReply {
     }
 
     pub(crate) fn unknown_subcommand(command: &str, name: &[u8]) -> Self {
-        let name = printable(&name[..name.len().min(REPEATED)]);
+        let name = printable(&name[..name.len().min(MAX_QUOTED_BYTES)]);
         format!("ERR unknown subcommand '{name}'. Try {command} HELP.").into()
     }
 
     pub(crate) fn wrong_subcommand(command: &str, name: &[u8]) -> Self {
-        let name = printable(&name[..name.len().min(REPEATED)]);
+        let name = printable(&name[..name.len().min(MAX_QUOTED_BYTES)]);
         let text = format!(
             "ERR unknown subcommand or wrong number of arguments for '{name}'. Try {command} HELP."
         );
@@ -133,21 +134,22 @@ impl ErrorReply {
         format!("NOGROUP {}", printable(text.to_string().as_bytes())).into()
     }
 
+    /// Returns the error for an invalid expire time in the command `name`.
     pub(crate) fn expire_time(name: &str) -> Self {
         format!("ERR invalid expire time in '{name}' command").into()
     }
 
     pub(crate) fn unknown_command(name: &[u8], args: &[&[u8]]) -> Self {
-        let mut repeated = String::new();
+        let mut quoted = String::new();
         for argument in args {
-            if repeated.len() >= REPEATED {
+            if quoted.len() >= MAX_QUOTED_BYTES {
                 break;
             }
-            let rest = &argument[..argument.len().min(REPEATED - repeated.len())];
-            repeated.extend(["'", &printable(rest), "' "]);
+            let rest = &argument[..argument.len().min(MAX_QUOTED_BYTES - quoted.len())];
+            quoted.extend(["'", &printable(rest), "' "]);
         }
-        let name = printable(&name[..name.len().min(REPEATED)]);
-        format!("{UNKNOWN_COMMAND} '{name}', with args beginning with: {repeated}").into()
+        let name = printable(&name[..name.len().min(MAX_QUOTED_BYTES)]);
+        format!("{UNKNOWN_COMMAND} '{name}', with args beginning with: {quoted}").into()
     }
 }
 
@@ -171,7 +173,7 @@ impl Deref for ErrorReply {
     }
 }
 
-/// Replaces the characters that an error reply cannot contain.
+/// Converts bytes to text for an error reply, with spaces in place of line breaks and zero bytes.
 fn printable(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n', '\0'], " ")
 }

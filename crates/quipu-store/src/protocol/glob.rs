@@ -1,28 +1,28 @@
 //! Glob patterns of `KEYS` and `MATCH`: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape a character.
 
-/// Returns true if a pattern of `KEYS` matches the whole text: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape a
-/// character. Takes at most (pattern · text) steps for any pattern.
+/// Returns true if a glob pattern matches the whole text: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape a character.
+/// Takes O(pattern length · text length) for any pattern.
 pub fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
-    let mut at = 0;
-    let mut from = 0;
-    // The positions to resume from after a mismatch: after the star, one character later.
+    let mut pattern_at = 0;
+    let mut text_at = 0;
+    // The positions at which to resume after a mismatch: after the last star, and one character later in the text.
     let mut retry = None;
-    while from < text.len() || at < pattern.len() {
-        if pattern.get(at) == Some(&b'*') {
-            retry = Some((at + 1, from + 1));
-            at += 1;
+    while text_at < text.len() || pattern_at < pattern.len() {
+        if pattern.get(pattern_at) == Some(&b'*') {
+            retry = Some((pattern_at + 1, text_at + 1));
+            pattern_at += 1;
             continue;
         }
         let next = text
-            .get(from)
-            .and_then(|character| match_element(&pattern[at..], *character));
+            .get(text_at)
+            .and_then(|character| match_element(&pattern[pattern_at..], *character));
         match (next, retry) {
             (Some(length), _) => {
-                at += length;
-                from += 1;
+                pattern_at += length;
+                text_at += 1;
             }
             (None, Some((after_star, later))) if later <= text.len() => {
-                (at, from) = (after_star, later);
+                (pattern_at, text_at) = (after_star, later);
                 retry = Some((after_star, later + 1));
             }
             _ => return false,
@@ -35,43 +35,44 @@ pub fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
 fn match_element(pattern: &[u8], character: u8) -> Option<usize> {
     match pattern {
         [b'?', ..] => Some(1),
-        [b'\\', meant, ..] => (*meant == character).then_some(2),
+        [b'\\', escaped, ..] => (*escaped == character).then_some(2),
         [b'[', rest @ ..] => match_class(rest, character).map(|length| length + 1),
         [plain, ..] => (*plain == character).then_some(1),
         [] => None,
     }
 }
 
-/// Matches a character against a class, after its `[`. An open class ends with the pattern, as in Redis.
+/// Matches a character against the class that begins after a `[`. If it matches, returns the length of the class
+/// with its `]`. An unclosed class ends with the pattern, as in Redis.
 fn match_class(pattern: &[u8], character: u8) -> Option<usize> {
-    let (negated, mut at) = if pattern.first() == Some(&b'^') {
+    let (negated, mut pattern_at) = if pattern.first() == Some(&b'^') {
         (true, 1)
     } else {
         (false, 0)
     };
     let mut found = false;
     loop {
-        match &pattern[at.min(pattern.len())..] {
+        match &pattern[pattern_at.min(pattern.len())..] {
             [] => break,
             [b']', ..] => {
-                at += 1;
+                pattern_at += 1;
                 break;
             }
-            [b'\\', meant, ..] => {
-                found |= *meant == character;
-                at += 2;
+            [b'\\', escaped, ..] => {
+                found |= *escaped == character;
+                pattern_at += 2;
             }
             [low, b'-', high, ..] => {
                 found |= (*low.min(high)..=*low.max(high)).contains(&character);
-                at += 3;
+                pattern_at += 3;
             }
             [plain, ..] => {
                 found |= *plain == character;
-                at += 1;
+                pattern_at += 1;
             }
         }
     }
-    (found != negated).then_some(at)
+    (found != negated).then_some(pattern_at)
 }
 
 #[cfg(test)]
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_fit_what_they_do_in_redis() {
+    fn patterns_match_as_in_redis() {
         for (pattern, text) in [
             ("*", ""),
             ("*", "abc"),

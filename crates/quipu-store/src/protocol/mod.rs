@@ -1,4 +1,4 @@
-//! The arguments, replies and errors of all commands. The bytes of RESP are the host's job.
+//! The arguments, replies and errors of all commands. The host encodes and decodes RESP.
 //!
 //! - `args.rs`: options, numbers and times. `glob.rs`: patterns. `double.rs`: scores as text.
 //! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.

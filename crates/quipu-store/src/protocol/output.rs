@@ -1,4 +1,5 @@
-//! Replies, independent of the protocol.
+//! The [`Output`] to which commands write their replies, and two implementations: [`Replies`] builds values, and
+//! [`Recording`] encodes replies for other sites.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,11 +17,11 @@ pub trait Output {
     fn integer(&mut self, value: i64);
     /// A byte string.
     fn bulk(&mut self, value: &[u8]);
-    /// A number with this spelling. In RESP2 it is a byte string.
+    /// A floating-point number, already formatted. In RESP2 it is a byte string.
     fn number(&mut self, text: &str) {
         self.bulk(text.as_bytes());
     }
-    /// A number of a sorted set.
+    /// A double, such as a score. It is formatted as in Redis.
     fn double(&mut self, value: f64) {
         match as_integer(value) {
             Some(integer) => self.number(itoa::Buffer::new().format(integer)),
@@ -43,7 +44,8 @@ pub trait Output {
     fn element(&mut self, _position: &[u8], value: &[u8]) {
         self.bulk(value);
     }
-    /// Returns true if the reply may not reach its client, so that [elements](Output::element) need positions.
+    /// Returns true if popped [elements](Output::element) must be written with their positions, so that they can be
+    /// put back if the reply does not reach its client.
     fn keeps_positions(&self) -> bool {
         false
     }
@@ -100,7 +102,7 @@ pub enum Reply {
 /// Builds [`Reply`] values.
 #[derive(Clone, Debug, Default)]
 pub struct Replies {
-    /// Incomplete lists, with the number of parts that each lacks.
+    /// The stack of incomplete arrays, each with the number of parts that it still lacks.
     open: Vec<(Vec<Reply>, usize)>,
     done: Vec<Reply>,
 }
@@ -111,6 +113,7 @@ impl Replies {
         std::mem::take(&mut self.done)
     }
 
+    /// Adds a value to the innermost incomplete array, and closes each array that this completes.
     fn push(&mut self, mut reply: Reply) {
         while let Some((mut parts, lacking)) = self.open.pop() {
             parts.push(reply);
@@ -180,11 +183,11 @@ impl Output for Replies {
     }
 }
 
-/// Replies as bytes, which another site can [play].
+/// Replies encoded as bytes, which another site can [play] into an [`Output`].
 #[derive(Clone, Debug, Default)]
 pub struct Recording(pub Vec<u8>, Capacity);
 
-/// The room in a [`Recording`].
+/// The size limit of a [`Recording`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Capacity {
     #[default]
@@ -196,8 +199,8 @@ enum Capacity {
 }
 
 impl Recording {
-    /// Records a reply. Returns false if the recording would then exceed about `limit` bytes, unless it has
-    /// only one part.
+    /// Records the reply that `reply` writes. If the recording would then exceed about `limit` bytes, discards that
+    /// reply and returns false. The first part of an empty recording may have any size.
     pub fn within(&mut self, limit: usize, reply: impl FnOnce(&mut Self)) -> bool {
         let begin = self.0.len();
         self.1 = Capacity::Until(limit);
@@ -210,6 +213,7 @@ impl Recording {
         fits
     }
 
+    /// Appends a part, or marks the recording as full if the part exceeds the limit.
     fn add(&mut self, part: &ReplyPart<'_>) {
         let end = match part {
             ReplyPart::Bulk { bytes }
@@ -252,7 +256,7 @@ macro_rules! reply_parts {
             })*
         }
 
-        /// Writes the replies of a [`Recording`]. Corrupt bytes end it.
+        /// Writes the replies of a [`Recording`] to `out`. Stops at corrupt bytes.
         pub fn play(mut recording: &[u8], out: &mut dyn Output) {
             while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
                 match part {
@@ -264,7 +268,7 @@ macro_rules! reply_parts {
     };
 }
 
-/// Returns the replies of a [`Recording`] one by one, each as a recording. Corrupt bytes end them.
+/// Splits a [`Recording`] into one recording for each reply. Stops at corrupt bytes.
 pub fn split_replies(mut recording: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let mut rest = recording;
@@ -290,14 +294,14 @@ pub(crate) fn popped_elements(mut recording: &[u8]) -> Vec<(&[u8], &[u8])> {
     elements
 }
 
-/// Returns the recorded elements of a recorded reply, if it is a list.
+/// Returns a recorded array without its header, as a recording of its elements. Returns `None` for any other reply.
 pub fn elements_of(reply: &[u8]) -> Option<&[u8]> {
     let (part, elements) = postcard::take_from_bytes(reply).ok()?;
     matches!(part, ReplyPart::Array { .. }).then_some(elements)
 }
 
 impl ReplyPart<'_> {
-    /// Returns the number of values that this part announces.
+    /// Returns the number of nested values that follow this part.
     const fn children(&self) -> usize {
         match *self {
             Self::Array { length }

@@ -7,11 +7,12 @@ use super::error::{ErrorReply, Result};
 use super::output::Output;
 use super::reply::{ToReply, write_entries};
 
-/// Maximum random entries with repetitions that a client may request.
-const REPETITIONS: i64 = 10_000_000;
+/// The maximum number of entries that a client may request with a negative count, which allows repetitions.
+const MAX_REPETITIONS: i64 = 10_000_000;
 
-/// Returns at most `count` distinct random indexes below `len`.
+/// Returns `count` distinct random indexes below `len`, or all of them if there are fewer.
 pub(crate) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng) -> Vec<usize> {
+    // Few indexes rarely collide, so drawing them is cheaper than shuffling all.
     if count < len / 3 {
         let mut chosen = BTreeSet::new();
         while chosen.len() < count {
@@ -25,9 +26,10 @@ pub(crate) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng
     chosen
 }
 
+/// Parses the count, which may be negative down to minus [`MAX_REPETITIONS`].
 fn random_count(text: &[u8]) -> Result<i64> {
     match integer(text)? {
-        count if count >= -REPETITIONS => Ok(count),
+        count if count >= -MAX_REPETITIONS => Ok(count),
         i64::MIN => Err(ErrorReply::new(
             "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
         )),
@@ -60,7 +62,8 @@ impl Random {
         Ok(Self { count, with_values })
     }
 
-    /// Writes some of `len` entries. `entry` returns the name and the value at an index.
+    /// Replies with random entries of a collection of `len` entries. Without a count, the reply is one name or a
+    /// null. `entry` returns the name and the value at an index.
     pub(crate) fn write<'a, V: ToReply>(
         &self,
         len: usize,
@@ -77,7 +80,7 @@ impl Random {
             return chosen.map(|(name, _)| name).write_to(out);
         };
         let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-        // Repetitions are not bounded by the key, so they are drawn while the reply is written.
+        // The size of the key does not bound repetitions, so they are drawn while the reply is written.
         let distinct = if count < 0 {
             Vec::new()
         } else {

@@ -1,4 +1,4 @@
-//! Values of Rust as replies. A command ends with [`reply`].
+//! Converts Rust values to replies. Most commands end with a call of [`reply`].
 
 use std::borrow::Cow;
 
@@ -10,6 +10,7 @@ pub(crate) trait ToReply {
     fn write_to(&self, out: &mut dyn Output);
 }
 
+/// Writes a value as the reply. Always returns `Ok`, so that a command can end with this call.
 #[inline]
 #[expect(clippy::unnecessary_wraps, reason = "a command returns this")]
 pub(crate) fn reply(out: &mut dyn Output, value: impl ToReply) -> Result {
@@ -17,11 +18,13 @@ pub(crate) fn reply(out: &mut dyn Output, value: impl ToReply) -> Result {
     Ok(())
 }
 
+/// Writes a map with these fields.
 pub(crate) fn write_map(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]) {
     out.map(fields.len());
     write_fields(out, fields);
 }
 
+/// Writes names and values into a map whose header the caller has written.
 pub(crate) fn write_fields(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]) {
     for (name, value) in fields {
         name.write_to(out);
@@ -29,7 +32,7 @@ pub(crate) fn write_fields(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]
     }
 }
 
-/// Writes `count` names, or pairs of a name and its value.
+/// Writes an array of `count` names, or of `count` pairs of a name and its value. Stops once the output is full.
 pub(crate) fn write_entries<'a>(
     count: usize,
     entries: impl IntoIterator<Item = (&'a [u8], impl ToReply)>,
@@ -55,7 +58,7 @@ pub(crate) fn write_entries<'a>(
     }
 }
 
-/// A short text that is not a byte string.
+/// A status reply (a simple string in RESP).
 pub(crate) struct Status(pub(crate) &'static str);
 
 pub(crate) const OK: Status = Status("OK");

@@ -5,10 +5,10 @@ use super::error::{ErrorReply, Result};
 use super::glob::glob_matches;
 use crate::collections::{Cells, Table};
 
-/// Maximum hidden entries, such as expired keys, that one call of `SCAN` skips.
-const EMPTY: usize = 10_000;
+/// The maximum number of invisible entries, such as expired keys, that one page skips.
+const MAX_SKIPPED: usize = 10_000;
 
-/// The commands that scan.
+/// The kind of entries that a command scans, which determines its valid options.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scanned {
     Keys,
@@ -18,10 +18,13 @@ pub(crate) enum Scanned {
 
 /// Options of `SCAN`, `HSCAN`, `SSCAN` and `ZSCAN`.
 pub(crate) struct Scan<'a> {
+    /// The cursor: the cell at which the page begins.
     from: usize,
     count: usize,
     pub(crate) pattern: Option<&'a [u8]>,
+    /// The type name after `TYPE`.
     pub(crate) kind: Option<&'a [u8]>,
+    /// True for `NOVALUES`.
     pub(crate) names_only: bool,
 }
 
@@ -61,8 +64,8 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
-    /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole,
-    /// whatever `COUNT` is, because clients of Redis rely on it.
+    /// Parses `key cursor [options]` of `HSCAN`, `SSCAN` and `ZSCAN`. If the collection `is_small`, `COUNT` is
+    /// ignored and it is returned whole, because clients of Redis rely on that.
     pub(crate) fn parse_for_collection(
         is_small: bool,
         args: Args<'a>,
@@ -75,11 +78,13 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
+    /// Returns the same options with the cursor 0.
     pub(crate) const fn restarted(self) -> Self {
         Self { from: 0, ..self }
     }
 
-    /// Returns all matching entries of a small hash or set, whatever `COUNT` is.
+    /// Returns all matching entries of a small collection as one page, whatever `COUNT` is. Returns none unless the
+    /// cursor is 0.
     pub(crate) fn all<T>(
         &self,
         entries: impl Iterator<Item = T>,
@@ -94,7 +99,7 @@ impl<'a> Scan<'a> {
             .collect()
     }
 
-    /// Returns the matches among the next `count` visible entries, and the next cursor, or 0 at the end.
+    /// Returns the next cursor, which is 0 at the end, and the matches among the next `count` visible entries.
     pub(crate) fn page<'b, V: Clone, const BLOCK: usize>(
         &self,
         table: &'b Table<V, BLOCK>,
@@ -104,7 +109,7 @@ impl<'a> Scan<'a> {
         let mut cells = cells.from(u32::try_from(self.from).unwrap_or(u32::MAX));
         let entries = cells
             .by_ref()
-            .take(self.count.saturating_add(EMPTY))
+            .take(self.count.saturating_add(MAX_SKIPPED))
             .filter_map(|cell| table.at(cell));
         let mut found: Vec<_> = entries
             .filter(|(name, value)| is_visible(name, value))
