@@ -15,7 +15,7 @@ use quipu_store::{Database, FORMAT, Replies, Reply, Store, execute};
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 
-/// The characters of a large text. One copy of it takes more than the keystrokes that a test counts.
+/// The number of characters in a large text. One copy of it allocates more than all keystrokes that a test counts.
 const LARGE: usize = 300_000;
 
 /// The reply of `JOIN` when the state has changed.
@@ -23,16 +23,20 @@ const CHANGED: Reply = Reply::Integer(1);
 
 /// An editor, the site that it writes to, and a second site.
 struct Book {
+    /// The editor's copy of the text.
     text: Text,
     sites: [Store; 2],
+    /// The `MAXSIZE` of each join, in bytes.
     limit: usize,
+    /// The cursor of a reader that follows the changes at the second site.
     cursor: Vec<u8>,
     rng: Rng,
     /// The bytes that the sites have allocated for joins.
     cost: usize,
 }
 
-fn alone() -> MutexGuard<'static, ()> {
+/// Keeps other tests from running, because all share the allocator's counters.
+fn lock_allocator() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -76,6 +80,7 @@ impl Book {
         }
     }
 
+    /// Creates a book whose text has this many characters, plus one typed key.
     fn with(characters: usize) -> Self {
         let mut book = Self::empty();
         let paste = book.insert(characters);
@@ -141,6 +146,7 @@ impl Book {
         (self.cost / count, refused)
     }
 
+    /// Returns the size of the encoded state at the first site, in bytes.
     fn size(&mut self) -> usize {
         let Reply::Bulk(state) = call(&mut self.sites[0], b"SINCE", &[b""]) else {
             panic!("no state")
@@ -149,14 +155,14 @@ impl Book {
     }
 }
 
-/// Returns the highest cost that counts as that of a keystroke in a small text.
+/// Returns the limit for a cheap keystroke: twice the average cost of one in a small text.
 fn usual_cost() -> usize {
     2 * Book::with(10_000).type_keys(40).0
 }
 
 #[test]
 fn pastes_and_deletions_leave_keystrokes_cheap() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let usual = usual_cost();
     let mut book = Book::with(LARGE);
     book.limit = book.size() * 4 / 3;
@@ -178,7 +184,7 @@ fn pastes_and_deletions_leave_keystrokes_cheap() {
 
 #[test]
 fn keystrokes_at_the_limit_are_cheap_and_do_not_exceed_it() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let usual = usual_cost();
     for room in [0, 5, 40, 300] {
         let mut book = Book::with(LARGE);
@@ -195,7 +201,7 @@ fn keystrokes_at_the_limit_are_cheap_and_do_not_exceed_it() {
 
 #[test]
 fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let usual = usual_cost();
     let mut book = Book::with(LARGE);
     book.limit = book.size() + 6000;
@@ -219,7 +225,7 @@ fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() 
 
 #[test]
 fn a_deletion_makes_room_in_a_full_text() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let mut book = Book::with(LARGE);
     book.limit = book.size() - 10;
 
@@ -239,7 +245,7 @@ fn a_deletion_makes_room_in_a_full_text() {
 
 #[test]
 fn a_refused_paste_is_not_tried_again_and_again() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let mut book = Book::with(LARGE);
     book.limit = book.size() + 100;
     let paste = book.insert(LARGE / 20);
@@ -259,7 +265,7 @@ fn a_refused_paste_is_not_tried_again_and_again() {
 
 #[test]
 fn a_full_state_of_another_type_can_shrink_and_grow_again() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let mut book = Book::empty();
     let mut set = Causal::<OrSet<String>>::default();
     let [large, other] = ["a", "b"].map(|text| text.repeat(LARGE));
@@ -277,7 +283,7 @@ fn a_full_state_of_another_type_can_shrink_and_grow_again() {
 
 #[test]
 fn a_keystroke_that_arrives_at_two_sites_is_cheap() {
-    let _guard = alone();
+    let _guard = lock_allocator();
     let usual = usual_cost();
     let mut book = Book::with(LARGE);
 

@@ -1,4 +1,4 @@
-//! The memory that small keys take.
+//! The memory that keys, elements, snapshots and drafts take, measured by a counting allocator.
 
 use std::alloc::System;
 use std::sync::{Mutex, PoisonError};
@@ -11,10 +11,11 @@ use quipu_store::{CommandSpec, Cursor, Database, ELECTED, FORMAT, Replies, Store
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 
-/// Held by the test that measures.
+/// Held by each test, because all share the allocator's counters.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Enough for the memory that keys share. They fill the cells that the store reserves at once.
+/// The number of keys in a measurement. It amortizes the fixed costs, and nearly fills the cells that the store
+/// allocates at once.
 const KEYS: usize = 16_000;
 
 /// Returns a store that has already allocated the race detector's cache, whose size is fixed.
@@ -33,7 +34,7 @@ fn empty_store() -> Store {
     store
 }
 
-/// Returns the memory for each key that a command makes. Each key is the second argument, and has 8 bytes.
+/// Returns the average memory of a key that these commands create. `KEY` in them stands for a name of 8 bytes.
 fn size_of_key(commands: &[&str]) -> usize {
     let mut store = empty_store();
     let before = ALLOCATOR.allocated();
@@ -110,8 +111,8 @@ fn a_small_hash_with_a_ttl_on_a_field_takes_at_most_twice_the_memory_of_redis() 
     }
 }
 
-/// Returns the memory for each of 30,000 elements that a command adds one by one, three in a millisecond. The number of an element
-/// follows the command, and `other` is executed after each.
+/// Returns the average memory of 30,000 elements that `command` adds one by one, three in a millisecond. The number
+/// of the element is appended to `command`, and `other` is executed after each.
 fn size_of_element(command: &str, other: &str) -> f64 {
     const ELEMENTS: usize = 30_000;
     let mut store = empty_store();

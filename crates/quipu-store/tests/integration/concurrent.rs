@@ -23,7 +23,7 @@ mod windows;
 /// The time at which all tests begin, in milliseconds.
 const BEGIN: u64 = 1_000_000;
 
-/// The last format in which `APPEND` and `SETRANGE` replace a string.
+/// The last format in which concurrent `APPEND` and `SETRANGE` do not merge: one site's whole string wins.
 const PATCHING: u8 = 6;
 
 /// Two sites, and the frames that each has not received yet.
@@ -33,6 +33,7 @@ struct Sites {
 }
 
 impl Sites {
+    /// Creates two sites that write the oldest format.
     fn new() -> Self {
         Self::of(OLDEST)
     }
@@ -51,9 +52,10 @@ impl Sites {
         }
     }
 
-    /// Creates two sites that know `before`, execute different lines concurrently, and then exchange
-    /// their changes. The clock of the second one is `ahead` by some milliseconds.
-    fn apart(
+    /// Creates two sites that both know the commands `before`. Then `one` and `other`, each a site's index and its
+    /// commands, run concurrently, and the sites exchange their changes. The clock of `other` is `ahead` by that
+    /// many milliseconds.
+    fn after_partition(
         format: u8,
         before: &str,
         one: (usize, &str),
@@ -72,6 +74,7 @@ impl Sites {
         sites
     }
 
+    /// Executes a command at a site, and returns the reply. Panics if it is an error.
     fn call(&mut self, site: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
@@ -107,7 +110,7 @@ impl Sites {
         }
     }
 
-    /// Exchanges frames until there are none.
+    /// Ends the partition: exchanges frames until both sites have the same version.
     fn heal(&mut self) {
         loop {
             for site in 0..2 {
@@ -156,7 +159,7 @@ fn case(before: &str, a: &str, b: &str, query: &str, answer: &str) {
         (0, 1, FORMAT),
         (1, 0, FORMAT),
     ] {
-        let mut sites = Sites::apart(format, before, (first, a), (second, b), 0);
+        let mut sites = Sites::after_partition(format, before, (first, a), (second, b), 0);
         for site in 0..2 {
             let shown = show(&sites.call(site, query));
             assert_eq!(
@@ -234,7 +237,7 @@ fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
 }
 
 #[test]
-fn a_removal_takes_what_it_had_seen_and_no_more() {
+fn a_removal_removes_only_the_writes_that_it_had_seen() {
     case("INCRBY k 10", "INCR k", "DEL k", "GET k", "1");
     case("SET k 10", "INCR k", "DEL k", "GET k", "1");
     case("SADD s x", "SREM s x", "SADD s x", "SMEMBERS s", "{x}");
@@ -252,7 +255,7 @@ fn a_removal_takes_what_it_had_seen_and_no_more() {
 }
 
 #[test]
-fn a_flush_leaves_what_the_other_site_writes() {
+fn a_flush_keeps_concurrent_writes() {
     case("INCRBY k 10; SADD s x", "FLUSHALL", "INCR k", "GET k", "1");
     case("SADD s x", "FLUSHALL", "SADD s y", "SMEMBERS s", "{y}");
     case(
@@ -288,7 +291,7 @@ fn a_written_number_and_a_concurrent_increment_add_up() {
 }
 
 #[test]
-fn of_two_writes_the_later_by_clock_is_shown_until_one_has_seen_both() {
+fn the_later_of_two_concurrent_writes_is_visible_and_a_removal_deletes_both() {
     let mut sites = Sites::new();
     sites.stores[1].set_time(1_000_001);
     sites.call(0, "SET k early");
@@ -312,7 +315,7 @@ fn of_two_writes_the_later_by_clock_is_shown_until_one_has_seen_both() {
 }
 
 #[test]
-fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
+fn concurrent_patches_do_not_merge_and_the_later_string_wins() {
     let long = "x".repeat(2000);
     for (early, late, result) in [
         ("APPEND k 1", "APPEND k 2", format!("{long}2")),
@@ -380,7 +383,7 @@ fn readers_see_the_previous_string_until_they_can_see_the_next() {
 }
 
 #[test]
-fn the_later_expiry_counts_and_persist_is_the_latest() {
+fn the_later_expiry_wins_and_persist_beats_any_expiry() {
     case("SET k v", "EXPIRE k 100", "EXPIRE k 500", "TTL k", "500");
     case("SET k v", "EXPIRE k 100", "PERSIST k", "TTL k", "100");
     case(
@@ -410,7 +413,7 @@ fn a_value_does_not_get_the_expiry_of_another() {
 /// Checks a case like [`case`], in the newest format. `later` runs one second after `first`.
 fn timed_case(before: &str, first: &str, later: &str, answers: &[(&str, &str)]) {
     for (one, other) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (one, first), (other, later), 1000);
+        let mut sites = Sites::after_partition(FORMAT, before, (one, first), (other, later), 1000);
         sites.stores[one].set_time(BEGIN + 1000);
         for (query, answer) in answers {
             let shown = [0, 1].map(|site| show(&sites.call(site, query)));
@@ -442,7 +445,7 @@ fn the_later_write_keeps_its_own_ttl() {
 }
 
 #[test]
-fn a_removal_takes_a_concurrent_update_but_no_value_that_was_written_anew() {
+fn a_removal_beats_a_concurrent_set_xx_but_not_a_plain_set() {
     for (update, removal, value) in [
         ("SET k v XX EX 600", "DEL k", "nothing"),
         ("SET k v XX; SET k w XX KEEPTTL", "DEL k", "nothing"),
@@ -457,7 +460,7 @@ fn a_removal_takes_a_concurrent_update_but_no_value_that_was_written_anew() {
 }
 
 #[test]
-fn an_increment_beside_an_edit_is_lost_and_reported() {
+fn an_increment_concurrent_with_an_edit_is_lost_and_reported() {
     for before in ["SET k 10", "INCRBY k 10"] {
         for (edit, value) in [
             ("APPEND k x", "10x"),
@@ -465,7 +468,7 @@ fn an_increment_beside_an_edit_is_lost_and_reported() {
             ("BITFIELD k SET u8 8 120", "1x"),
         ] {
             for (one, other) in [("INCR k", edit), (edit, "INCR k")] {
-                let mut sites = Sites::apart(FORMAT, before, (0, one), (1, other), 1000);
+                let mut sites = Sites::after_partition(FORMAT, before, (0, one), (1, other), 1000);
                 for site in 0..2 {
                     assert_eq!(
                         show(&sites.call(site, "GET k")),
@@ -481,12 +484,12 @@ fn an_increment_beside_an_edit_is_lost_and_reported() {
 }
 
 #[test]
-fn sketches_are_united() {
+fn concurrent_hyperloglog_additions_merge() {
     case("PFADD k a", "PFADD k b", "PFADD k c b", "PFCOUNT k", "3");
 }
 
 #[test]
-fn two_types_under_one_key_both_live_and_one_is_shown() {
+fn concurrent_types_under_one_key_are_both_kept_and_one_is_visible() {
     case("", "SET k v", "SADD k m", "GET k", "v");
     case("", "SET k v", "SADD k m", "TYPE k", "string");
     case("", "SADD k m", "HSET k f v", "TYPE k", "hash");
@@ -552,7 +555,8 @@ fn nothing_is_left_of_what_was_removed_everywhere() {
     );
 }
 
-/// Returns the time to merge, snapshot, extend and remove a set to which one or both sites added all members while apart.
+/// Returns the time to merge, snapshot, extend and remove a set of 5,000 members. With `both`, both sites have
+/// added all members concurrently; otherwise only the first one has.
 #[expect(clippy::disallowed_methods, reason = "a measurement reads the clock")]
 fn time_of_a_set(both: bool) -> Duration {
     let mut sites = Sites::new();
@@ -661,9 +665,9 @@ fn expired_keys_do_not_count_while_they_wait_for_another_site() {
     assert_eq!(count(1_000_400, "DEL a b c d"), "0");
 }
 
-/// `SET NX`, at the home, beside a later plain `SET`.
+/// A `SET NX` at the home is concurrent with a plain `SET` that is later by the clock.
 #[test]
-fn what_a_home_has_decided_beats_concurrent_values() {
+fn a_coordinated_write_beats_concurrent_plain_writes() {
     let mut sites = Sites::of(FORMAT);
     sites.stores[0].set_home(b"", "a", true);
     sites.heal();

@@ -1,7 +1,9 @@
-//! The cost of every command with small and with large data, at the site that runs it and at one that applies its changes.
+//! The cost of every command with small and with large data, at the site that runs it and at one that applies its
+//! changes.
 //!
-//! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on the load of
-//! the machine, and include every loop, copy and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
+//! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on
+//! the load of the machine, and include every loop, copy and allocation, so new code needs no counters.
+//! `cost/cases.txt` has the commands.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
@@ -17,10 +19,10 @@ use sites::{Sites, Work};
 /// The numbers of elements in most keys, and of keys. Both are multiples of the size of a chunk.
 const SIZES: [usize; 2] = [576, 5184];
 
-/// The factor by which the keys of linear commands are smaller. This saves time.
+/// The factor by which the keys `m:*` for linear commands are smaller than the others. This saves time.
 const SHORTER: usize = 8;
 
-/// The variable that makes the test run the commands with one size.
+/// The environment variable that is set in the process under Callgrind. It holds the size to run with.
 const SIZE: &str = "QUIPU_COST_SIZE";
 
 const TEST: &str = "cost::no_command_costs_more_than_redis_documents";
@@ -39,10 +41,11 @@ enum Growth {
 }
 
 impl Growth {
-    /// Returns true if the numbers of instructions at both sizes are within the limit.
+    /// Returns true if the instruction counts at the small and the large size are consistent with this growth.
     const fn allows(self, (small, large): (usize, usize)) -> bool {
         match self {
-            // The half allows for the logarithm. A walk takes several instructions for each element.
+            // Half of `small` allows for a logarithm. One instruction for each further element is less than any
+            // linear scan takes.
             Self::Flat => large < small + small / 2 + SIZES[1] - SIZES[0],
             Self::Linear | Self::Exception => large <= 2 * small * SIZES[1] / SIZES[0],
         }
@@ -57,6 +60,7 @@ struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
+    /// Parses the cases in `cases.txt`.
     fn all(text: &'a str) -> Vec<Self> {
         let cases = text
             .lines()
@@ -82,7 +86,8 @@ impl<'a> Case<'a> {
         self.line.split(' ').next().unwrap().to_lowercase()
     }
 
-    /// Returns the number of runs. The cheapest counts, because one run may pay for the growth of an allocation or an index.
+    /// Returns the number of runs. Only the cheapest is used, because one run may pay for the growth of an
+    /// allocation or an index.
     fn runs(&self) -> usize {
         if self.growth == Growth::Flat { 3 } else { 1 }
     }
@@ -146,7 +151,7 @@ fn no_command_costs_more_than_redis_documents() {
         if !counts.iter().all(|counts| case.growth.allows(*counts)) {
             failures.push(format!("grows too fast: {report}"));
         }
-        // This also shows that the measurement finds a walk.
+        // This also shows that the measurement detects a linear scan.
         if case.growth == Growth::Exception
             && counts.iter().all(|counts| Growth::Flat.allows(*counts))
         {
@@ -206,7 +211,8 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
     let profile = std::fs::read_to_string(path).unwrap();
 
     let mut counts = BTreeMap::new();
-    // A function is listed as `fn=name'depth`. Each of its calls has three lines: `cfn=name`, `calls=number`, and `line cost`.
+    // A function is listed as `fn=name'depth`. Each of its calls has three lines: `cfn=name`, `calls=number`, and
+    // `line cost`.
     for function in profile
         .split("\nfn=")
         .filter_map(|function| function.strip_prefix(MEASURED))
@@ -230,6 +236,7 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
     counts.into_values().collect()
 }
 
+/// Creates the data and runs all cases with one size. This is the part that runs under Callgrind.
 fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
     let mut sites = Sites::new(size, size / SHORTER);
     for step in text.lines().filter_map(|line| line.strip_prefix("+ ")) {
@@ -276,7 +283,8 @@ fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
     }
 }
 
-/// Runs `work` at a depth of recursion. Callgrind counts each depth separately, which is much faster than a profile for each call.
+/// Runs `work` at a depth of recursion. Callgrind counts each depth separately, which is much faster than a profile
+/// for each call.
 #[inline(never)]
 fn measured(depth: usize, work: Work<'_>) {
     if depth == 0 {
@@ -284,6 +292,6 @@ fn measured(depth: usize, work: Work<'_>) {
     } else {
         measured(depth - 1, work);
     }
-    // Otherwise the calls become jumps.
+    // Prevents tail calls, which would hide the depth from Callgrind.
     std::hint::black_box(work);
 }

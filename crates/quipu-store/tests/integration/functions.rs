@@ -145,7 +145,7 @@ fn sites_agree_on_functions_that_were_loaded_at_the_same_time() {
     }
 }
 
-/// A library whose function `next` counts its calls.
+/// A library whose function `next` counts its calls, and whose function `late` registers a function too late.
 const COUNTS: &str = "#!lua name=c\nlocal n = 0\nlocal early = redis\n\
     redis.register_function('next', function() n = n + 1 return n end)\n\
     redis.register_function('late', function() early.register_function('x', function() end) end)";
@@ -256,7 +256,7 @@ fn a_library_changes_nothing_for_scripts() {
     );
 }
 
-/// A collection runs during the first script, and during the library.
+/// The garbage collector runs during the first script, and while the library loads.
 #[test]
 fn functions_and_scripts_work_after_a_collection() {
     let mut store = store("paris");

@@ -1,4 +1,4 @@
-//! Commands that read a part of a large key, and replies that the data does not bound.
+//! Commands that read a part of a large key, and commands whose replies can be much larger than the data.
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Database, FORMAT, Output, Replies, Reply, Store, execute};
@@ -21,13 +21,13 @@ fn run(store: &mut Store, line: &str, out: &mut dyn Output) {
     );
 }
 
-fn say(store: &mut Store, line: &str) -> Reply {
+fn call(store: &mut Store, line: &str) -> Reply {
     let mut replies = Replies::default();
     run(store, line, &mut replies);
     replies.take().remove(0)
 }
 
-/// Returns some arguments for each number from 0 up to `count`. The number replaces `#`.
+/// Repeats `args` for each number in `0..count`, with the number in place of `#`.
 fn numbered(args: &str, count: usize) -> String {
     (0..count)
         .map(|number| args.replace('#', &number.to_string()))
@@ -35,7 +35,8 @@ fn numbered(args: &str, count: usize) -> String {
         .join(" ")
 }
 
-fn sent(store: &mut Store) -> usize {
+/// Takes the store's new frames, and returns their size in bytes.
+fn take_frames_size(store: &mut Store) -> usize {
     store.take_frames().map(|frame| frame.bytes.len()).sum()
 }
 
@@ -78,7 +79,7 @@ fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
         "XGROUP CREATE x g 0",
     ];
     for line in data.into_iter().chain(["XREADGROUP GROUP g c STREAMS x >"]) {
-        say(&mut store, line);
+        call(&mut store, line);
     }
 
     let streams = format!("STREAMS {} {}", numbered("x", 1000), numbered("0", 1000));
@@ -105,25 +106,25 @@ fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
 #[test]
 fn sort_refuses_to_store_many_copies_of_one_key() {
     let mut store = store();
-    say(&mut store, "SETRANGE k1 1000000 x");
-    say(&mut store, &format!("RPUSH l {}", "1 ".repeat(1000)));
-    let reply = say(&mut store, "SORT l GET k* STORE l");
+    call(&mut store, "SETRANGE k1 1000000 x");
+    call(&mut store, &format!("RPUSH l {}", "1 ".repeat(1000)));
+    let reply = call(&mut store, "SORT l GET k* STORE l");
     assert!(
         matches!(&reply, Reply::Error(text) if text.starts_with("ERR Insufficient memory")),
         "{reply:?}"
     );
-    assert_eq!(say(&mut store, "LLEN l"), Reply::Integer(1000));
+    assert_eq!(call(&mut store, "LLEN l"), Reply::Integer(1000));
 }
 
 #[test]
 fn writes_far_into_a_string_do_not_replicate_the_gap() {
     let mut store = store();
-    say(&mut store, "INCR n");
+    call(&mut store, "INCR n");
     assert_eq!(
-        say(&mut store, "SETRANGE n 4000000 x"),
+        call(&mut store, "SETRANGE n 4000000 x"),
         Reply::Integer(4_000_001)
     );
-    let reply = say(
+    let reply = call(
         &mut store,
         "BITFIELD n INCRBY u8 #4000000 1 SET u8 0 50 GET u8 #4000000 GET u4 4",
     );
@@ -131,20 +132,20 @@ fn writes_far_into_a_string_do_not_replicate_the_gap() {
         reply,
         Reply::Array([121, 49, 121, 2].map(Reply::Integer).into())
     );
-    assert!(sent(&mut store) < 1000);
+    assert!(take_frames_size(&mut store) < 1000);
 }
 
 #[test]
 fn a_part_of_a_bitmap_equals_that_of_its_string() {
     let mut store = store();
     let mut rng = fastrand::Rng::with_seed(1);
-    say(&mut store, "SETRANGE bits 4090 some-written-bytes");
+    call(&mut store, "SETRANGE bits 4090 some-written-bytes");
     for _ in 0..300 {
-        say(
+        call(
             &mut store,
             &format!("SETBIT bits {} {}", rng.u32(32_700..33_000), rng.u8(..2)),
         );
-        say(&mut store, "COPY bits string REPLACE");
+        call(&mut store, "COPY bits string REPLACE");
 
         let from = rng.u32(4080..4130);
         let until = rng.u32(4080..4130);
@@ -158,14 +159,14 @@ fn a_part_of_a_bitmap_equals_that_of_its_string() {
             format!("BITFIELD_RO @ GET i13 {first} GET u7 {last}"),
         ] {
             let [one, other] =
-                ["bits", "string"].map(|key| say(&mut store, &line.replace('@', key)));
+                ["bits", "string"].map(|key| call(&mut store, &line.replace('@', key)));
             assert_eq!(one, other, "{line}");
         }
     }
 
-    say(&mut store, "SETBIT far 70001 1");
+    call(&mut store, "SETBIT far 70001 1");
     assert_eq!(
-        say(&mut store, "BITPOS far 1 3 -1 BIT"),
+        call(&mut store, "BITPOS far 1 3 -1 BIT"),
         Reply::Integer(70_001)
     );
 }
@@ -173,39 +174,39 @@ fn a_part_of_a_bitmap_equals_that_of_its_string() {
 #[test]
 fn memory_usage_extrapolates_from_samples() {
     let mut store = store();
-    say(
+    call(
         &mut store,
         &format!("RPUSH l {} {}", "x ".repeat(1000), "y".repeat(50_000)),
     );
     let usage = ["", "SAMPLES 2000", "SAMPLES 0"]
-        .map(|args| say(&mut store, &format!("MEMORY USAGE l {args}")));
+        .map(|args| call(&mut store, &format!("MEMORY USAGE l {args}")));
     assert_eq!(usage, [41_082, 91_081, 91_081].map(Reply::Integer));
 }
 
 #[test]
 fn a_difference_removes_the_members_of_small_and_large_sets() {
     let mut store = store();
-    say(&mut store, &format!("SADD all {}", numbered("#", 100)));
-    say(&mut store, &format!("SADD most {}", numbered("#", 97)));
-    say(&mut store, "SADD few 5 98 x");
+    call(&mut store, &format!("SADD all {}", numbered("#", 100)));
+    call(&mut store, &format!("SADD most {}", numbered("#", 97)));
+    call(&mut store, "SADD few 5 98 x");
     let left = Reply::Array(["97", "99"].map(|member| Reply::Bulk(member.into())).into());
     for line in [
         "SDIFF all few none most",
         "SDIFF all most few",
         "ZDIFF 4 all few none most",
     ] {
-        assert_eq!(say(&mut store, line), left, "{line}");
+        assert_eq!(call(&mut store, line), left, "{line}");
     }
 }
 
 #[test]
 fn a_scan_of_a_sorted_set_that_has_shrunk_misses_no_member() {
     let mut store = store();
-    say(&mut store, &format!("ZADD z {}", numbered("# m#", 200)));
-    say(&mut store, "ZREMRANGEBYRANK z 0 198");
+    call(&mut store, &format!("ZADD z {}", numbered("# m#", 200)));
+    call(&mut store, "ZREMRANGEBYRANK z 0 198");
     let found = Reply::Array(["m199", "199"].map(|text| Reply::Bulk(text.into())).into());
     assert_eq!(
-        say(&mut store, "ZSCAN z 10"),
+        call(&mut store, "ZSCAN z 10"),
         Reply::Array(vec![Reply::Bulk(b"0".into()), found])
     );
 }

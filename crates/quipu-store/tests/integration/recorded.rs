@@ -1,6 +1,7 @@
 //! Commands that Redis 7.0 lacks, with the replies that Redis 8.8 gave.
 //!
-//! Each line of the files in `recorded/` has a command, `=>` and the reply. Debian's Redis is too old to ask.
+//! Each line of the files in `recorded/` has a command, `=>` and the reply. The replies are recorded because
+//! Debian's Redis is too old to have these commands.
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Database, FORMAT, Replies, Reply, Store, execute};

@@ -1,4 +1,5 @@
-//! Values that Redis and Valkey have written, compared with those of the same commands here.
+//! Restores the RDB files that Redis and Valkey wrote for some commands, and compares each key with the result of
+//! the same commands in a store.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
@@ -23,7 +24,7 @@ fn call(store: &mut Store, number: usize, args: &[&[u8]]) -> Reply {
     replies.take().remove(0)
 }
 
-fn say(store: &mut Store, database: usize, line: &str) -> Reply {
+fn call_line(store: &mut Store, database: usize, line: &str) -> Reply {
     call(
         store,
         database,
@@ -52,8 +53,9 @@ fn restore(store: &mut Store, file: &[u8]) -> Vec<(usize, String)> {
     keys
 }
 
-/// Returns what clients see of a key. The parts of sets and hashes are in the order of names.
-fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
+/// Runs reads and a few writes for every type on a key, and returns the replies. Those of sets and hashes are
+/// sorted.
+fn probe(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
     let reads = [
         "TYPE k",
         "PEXPIRETIME k",
@@ -78,7 +80,7 @@ fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
             .split(' ')
             .map(|arg| if arg == "k" { key } else { arg })
             .collect();
-        let mut reply = say(store, database, &args.join(" "));
+        let mut reply = call_line(store, database, &args.join(" "));
         if let Reply::Array(parts) = &mut reply
             && ["SMEMBERS k", "HGETALL k"].contains(&read)
         {
@@ -109,7 +111,7 @@ fn restored_values_are_those_of_the_same_commands() {
                 continue;
             }
             assert!(
-                !matches!(say(&mut here, database, line), Reply::Error(_)),
+                !matches!(call_line(&mut here, database, line), Reply::Error(_)),
                 "{line}"
             );
         }
@@ -120,12 +122,12 @@ fn restored_values_are_those_of_the_same_commands() {
         for (database, key) in keys {
             if key.starts_with("fields") {
                 assert_eq!(
-                    say(&mut there, database, &format!("HGET {key} a")),
+                    call_line(&mut there, database, &format!("HGET {key} a")),
                     Reply::Bulk(b"1".to_vec())
                 );
             } else {
-                let ours = shown(&mut here, database, &key);
-                let theirs = shown(&mut there, database, &key);
+                let ours = probe(&mut here, database, &key);
+                let theirs = probe(&mut there, database, &key);
                 assert_eq!(theirs, ours, "{version}: {key}");
             }
         }

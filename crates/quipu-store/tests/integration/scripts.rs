@@ -9,7 +9,7 @@ use quipu_store::{
     Store, execute,
 };
 
-/// Scripts and replies, in turn.
+/// Alternating lines: a script, and the reply that Redis gave to it.
 const RECORDED: &str = include_str!("../scripts/recorded.txt");
 
 fn store() -> Store {
@@ -22,7 +22,7 @@ fn run(store: &mut Store, args: &[&[u8]]) -> Reply {
     replies.take().remove(0)
 }
 
-/// Writes a reply as the recorded ones are written.
+/// Formats a reply like those in [`RECORDED`].
 fn show(reply: &Reply) -> String {
     match reply {
         Reply::Status(text) => format!("+{text}"),
@@ -68,7 +68,7 @@ fn replies_are_those_of_redis() {
     );
 }
 
-/// Scripts that try to leave something behind, and others that would notice.
+/// Runs scripts that try to change global state, and then one that would see any such change.
 #[test]
 fn scripts_leave_nothing_behind() {
     let mut store = store();
@@ -150,7 +150,7 @@ fn known_scripts_run_by_their_hash() {
 
 /// Random values survive `cjson` and `cmsgpack`, and random bytes do no harm.
 #[test]
-fn values_survive_both_formats() {
+fn values_round_trip_through_cjson_and_cmsgpack() {
     let script = r"
         math.randomseed(ARGV[1])
         local function text(most)
@@ -197,7 +197,7 @@ fn values_survive_both_formats() {
     }
 }
 
-/// The host looks at other clients between two parts of a script.
+/// A script pauses regularly, so that the host can serve other clients.
 #[test]
 fn a_part_of_a_script_runs_a_limited_number_of_commands() {
     let mut store = store();

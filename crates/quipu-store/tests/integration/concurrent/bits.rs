@@ -4,10 +4,11 @@ use quipu_store::FORMAT;
 
 use super::{Sites, show};
 
-/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then answer `query` with `answer`.
+/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then answer `query` with
+/// `answer`.
 fn case(before: &str, one: &str, other: &str, query: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 0);
+        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 0);
         for site in 0..2 {
             let shown = show(&sites.call(site, query));
             assert_eq!(shown, answer, "{before} | {one} || {other}, site {site}");
@@ -56,7 +57,7 @@ fn sites_change_different_bits_of_a_string() {
 }
 
 #[test]
-fn a_bit_lies_on_a_value_that_it_had_not_seen() {
+fn a_bit_applies_on_top_of_a_concurrent_value() {
     case("SETBIT k 3 1", "SET k aaa", "SETBIT k 14 1", "GET k", "aca");
     case(
         "SETBIT k 3 1",
@@ -97,7 +98,7 @@ fn the_increments_and_writes_of_packed_integers_all_count() {
 }
 
 #[test]
-fn appended_and_overwritten_parts_lie_on_any_value() {
+fn append_and_setrange_apply_on_top_of_a_concurrent_value() {
     case("SET k a", "APPEND k b", "APPEND k b", "GET k", "abb");
     case(
         "SET k abc",

@@ -4,7 +4,7 @@ use quipu_store::{COMMANDS, Database, EvictionOrder, FORMAT, Policy, Replies, ex
 
 use super::{BEGIN, Sites, show};
 
-/// Checks one case: both sites know `before`. Then the first one removes all keys, and the other executes `line`.
+/// Checks one case: both sites know `before`. Then the first one evicts all keys, while the other executes `line`.
 fn case(before: &str, line: &str, query: &str, answer: &str) {
     let mut sites = Sites::of(FORMAT);
     sites.call_all(0, before);
@@ -25,7 +25,7 @@ fn case(before: &str, line: &str, query: &str, answer: &str) {
 }
 
 #[test]
-fn an_eviction_takes_what_its_site_had_seen_and_no_more() {
+fn an_eviction_removes_only_the_writes_that_its_site_had_seen() {
     case("SET k v", "GET k", "GET k", "nothing");
     case("SET k v", "SET k w", "GET k", "w");
     case("SET n 10", "INCR n", "GET n", "1");
@@ -34,7 +34,7 @@ fn an_eviction_takes_what_its_site_had_seen_and_no_more() {
 }
 
 #[test]
-fn keys_that_another_site_uses_are_not_taken_first() {
+fn keys_that_another_site_uses_are_not_evicted_first() {
     for (policy, line) in [
         ("allkeys-lru", "SET KEY w"),
         ("allkeys-lfu", "SET KEY w"),

@@ -1,15 +1,15 @@
-//! Expiries that pass while two sites are apart, since format 5.
+//! Expiries that pass while two sites are partitioned, since format 5.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Store, execute};
 
 use super::{BEGIN, Sites, show};
 
-/// A site that clients call after a number of seconds.
+/// A step during the partition: the index of a site, the seconds since [`BEGIN`], and the commands.
 type At<'a> = (usize, u64, &'a str);
 
-/// Executes commands while both sites are apart. They then exchange their changes and answer the query. `removes` lets both
-/// remove what has expired before they answer.
+/// Executes the steps `apart` during a partition, heals it, and returns each site's reply to `query`. With
+/// `removes`, both sites first remove their expired keys.
 fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2] {
     let mut sites = Sites::of(FORMAT);
     sites.call_all(0, before);
@@ -39,6 +39,7 @@ fn remove_expired(sites: &mut Sites, since: u64, until: u64) {
     sites.heal();
 }
 
+/// Checks that [`run`] returns `answer` at both sites, with either site in either role, with and without removals.
 fn check(before: &str, apart: &[At<'_>], query: &str, answer: &str) {
     for removes in [false, true] {
         for sites in [[0, 1], [1, 0]] {
@@ -57,7 +58,7 @@ fn check(before: &str, apart: &[At<'_>], query: &str, answer: &str) {
 }
 
 #[test]
-fn what_has_expired_at_both_sites_stays_away() {
+fn values_that_expired_at_both_sites_do_not_reappear() {
     let apart = |old, new| [(1, 1, old), (0, 10, new)];
     check(
         "SADD k x; EXPIRE k 5",
@@ -130,14 +131,14 @@ fn what_has_expired_at_both_sites_stays_away() {
 }
 
 #[test]
-fn what_is_written_after_an_expiry_is_kept() {
+fn writes_after_an_expiry_are_kept() {
     // The other site does not know the expiry.
     let apart = |new| [(0, 0, "EXPIRE k 5"), (1, 20, new)];
     check("SADD k x", &apart("SADD k new"), "SMEMBERS k", "{new}");
     check("HSET k f 1", &apart("HSET k g 2"), "HGETALL k", "{2 g}");
     check("SET k x", &apart("SET k new"), "GET k", "new");
 
-    // All increments of a site are as old as the last one, and so is what it adds to a sketch.
+    // All increments of a site have the time of its last one. So do its additions to a `HyperLogLog`.
     let run = |before, site, new, query| {
         run(
             before,
@@ -157,7 +158,7 @@ fn what_is_written_after_an_expiry_is_kept() {
 }
 
 #[test]
-fn what_was_extended_in_time_is_kept_although_another_site_began_anew() {
+fn a_timely_extension_keeps_values_although_another_site_recreated_the_key() {
     let apart = |extends, new| [(1, 1, extends), (0, 10, new)];
     check(
         "SADD k x; EXPIRE k 5",
@@ -204,7 +205,7 @@ fn nothing_is_left_of_what_has_expired() {
     sites.heal();
     sites.set_time(BEGIN + 10_000);
 
-    // One key begins anew, and expires again.
+    // One key is created again, and expires again.
     sites.call(0, "SADD s new");
     sites.heal();
     sites.call(1, "EXPIRE s 5");
@@ -225,7 +226,7 @@ fn nothing_is_left_of_what_has_expired() {
 }
 
 #[test]
-fn only_what_an_absent_site_can_know_is_kept_for_it() {
+fn only_expired_keys_that_an_absent_site_knows_are_kept_for_it() {
     let mut sites = Sites::of(FORMAT);
     for line in ["SADD old x", "EXPIRE old 60"] {
         sites.call(0, line);
@@ -301,8 +302,9 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
     );
 }
 
-/// Copies a key in which the other site's old values come after newer ones. After `before` chunks, an expiry of that site sets them
-/// aside, and after the snapshot it is extended. Returns the source and its snapshot, unless the snapshot has fewer chunks.
+/// Takes a snapshot of a key in which the other site's old values follow newer ones. After `before` chunks, an
+/// expiry from that site hides the old values, and after the snapshot a `PERSIST` brings them back. Returns the
+/// source and the restored store, or `None` if the snapshot has no more than `before` chunks.
 fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let mut sites = Sites::of(FORMAT);
     sites.stores[0].set_time(BEGIN + 10_000);
@@ -386,7 +388,7 @@ fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
 }
 
 #[test]
-fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_start() {
+fn expired_keys_stay_hidden_if_the_clock_is_set_back_before_a_restart() {
     let [mut first, mut second] = [1, 2]
         .map(|incarnation| Store::new(ReplicaId::new(NodeName::new("paris"), incarnation), 7));
     for (seconds, line) in [(0, "SET k v PX 1000"), (5, "SET other v")] {

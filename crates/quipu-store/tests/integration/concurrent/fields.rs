@@ -5,6 +5,7 @@ use quipu_store::{Cursor, Database, EventFilter, FORMAT, OLDEST, Replies, Store,
 
 use super::{BEGIN, Sites, show};
 
+/// Returns each site's reply to a query.
 fn answers(sites: &mut Sites, query: &str) -> [String; 2] {
     [0, 1].map(|site| show(&sites.call(site, query)))
 }
@@ -14,11 +15,13 @@ fn advance_to(sites: &mut Sites, seconds: u64) {
     sites.set_time(BEGIN + 1000 * seconds);
 }
 
-fn known(commands: &str) -> Sites {
-    Sites::apart(FORMAT, commands, (0, ""), (1, ""), 0)
+/// Returns two sites that both know these commands.
+fn synced_sites(commands: &str) -> Sites {
+    Sites::after_partition(FORMAT, commands, (0, ""), (1, ""), 0)
 }
 
-/// Lets the first site remove what has expired, as if members were absent since a time.
+/// Lets the first site remove its expired fields and keys, as if some members had been absent from `since` on, and
+/// returns their number. The sites then exchange their changes.
 fn remove_expired(sites: &mut Sites, since: u64) -> usize {
     let version = sites.stores[0].version();
     let now = sites.stores[0].now();
@@ -96,7 +99,7 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
             "HINCRBY h f 10; HEXPIRE h 60 FIELDS 1 f",
         ] {
             for (first, second) in [(0, 1), (1, 0)] {
-                let mut sites = Sites::apart(
+                let mut sites = Sites::after_partition(
                     FORMAT,
                     before,
                     (first, one),
@@ -118,8 +121,8 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
 }
 
 #[test]
-fn an_increment_after_an_expiry_that_its_site_did_not_know_begins_anew() {
-    let mut sites = Sites::apart(FORMAT, "SET other 1", (0, ""), (1, ""), 0);
+fn an_increment_after_an_unknown_expiry_starts_from_zero() {
+    let mut sites = Sites::after_partition(FORMAT, "SET other 1", (0, ""), (1, ""), 0);
     sites.call_all(0, "HINCRBY h f 100; HEXPIRE h 1 FIELDS 1 f");
     advance_to(&mut sites, 4);
     sites.call(1, "HINCRBY h f 1");
@@ -131,7 +134,7 @@ fn an_increment_after_an_expiry_that_its_site_did_not_know_begins_anew() {
 
 #[test]
 fn a_ttl_covers_all_values_that_its_author_had_seen() {
-    let mut sites = Sites::apart(
+    let mut sites = Sites::after_partition(
         FORMAT,
         "SET other 1",
         (0, "HSET h f a"),
@@ -145,8 +148,9 @@ fn a_ttl_covers_all_values_that_its_author_had_seen() {
 
 #[test]
 fn no_command_shows_an_expired_field() {
-    let mut sites =
-        known("HSET h goes 1 stays 2; HEXPIRE h 5 FIELDS 1 goes; HSETEX all EX 5 FIELDS 1 a 1");
+    let mut sites = synced_sites(
+        "HSET h goes 1 stays 2; HEXPIRE h 5 FIELDS 1 goes; HSETEX all EX 5 FIELDS 1 a 1",
+    );
     advance_to(&mut sites, 5);
     sites.call_all(0, "COPY h copy; EXPIRE all 100");
     sites.heal();
@@ -172,7 +176,7 @@ fn no_command_shows_an_expired_field() {
 
 #[test]
 fn a_field_appears_again_if_a_wrong_clock_is_set_back() {
-    let mut sites = known("HSETEX h EX 5 FIELDS 1 f 1");
+    let mut sites = synced_sites("HSETEX h EX 5 FIELDS 1 f 1");
     advance_to(&mut sites, 10);
     sites.stores[0].set_time_back(BEGIN);
     assert_eq!(answers(&mut sites, "DBSIZE"), ["1", "0"]);
@@ -182,7 +186,7 @@ fn a_field_appears_again_if_a_wrong_clock_is_set_back() {
 #[test]
 fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
     let before = "HSETEX h EX 5 FIELDS 2 a 1 b 2; HINCRBY h a 1; HSETEX i EX 60 FIELDS 1 f 1";
-    let mut sites = Sites::apart(
+    let mut sites = Sites::after_partition(
         FORMAT,
         before,
         (0, "HDEL i f"),
@@ -200,7 +204,7 @@ fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
 
 #[test]
 fn a_field_stays_until_all_members_have_passed_its_expiry() {
-    let mut sites = known("HSETEX h EX 60 FIELDS 1 f 1");
+    let mut sites = synced_sites("HSETEX h EX 60 FIELDS 1 f 1");
     let version = sites.stores[0].version();
     sites.stores[0].set_time(BEGIN + 100_000);
     sites.stores[0].remove_expired(0, BEGIN + 30_000, &version, 100);
@@ -211,7 +215,7 @@ fn a_field_stays_until_all_members_have_passed_its_expiry() {
 
 #[test]
 fn a_flush_of_each_key_removes_expired_fields() {
-    let mut sites = known("HSETEX h EX 60 FIELDS 1 f 1");
+    let mut sites = synced_sites("HSETEX h EX 60 FIELDS 1 f 1");
     sites.stores[0].recent.allow_flush(false);
     sites.stores[0].set_time(BEGIN + 100_000);
     sites.call(0, "FLUSHALL");
@@ -222,7 +226,7 @@ fn a_flush_of_each_key_removes_expired_fields() {
 
 #[test]
 fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
-    let mut sites = known("HSETEX h EX 60 FIELDS 1 old 1");
+    let mut sites = synced_sites("HSETEX h EX 60 FIELDS 1 old 1");
     advance_to(&mut sites, 30);
     sites.call(0, "HSETEX h EX 5 FIELDS 1 new 1");
     advance_to(&mut sites, 100);
@@ -234,7 +238,8 @@ fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
 
 #[test]
 fn a_snapshot_has_the_expiries_and_the_hidden_fields() {
-    let mut sites = known("HSET h a 1 b 2 c 3; HEXPIRE h 5 FIELDS 2 a b; HEXPIRE h 60 FIELDS 1 c");
+    let mut sites =
+        synced_sites("HSET h a 1 b 2 c 3; HEXPIRE h 5 FIELDS 2 a b; HEXPIRE h 60 FIELDS 1 c");
     sites.stores[0].set_time(BEGIN + 10_000);
 
     let me = ReplicaId::new(NodeName::new("a"), 2);
@@ -259,7 +264,7 @@ fn a_snapshot_has_the_expiries_and_the_hidden_fields() {
 
 #[test]
 fn each_site_reports_expired_fields_to_its_own_clients() {
-    let mut sites = known("HSETEX h EX 5 FIELDS 2 a 1 b 2; HSETEX h EX 9 FIELDS 1 c 3");
+    let mut sites = synced_sites("HSETEX h EX 5 FIELDS 2 a 1 b 2; HSETEX h EX 9 FIELDS 1 c 3");
     let store = &mut sites.stores[1];
     store.events.set_filter(EventFilter {
         classes: "hg".into(),
@@ -338,7 +343,8 @@ fn one_change_for_several_fields_merges_like_one_for_each() {
     ] {
         // Format 4 has a change for each field.
         for (format, site) in [(OLDEST, 0), (OLDEST, 1), (FORMAT, 0), (FORMAT, 1)] {
-            let mut sites = Sites::apart(format, before, (site, first), (1 - site, later), 1);
+            let mut sites =
+                Sites::after_partition(format, before, (site, first), (1 - site, later), 1);
             let shown =
                 ["a", "b", "c"].map(|field| answers(&mut sites, &format!("HGET h {field}")));
             for site in 0..2 {

@@ -7,7 +7,7 @@ use super::{Sites, show};
 /// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then both show `answer`.
 fn case(before: &str, one: &str, other: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 1);
+        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
         for site in 0..2 {
             let shown = show(&sites.call(site, "GET k"));
             assert_eq!(shown, answer, "{before} | {one} || {other}, site {site}");
@@ -38,7 +38,7 @@ fn an_id_counts_once_wherever_it_is_repeated() {
 }
 
 #[test]
-fn a_removal_takes_the_event_and_not_the_id() {
+fn a_removal_deletes_the_increment_but_remembers_its_id() {
     let once = "QUIPU.INCRBY k 5 ID x";
     // The event was in the counter that was removed, and the repetition adds nothing to the next one.
     case(
@@ -105,7 +105,7 @@ fn an_id_belongs_to_one_counter_and_one_number() {
 }
 
 #[test]
-fn an_expired_counter_begins_anew_without_the_events_that_it_had() {
+fn an_expired_counter_starts_from_zero_but_remembers_its_ids() {
     for removes in [false, true] {
         let mut sites = Sites::of(FORMAT);
         for line in ["QUIPU.INCRBY k 5 ID x", "EXPIRE k 5"] {

@@ -12,11 +12,11 @@ fn in_order(reply: &Reply) -> String {
     }
 }
 
-/// Checks one case: both sites know `before`, execute `early` and a moment later `late` concurrently, and then both have the
-/// elements `after` in the list `l`.
+/// Checks one case: both sites know `before`, execute `early` and a moment later `late` concurrently, and then both
+/// have the elements `after` in the list `l`.
 fn case(before: &str, early: &str, late: &str, after: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (first, early), (second, late), 1);
+        let mut sites = Sites::after_partition(FORMAT, before, (first, early), (second, late), 1);
         for site in 0..2 {
             let shown = in_order(&sites.call(site, "LRANGE l 0 -1"));
             assert_eq!(shown, after, "{before} | {early} || {late}, site {site}");
@@ -46,7 +46,7 @@ fn the_elements_of_one_push_stay_together() {
 }
 
 #[test]
-fn a_removal_of_elements_takes_what_it_had_seen() {
+fn a_removal_removes_only_the_elements_that_it_had_seen() {
     for removal in ["LPOP l 3", "LTRIM l 3 -1", "LREM l 0 x", "DEL l"] {
         case_of_both("RPUSH l x x x", removal, "RPUSH l x y", "x y");
     }
@@ -60,7 +60,7 @@ fn a_removal_of_elements_takes_what_it_had_seen() {
 }
 
 #[test]
-fn of_two_elements_at_one_index_the_later_stays() {
+fn the_later_of_two_writes_to_one_index_wins() {
     case("RPUSH l a b", "LSET l 0 v", "LSET l 0 w", "w b");
     case("RPUSH l a b", "LSET l 0 w", "LSET l 0 v", "v b");
     // The removal took the old value.
@@ -118,7 +118,7 @@ fn an_element_that_both_sites_take_is_removed_once() {
 }
 
 #[test]
-fn a_list_whose_only_element_goes_round_keeps_its_expiry() {
+fn rotating_a_list_of_one_element_keeps_its_expiry() {
     let mut sites = Sites::of(FORMAT);
     for line in ["RPUSH l a", "EXPIRE l 1000", "RPOPLPUSH l l"] {
         sites.call(0, line);

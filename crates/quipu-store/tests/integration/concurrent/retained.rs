@@ -33,7 +33,7 @@ fn advance_to(sites: &mut Sites, seconds: u64) {
 /// Checks the TTL after two concurrent commands on a key that had a TTL of 600 seconds.
 fn check(first: &str, write: &str, other: &str, ttl: &str) {
     for (one, two) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(
+        let mut sites = Sites::after_partition(
             FORMAT,
             &format!("{first}; EXPIRE k 600"),
             (one, write),
@@ -71,7 +71,7 @@ fn every_write_keeps_its_ttl_against_every_removal() {
 
 #[test]
 fn a_write_keeps_its_ttl_against_an_eviction() {
-    let mut sites = Sites::apart(FORMAT, "INCR k; EXPIRE k 600", (0, ""), (1, ""), 0);
+    let mut sites = Sites::after_partition(FORMAT, "INCR k; EXPIRE k 600", (0, ""), (1, ""), 0);
     sites.stores[0].set_policy("allkeys-lru".parse().unwrap(), 5);
     assert!(sites.stores[0].evict().is_some());
     sites.call(1, "INCR k");
@@ -101,7 +101,7 @@ fn a_write_does_not_undo_a_concurrent_change_of_the_ttl() {
 #[test]
 fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
     let before = "SADD k x; EXPIRE k 600";
-    let mut sites = Sites::apart(
+    let mut sites = Sites::after_partition(
         FORMAT,
         before,
         (0, "EXPIRE k 10"),
@@ -114,7 +114,8 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
     sites.heal();
     assert_eq!(answers(&mut sites, "SMEMBERS k"), ["{late}", "{late}"]);
 
-    let mut sites = Sites::apart(FORMAT, before, (0, "EXPIRE k 10"), (1, "SADD k early"), 0);
+    let mut sites =
+        Sites::after_partition(FORMAT, before, (0, "EXPIRE k 10"), (1, "SADD k early"), 0);
     advance_to(&mut sites, 20);
     sites.call(0, "SADD k new");
     sites.heal();
@@ -124,7 +125,8 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
 
 #[test]
 fn a_snapshot_distinguishes_a_retained_ttl_from_one_that_was_set() {
-    let mut sites = Sites::apart(FORMAT, "INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
+    let mut sites =
+        Sites::after_partition(FORMAT, "INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
     sites.call(0, "INCR k");
     sites.in_flight[1].extend(
         sites.stores[0]
@@ -147,7 +149,7 @@ fn a_snapshot_distinguishes_a_retained_ttl_from_one_that_was_set() {
 #[test]
 fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
     let before = "SADD k x; EXPIRE k 600";
-    let mut sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y"), 0);
+    let mut sites = Sites::after_partition(FORMAT, before, (0, "DEL k"), (1, "SADD k y"), 0);
     advance_to(&mut sites, 700);
     let version = sites.stores[0].version();
     sites.stores[0].remove_expired(0, BEGIN + 700_000, &version, 10);
@@ -157,7 +159,7 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
         [0, 0]
     );
 
-    let sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
+    let sites = Sites::after_partition(FORMAT, before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
     assert_eq!(
         sites.stores.each_ref().map(|store| store.keys.stored_len()),
         [0, 0]
@@ -174,7 +176,7 @@ fn a_frame_repeats_a_ttl_once_and_only_if_it_must() {
         (FORMAT, true, "INCR k", 1),
         (5, false, "INCR k", 1),
     ] {
-        let mut sites = Sites::apart(
+        let mut sites = Sites::after_partition(
             format,
             "INCR k; EXPIRE k 600; SADD s x; EXPIRE s 600",
             (0, ""),

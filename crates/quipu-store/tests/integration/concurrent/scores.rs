@@ -8,7 +8,7 @@ use super::{Sites, show};
 /// `query` with `answer`.
 fn case(before: &str, early: &str, late: &str, query: &str, answer: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (first, early), (second, late), 1);
+        let mut sites = Sites::after_partition(FORMAT, before, (first, early), (second, late), 1);
         for site in 0..2 {
             let shown = show(&sites.call(site, query));
             assert_eq!(shown, answer, "{before} | {early} || {late}, site {site}");
@@ -105,7 +105,7 @@ fn increments_of_scores_add_up() {
 }
 
 #[test]
-fn removals_of_members_take_what_they_had_seen() {
+fn a_removal_removes_only_the_scores_that_it_had_seen() {
     case_of_both(
         "ZADD z 4.1 x",
         "ZREM z x",

@@ -24,8 +24,8 @@ fn shops_of(format: u8) -> Sites {
     sites
 }
 
-/// Returns the numbers of units that each site finds here and in total.
-fn shown(sites: &mut Sites) -> [(i64, i64); 2] {
+/// Exchanges all changes. Then returns, for each site, the units in its own share and the units left in total.
+fn heal_and_count(sites: &mut Sites) -> [(i64, i64); 2] {
     sites.heal();
     [0, 1].map(|site| {
         let stock = quipu_store::stock_of(&sites.stores[site], b"k");
@@ -44,17 +44,17 @@ fn sales_transfers_and_additions_add_up() {
         "the transfer has not arrived"
     );
     sites.call(1, "QUIPU.STOCK ADD k 5");
-    assert_eq!(shown(&mut sites), [(5, 14), (9, 14)]);
+    assert_eq!(heal_and_count(&mut sites), [(5, 14), (9, 14)]);
 }
 
 #[test]
-fn a_sale_beside_a_removal_is_not_missing_from_the_next_stock() {
+fn a_sale_concurrent_with_a_removal_does_not_reduce_the_next_stock() {
     let mut sites = shops();
     sites.call(0, "QUIPU.STOCK TAKE k 3");
     sites.call(1, "DEL k");
-    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 0); 2]);
     sites.call(0, "QUIPU.STOCK ADD k 5");
-    assert_eq!(shown(&mut sites), [(5, 5), (0, 5)]);
+    assert_eq!(heal_and_count(&mut sites), [(5, 5), (0, 5)]);
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_repeated_sale_counts_once() {
         Reply::Integer(8)
     );
     assert_eq!(sites.call(1, "GET k:sold"), Reply::Bulk(b"2".to_vec()));
-    assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
+    assert_eq!(heal_and_count(&mut sites), [(3, 8), (5, 8)]);
 }
 
 /// Returns two sites that have each sold 2 of their 5 units for the same order.
@@ -92,7 +92,7 @@ fn sold_twice() -> Sites {
 #[test]
 fn a_sale_at_two_sites_takes_its_units_once() {
     let mut sites = sold_twice();
-    assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
+    assert_eq!(heal_and_count(&mut sites), [(3, 8), (5, 8)]);
     assert_eq!(sites.call(1, "GET k:sold"), Reply::Bulk(b"2".to_vec()));
 
     // The refund outlives the ids, the counter and the name.
@@ -101,7 +101,7 @@ fn a_sale_at_two_sites_takes_its_units_once() {
         store.forget_ids(&[], &store.version());
     }
     sites.call(1, "DEL k:sold");
-    assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
+    assert_eq!(heal_and_count(&mut sites), [(3, 8), (5, 8)]);
     sites.call(1, "COPY k copy");
     assert_eq!(quipu_store::stock_of(&sites.stores[1], b"copy").left(), 8);
     assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 5"), Reply::Integer(3));
@@ -119,7 +119,7 @@ fn a_sale_between_two_transfers_is_refunded_once() {
         sites.call(1, &format!("QUIPU.STOCK {action}"));
     }
 
-    assert_eq!(shown(&mut sites), [(5, 8), (3, 8)]);
+    assert_eq!(heal_and_count(&mut sites), [(5, 8), (3, 8)]);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_refund_stays_in_the_generation_from_which_it_is_sold() {
     }
 
     for here in (0..=5).rev() {
-        assert_eq!(shown(&mut sites), [(0, here), (here, here)]);
+        assert_eq!(heal_and_count(&mut sites), [(0, here), (here, here)]);
         sites.call(1, "QUIPU.STOCK TAKE k 1");
     }
 }
@@ -168,7 +168,7 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
         let mut sites = sold_twice();
         sites.call(site, "DEL k");
         sites.call(site, "QUIPU.STOCK ADD k 1");
-        assert_eq!(shown(&mut sites).map(|(_, left)| left), [1, 1]);
+        assert_eq!(heal_and_count(&mut sites).map(|(_, left)| left), [1, 1]);
     }
 }
 
@@ -180,13 +180,13 @@ fn a_transfer_does_not_outlive_the_removal_of_a_stock_from_before_generations() 
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(1, "DEL k");
 
-    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 0); 2]);
     sites.call(1, "QUIPU.STOCK ADD k 3");
-    assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 3), (3, 3)]);
 }
 
 #[test]
-fn the_giver_reports_a_removal_beside_a_transfer_without_a_generation() {
+fn the_giver_reports_a_removal_concurrent_with_a_transfer_without_a_generation() {
     for (format, action, removal, count) in [
         (5, "GIVE k 5 b", "DEL k", 1),
         (5, "GIVE k 5 b", "FLUSHALL", 1),
@@ -213,7 +213,7 @@ fn the_giver_reports_a_removal_beside_a_transfer_without_a_generation() {
 }
 
 #[test]
-fn a_transfer_beside_any_removal_is_not_part_of_the_next_stock() {
+fn a_transfer_concurrent_with_any_removal_is_not_part_of_the_next_stock() {
     for removal in [
         "DEL k",
         "UNLINK k",
@@ -228,17 +228,17 @@ fn a_transfer_beside_any_removal_is_not_part_of_the_next_stock() {
         sites.call(0, "QUIPU.STOCK TAKE k 1");
         sites.call_all(1, removal);
         sites.call(1, "QUIPU.STOCK ADD k 3");
-        assert_eq!(shown(&mut sites), [(0, 3), (3, 3)], "{removal}");
+        assert_eq!(heal_and_count(&mut sites), [(0, 3), (3, 3)], "{removal}");
         assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 4"), Reply::Null);
     }
 }
 
 #[test]
-fn an_addition_beside_a_removal_is_shown_as_lost() {
+fn an_addition_concurrent_with_a_removal_is_shown_as_lost() {
     let mut sites = shops();
     sites.call(0, "QUIPU.STOCK ADD k 5");
     sites.call(1, "DEL k");
-    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 0); 2]);
     assert_eq!(quipu_store::stock_of(&sites.stores[1], b"k").lost, 5);
 }
 
@@ -249,7 +249,7 @@ fn a_sale_after_an_unknown_expiry_brings_no_units_back() {
     sites.set_time(BEGIN + 2000);
     sites.call(0, "QUIPU.STOCK TAKE k 1");
     sites.call(1, "QUIPU.STOCK ADD k 3");
-    assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 3), (3, 3)]);
 }
 
 /// The expiry would remove the sale, and leave the transfer.
@@ -264,7 +264,7 @@ fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
     assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 3"), Reply::Null);
     sites.stores[1].set_time(BEGIN + 2000);
     assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 3"), Reply::Integer(0));
-    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 0); 2]);
 }
 
 #[test]
@@ -289,11 +289,11 @@ fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
 
     sites.call(0, "RENAME k j");
     sites.call(0, "RENAME j k");
-    assert_eq!(shown(&mut sites), [(10, 10), (0, 10)]);
+    assert_eq!(heal_and_count(&mut sites), [(10, 10), (0, 10)]);
 }
 
 #[test]
-fn a_transfer_beside_a_restore_is_not_part_of_the_restored_stock() {
+fn a_transfer_concurrent_with_a_restore_is_not_part_of_the_restored_stock() {
     for is_dump in [false, true] {
         let mut sites = shops();
         let Reply::Bulk(dump) = sites.call(1, "DUMP k") else {
@@ -311,7 +311,7 @@ fn a_transfer_beside_a_restore_is_not_part_of_the_restored_stock() {
         } else {
             sites.call(1, "COPY saved k REPLACE");
         }
-        assert_eq!(shown(&mut sites), [(10, 10), (0, 10)]);
+        assert_eq!(heal_and_count(&mut sites), [(10, 10), (0, 10)]);
     }
 }
 
@@ -325,30 +325,30 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
 
     sites.upgrade_format(FORMAT);
     sites.call(1, "QUIPU.STOCK ADD k 2");
-    assert_eq!(shown(&mut sites), [(10, 12), (2, 12)]);
+    assert_eq!(heal_and_count(&mut sites), [(10, 12), (2, 12)]);
 
     sites.call(0, "QUIPU.STOCK GIVE k 7 b");
     sites.call(1, "DEL k");
     sites.call(1, "QUIPU.STOCK ADD k 3");
-    assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
+    assert_eq!(heal_and_count(&mut sites), [(0, 3), (3, 3)]);
 }
 
 #[test]
-fn no_mix_of_removals_and_expiries_makes_units() {
+fn no_mix_of_removals_and_expiries_creates_units() {
     for seed in 0..60 {
         let mut sites = shops();
         let mut rng = fastrand::Rng::with_seed(seed);
-        // Each addition, the sites that know it, and true once a removal has seen it.
+        // For each addition: its units, whether each site knows it, and whether a removal has seen it.
         let mut added = vec![(10, [true; 2], false)];
         let mut sold = 0;
         let mut now = BEGIN;
-        let leads = [0, 1].map(|_| rng.u64(..1500));
+        let clock_offsets = [0, 1].map(|_| rng.u64(..1500));
 
         for _ in 0..60 {
             let site = rng.usize(..2);
             let count = rng.i64(1..8);
             now += rng.u64(..400);
-            sites.stores[site].set_time(now + leads[site]);
+            sites.stores[site].set_time(now + clock_offsets[site]);
             let line = match rng.u8(..16) {
                 0..3 => {
                     added.push((count, [site == 0, site == 1], false));
@@ -386,7 +386,10 @@ fn no_mix_of_removals_and_expiries_makes_units() {
         }
 
         sites.set_time(now + 1500);
-        let left: i64 = shown(&mut sites).iter().map(|(here, _)| here).sum();
+        let left: i64 = heal_and_count(&mut sites)
+            .iter()
+            .map(|(here, _)| here)
+            .sum();
         let sum = |all: bool| {
             added
                 .iter()
@@ -435,5 +438,5 @@ fn a_sale_stays_while_an_absent_site_can_extend_the_ttl_of_the_stock() {
             frames.push(frame.bytes.to_vec());
         }
     }
-    assert_eq!(shown(&mut sites), [(5, 5), (0, 5)]);
+    assert_eq!(heal_and_count(&mut sites), [(5, 5), (0, 5)]);
 }

@@ -4,7 +4,7 @@ use quipu_store::{FORMAT, Receipt, Reply};
 
 use super::{BEGIN, Sites, show};
 
-/// Returns the entries of the stream `x`: each id without the marks of sites, and the texts.
+/// Formats the entries of the stream `x` at a site, each as `id:fields and values`.
 fn entries(sites: &mut Sites, site: usize) -> String {
     let text = |reply: &Reply| match reply {
         Reply::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
@@ -30,10 +30,11 @@ fn entries(sites: &mut Sites, site: usize) -> String {
     entries.iter().map(entry).collect::<Vec<_>>().join(", ")
 }
 
-/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then both have the entries `after`.
+/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then both have the
+/// entries `after`.
 fn case(before: &str, one: &str, other: &str, after: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 1);
+        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
         for site in 0..2 {
             assert_eq!(
                 entries(&mut sites, site),
@@ -52,13 +53,13 @@ fn entries_of_both_sites_stay() {
         "XADD x 3-1 f c",
         "1-1:f a, 3-1:f c, 5-1:f b",
     );
-    // Both are under one id. If they are the same, there is one.
+    // Concurrent entries with one id are concatenated. Equal ones count once.
     case("", "XADD x 5-1 f b", "XADD x 5-1 f c", "5-1:f b f c");
     case("", "XADD x 5-1 f b", "XADD x 5-1 f b", "5-1:f b");
 }
 
 #[test]
-fn a_removal_takes_the_entries_that_it_had_seen() {
+fn a_removal_removes_only_the_entries_that_it_had_seen() {
     for removal in [
         "XTRIM x MAXLEN 0",
         "XDEL x 1-1 2-1",
@@ -164,11 +165,11 @@ fn an_empty_stream_exists_until_it_is_removed() {
     }
 }
 
-/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then both have the same pending entries,
-/// each with its consumer, or no group.
+/// Checks one case: both sites know `before`, and execute `one` and `other` concurrently. Then both have the
+/// pending entries `after`, each with its consumer, or no group for `None`.
 fn case_of_group(before: &str, one: &str, other: &str, after: Option<&str>) {
     for (first, second) in [(0, 1), (1, 0)] {
-        let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 1);
+        let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
         for site in 0..2 {
             let has_group = sites.call(site, "XINFO GROUPS x") != Reply::Array(Vec::new());
             assert_eq!(has_group, after.is_some(), "{one} || {other}, site {site}");
@@ -190,7 +191,7 @@ fn case_of_group(before: &str, one: &str, other: &str, after: Option<&str>) {
 }
 
 #[test]
-fn entries_of_a_group_belong_to_the_last_who_took_them() {
+fn a_pending_entry_belongs_to_the_consumer_that_took_it_last() {
     let before = "XADD x 1-1 f a; XADD x 1-2 f b; XGROUP CREATE x g 0";
     let taken = format!("{before}; XREADGROUP GROUP g c STREAMS x >");
     // Without a home, both consumers get the entries.
@@ -232,7 +233,7 @@ fn entries_of_a_group_belong_to_the_last_who_took_them() {
 #[test]
 fn a_late_entry_is_kept_until_the_group_has_read_it() {
     let read = "XADD s 5-1 a 1; XREADGROUP GROUP g c STREAMS s >";
-    let mut sites = Sites::apart(
+    let mut sites = Sites::after_partition(
         FORMAT,
         "XGROUP CREATE s g 0 MKSTREAM",
         (0, read),

@@ -1,4 +1,4 @@
-//! Windows: events of the last minutes.
+//! `QUIPU.WINDOW`: counts of events in a sliding window.
 
 use quipu_store::{Database, FORMAT, OLDEST, Replies, Reply, execute};
 
@@ -14,7 +14,7 @@ fn sites(format: u8) -> Sites {
 }
 
 #[test]
-fn the_events_of_both_sites_add_up_also_late_ones() {
+fn the_events_of_both_sites_add_up_including_late_ones() {
     for format in [OLDEST, FORMAT] {
         let mut sites = sites(format);
         assert_eq!(sites.call(0, "QUIPU.WINDOW ADD views 2"), Reply::Integer(2));
@@ -22,7 +22,7 @@ fn the_events_of_both_sites_add_up_also_late_ones() {
         let late = format!("QUIPU.WINDOW ADD views 4 AT {}", NOW - 600_000);
         assert_eq!(sites.call(1, &late), Reply::Integer(7));
 
-        // An hour has passed, and a clock is ahead.
+        // An event that is an hour old is outside the window. One from a clock that is slightly ahead counts.
         assert_eq!(
             sites.call(
                 1,
@@ -115,7 +115,7 @@ fn a_window_keeps_its_length() {
 }
 
 #[test]
-fn old_buckets_go_by_themselves() {
+fn old_buckets_are_removed_automatically() {
     let mut sites = sites(FORMAT);
     for minute in 0..300 {
         let site = minute % 2;

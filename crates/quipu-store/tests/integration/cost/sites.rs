@@ -1,4 +1,4 @@
-//! Two sites with data of every shape, and the lines of `cases.txt`.
+//! Two sites that execute the lines of `cases.txt`, whose header explains the syntax.
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Database, FORMAT, Frame, Receipt, Replies, Reply, Script, Store, execute};
@@ -47,7 +47,7 @@ impl Sites {
             &[b"LOAD", library.as_bytes()],
             &mut replies,
         );
-        sites.check("FUNCTION LOAD", replies);
+        sites.record_replies("FUNCTION LOAD", replies);
         sites
     }
 
@@ -93,7 +93,7 @@ impl Sites {
             frames.extend(here.take_frames());
         });
         measured(&mut || receive(there, &frames));
-        self.check(line, replies);
+        self.record_replies(line, replies);
         !frames.is_empty()
     }
 
@@ -122,10 +122,11 @@ impl Sites {
                 &mut replies,
             );
         }
-        self.check(line, replies);
+        self.record_replies(line, replies);
     }
 
-    fn check(&mut self, line: &str, mut replies: Replies) {
+    /// Panics if a reply is an error, and remembers the last string for `$REPLY`.
+    fn record_replies(&mut self, line: &str, mut replies: Replies) {
         for reply in replies.take() {
             match reply {
                 Reply::Error(error) => panic!("{line}: {error}"),
@@ -143,7 +144,7 @@ impl Sites {
         }
     }
 
-    /// Returns the arguments of a line, with its variables and repetitions.
+    /// Splits a line into arguments, and expands its variables and repetitions.
     fn args(&self, line: &str, run: usize) -> Vec<Vec<u8>> {
         let (size, shorter) = self.sizes;
         let variables = [
