@@ -145,7 +145,7 @@ pub(crate) fn seconds(text: &[u8]) -> Result<u64> {
 }
 
 /// The form of a time argument: its unit, and whether it counts from now or from 1970.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Unit {
     /// The length of the unit, in milliseconds.
     pub(crate) millis: i64,

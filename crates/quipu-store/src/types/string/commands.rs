@@ -116,9 +116,13 @@ impl<'a> SetOptions<'a> {
         ];
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
-            let has_ttl = parsed.time.is_some() || parsed.keeps_expiry || parsed.persists;
+            let allows_time = !parsed.keeps_expiry && !parsed.persists;
             match () {
-                () if !has_ttl && let Some(unit) = choice(option, &units) => {
+                () if allows_time && let Some(unit) = choice(option, &units) => {
+                    // As in Redis, the same option may be repeated, and the last one counts.
+                    if parsed.time.is_some_and(|(_, old)| old != unit) {
+                        return Err(ErrorReply::SYNTAX);
+                    }
                     parsed.time = Some((rest.next().ok_or(ErrorReply::SYNTAX)?, unit));
                 }
                 () if is_set && is(option, "nx") && !parsed.if_exists => parsed.if_missing = true,
