@@ -197,6 +197,22 @@ fn programs_that_exceed_a_limit_are_stopped() {
     }
 }
 
+#[test]
+fn a_coroutine_that_would_nest_too_deeply_can_be_resumed_later() {
+    let program = "local waiting = coroutine.create(function() return 7 end) \
+        local function nest() \
+            local ok, result = coroutine.resume(coroutine.create(nest)) \
+            if not ok then ok, result = coroutine.resume(waiting) end \
+            return result \
+        end \
+        local refusal = nest() \
+        return refusal, coroutine.resume(waiting)";
+    assert_eq!(
+        run(&mut Machine::new(7), program, MAX_STEPS),
+        r#"["C stack overflow", true, 7]"#
+    );
+}
+
 /// Each sequence is short and the nesting is shallow, but together they make a tree that would overflow the stack.
 #[test]
 fn nested_sequences_count_together() {

@@ -636,15 +636,18 @@ impl Machine {
             }
         };
 
-        let thread = child.thread.take();
-        let is_too_deep = self.parents.len() >= MAX_COROUTINE_DEPTH;
-        let (Some(mut thread), false) = (thread, is_too_deep) else {
-            let state = if child.status.get() == Status::Dead {
-                "dead"
-            } else {
-                "non-suspended"
+        // A coroutine that is refused keeps its stack, so that it can be resumed later.
+        let thread = if self.parents.len() < MAX_COROUTINE_DEPTH {
+            child.thread.take()
+        } else {
+            None
+        };
+        let Some(mut thread) = thread else {
+            let text = match child.status.get() {
+                Status::Suspended => "C stack overflow",
+                Status::Running | Status::Normal => "cannot resume non-suspended coroutine",
+                Status::Dead => "cannot resume dead coroutine",
             };
-            let text = format!("cannot resume {state} coroutine");
             if is_wrapped {
                 let error = Error::new(self.factory().text(text.as_bytes()));
                 return self.deliver_error(host, then, error);
