@@ -1,6 +1,6 @@
 (** * Runs as one item of the line
 
-    Rust counterpart: [crates/quipu-crdt/src/text/integrate.rs], [Sequence::between].
+    Rust counterpart: [crates/quipu-crdt/src/text/order.rs], [Sequence::place_right_child].
 
     The fast text keeps what was typed one after the other as one item, a run: each character but the first has the one
     before it as left origin. Its loop looks at the first character of a run alone and passes by the rest. Here it is
