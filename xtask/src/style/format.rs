@@ -1,25 +1,18 @@
-//! Step `format`: checks the formatting of the [`WORKSPACES`], and of the course's Rust and Go programs.
+//! Step `format`: checks the formatting of all Cargo workspaces, and of the course's Rust and Go programs.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow};
 
 use crate::command::{cargo, run, run_quietly};
 use crate::{tools, tree};
 
-/// The manifests of the main workspace, and of the separate ones whose formatting is checked.
-const WORKSPACES: [&str; 5] = [
-    "Cargo.toml",
-    "bench/Cargo.toml",
-    "fuzz/Cargo.toml",
-    "npm/Cargo.toml",
-    "web/bindgen/Cargo.toml",
-];
-
 pub(crate) fn check(root: &Path) -> Result<()> {
-    for manifest in WORKSPACES {
-        run(cargo(&root.join(manifest).with_file_name("")).args(["fmt", "--check"]))?;
+    // At the root of a workspace, `cargo fmt` checks all its members.
+    for directory in workspaces(root)? {
+        run(cargo(&directory).args(["fmt", "--check"]))?;
     }
 
     // The course's programs have the settings of a learner's project.
@@ -39,6 +32,22 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     }
 }
 
+/// Returns the directories of the main workspace and of the separate ones.
+fn workspaces(root: &Path) -> Result<Vec<PathBuf>> {
+    let mut manifests = tree::files(root, "")?;
+    manifests.retain(|path| path.ends_with("Cargo.toml"));
+
+    let mut directories = Vec::new();
+    for manifest in manifests {
+        let text = fs::read_to_string(&manifest)
+            .with_context(|| format!("cannot read {}", manifest.display()))?;
+        if text.lines().any(|line| line == "[workspace]") {
+            directories.extend(manifest.parent().map(Path::to_path_buf));
+        }
+    }
+    Ok(directories)
+}
+
 /// Returns the course's programs and runtimes in one language. They belong to no package.
 fn course_files(root: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
@@ -50,4 +59,17 @@ fn course_files(root: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     }
     files.retain(|file| file.extension().is_some_and(|found| found == extension));
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn nested_workspaces_are_found_but_members_are_not() {
+        let root = crate::root();
+        let workspaces = super::workspaces(&root).unwrap();
+        for name in ["", "bench", "bench/rivals", "examples/rust-node"] {
+            assert!(workspaces.contains(&root.join(name)), "{name}");
+        }
+        assert!(!workspaces.contains(&root.join("xtask")));
+    }
 }

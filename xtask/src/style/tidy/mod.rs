@@ -100,20 +100,21 @@ fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
 
 /// Returns a violation for each locked dependency that does not come from the public registry.
 fn check_lock_files(root: &Path) -> Result<Vec<String>> {
+    let mut files = tree::files(root, "")?;
+    files.retain(|path| path.ends_with("Cargo.lock"));
+
     let mut violations = Vec::new();
-    for name in [
-        "Cargo.lock",
-        "bench/Cargo.lock",
-        "fuzz/Cargo.lock",
-        "npm/Cargo.lock",
-        "web/bindgen/Cargo.lock",
-    ] {
-        let text =
-            fs::read_to_string(root.join(name)).with_context(|| format!("cannot read {name}"))?;
+    for path in &files {
+        let name = path
+            .strip_prefix(root)
+            .unwrap_or(path)
+            .display()
+            .to_string();
+        let text = fs::read_to_string(path).with_context(|| format!("cannot read {name}"))?;
         violations.extend(
             rules::check_lock_file(&text)
                 .into_iter()
-                .map(|violation| violation.at(name)),
+                .map(|violation| violation.at(&name)),
         );
     }
     Ok(violations)
@@ -121,6 +122,20 @@ fn check_lock_files(root: &Path) -> Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    #[test]
+    fn a_lock_file_is_checked_in_any_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        let nested = directory.path().join("a/b");
+        fs::create_dir_all(&nested).unwrap();
+        fs::write(nested.join("Cargo.lock"), "source = \"elsewhere\"\n").unwrap();
+
+        let violations = super::check_lock_files(directory.path()).unwrap();
+        assert_eq!(violations.len(), 1);
+        assert!(violations[0].starts_with("a/b/Cargo.lock:1"));
+    }
+
     #[test]
     fn the_tree_is_tidy() {
         if let Err(violations) = super::check(&crate::root()) {
