@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::ci::QUIPU;
 use crate::ci::rust_tests::cargo_test;
@@ -20,8 +20,10 @@ const TESTS: [&[&str]; 4] = [
     &["--test", "compatibility", "--", "--ignored"],
 ];
 
-/// Records the working tree under the hash of the last commit. Returns the last line to print.
+/// Records the last commit under its hash. Fails if the working tree differs from it. Returns the last line to print.
 pub(crate) fn release(root: &Path) -> Result<String> {
+    ensure_clean(root)?;
+
     let mut git = Command::new("git");
     let commit = run_quietly(
         git.current_dir(root)
@@ -57,4 +59,36 @@ pub(crate) fn release(root: &Path) -> Result<String> {
     Ok(format!(
         "recorded {commit}: commit the new files, and never change them"
     ))
+}
+
+/// Fails if the working tree has uncommitted changes or untracked files. The recordings are built from that tree.
+fn ensure_clean(root: &Path) -> Result<()> {
+    let mut git = Command::new("git");
+    git.current_dir(root)
+        .args(["status", "--porcelain", "--untracked-files=normal"]);
+    let changes = run_quietly(&mut git, &[0])?.printed;
+    ensure!(
+        changes.is_empty(),
+        "the working tree differs from the last commit; commit or remove these changes:\n{}",
+        changes.trim_end()
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs git"]
+    fn a_tree_with_uncommitted_changes_is_not_recorded() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        run_quietly(Command::new("git").current_dir(root).arg("init"), &[0]).unwrap();
+        ensure_clean(root).unwrap();
+
+        std::fs::write(root.join("new.rs"), "").unwrap();
+        let error = release(root).unwrap_err().to_string();
+        assert!(error.ends_with("these changes:\n?? new.rs"), "{error}");
+    }
 }
