@@ -299,7 +299,7 @@ const LOOKUPS: usize = 1_000;
 /// Returns the elements to look up, half of which are in the set.
 fn lookups() -> Vec<u64> {
     let mut lookups = elements(LOOKUPS / 2);
-    lookups.extend((0..LOOKUPS as u64 / 2).map(|index| index * 0x9E37_79B9_7F4A_7C15));
+    lookups.extend((0..LOOKUPS as u64 / 2).map(|index| index.wrapping_mul(0x9E37_79B9_7F4A_7C15)));
     fastrand::Rng::with_seed(3).shuffle(&mut lookups);
     lookups
 }
@@ -464,4 +464,16 @@ where
             postcard::from_bytes::<S>(std::hint::black_box(&bytes)).is_ok()
         }))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_the_lookups_are_elements() {
+        let all = elements(LOOKUPS);
+        let found = lookups().into_iter().filter(|lookup| all.contains(lookup));
+        assert_eq!(found.count(), LOOKUPS / 2);
+    }
 }
