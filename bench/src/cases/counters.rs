@@ -92,6 +92,18 @@ fn kit_counter(replicas: usize, side: usize) -> crdt_kit::GCounter {
     counter
 }
 
+/// Returns an `abyo-crdt` counter of `replicas` replicas, which the middle one owns.
+fn abyo_counter(replicas: usize, side: usize) -> abyo_crdt::Counter {
+    let actors = actor_ids(replicas);
+    let mut counter = abyo_crdt::Counter::new(actors[replicas / 2]);
+    for (index, actor) in actors.into_iter().enumerate() {
+        let mut of_actor = abyo_crdt::Counter::new(actor);
+        of_actor.increment(count(index, side));
+        counter.merge(&of_actor);
+    }
+    counter
+}
+
 /// Returns the expected value after joining two counters of [`MANY`] replicas.
 fn joined_value(sides: [usize; 2]) -> u64 {
     (0..MANY)
@@ -148,10 +160,11 @@ fn increment(work: &str, replicas: usize) -> Row {
             })
         })
         .peer("abyo-crdt", move || {
+            let counter = abyo_counter(replicas, 0);
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
-                    || abyo_crdt::Counter::new(1),
+                    || counter.clone(),
                     |counter| {
                         (0..CALLS).for_each(|_| {
                             let _ = black_box(&mut *counter).increment(1);
@@ -529,4 +542,16 @@ fn pn_read() -> Row {
             let counter = pn_kit(0);
             sampler(move |meter| Ok(meter.time_of(100, || black_box(&counter).value())))
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_large_abyo_counter_has_the_replicas_and_the_value_of_the_others() {
+        let counter = abyo_counter(MANY, 0);
+        assert_eq!(counter.version().replica_count(), MANY);
+        assert_eq!(counter.value(), i128::from(kit_counter(MANY, 0).value()));
+    }
 }
