@@ -113,7 +113,7 @@ fn run(options: &Options) -> Result<bool, String> {
     let failed = table::failed(&measured);
     if !failed.is_empty() {
         println!(
-            "peers that failed, and are left out there:\n  {}\n",
+            "these peers failed, and are left out of their rows:\n  {}\n",
             failed.join("\n  ")
         );
     }

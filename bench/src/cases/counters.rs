@@ -17,14 +17,15 @@ pub(crate) const G_COUNTER: &str = "G-Counter";
 pub(crate) const PN_COUNTER: &str = "PN-Counter";
 
 pub(crate) const NOTES: &str = "\
-quipu's ids are 24 bytes (a node's name and its incarnation), the peers' are numbers of 8 bytes; its increments return the \
-delta, those of crdts the operation, those of crdt-kit nothing. What is returned is dropped; \"delta kept\" has it written to memory. \
-No counter is known to the compiler from one call to the next. abyo-crdt logs every operation; its merge is a replay of the \
-log and stands in no row here. Floors: merging two sorted vectors into a third, with ids of 24 and of 8 bytes. Joins: both \
-sides know the same replicas, every other of them better than the other side. Sizes: postcard for all, with two bytes in front for quipu that say what it is.";
+quipu's replica ids have 24 bytes (a node's name and its incarnation); the peers' ids are 8-byte numbers. An increment \
+returns a delta in quipu, an operation in crdts, and nothing in crdt-kit. The returned value is dropped, except in the \
+row \"delta kept\", which writes it to memory. The compiler cannot optimize across calls. abyo-crdt logs every \
+operation and merges by replaying the log; its merge is not measured. The floors merge two sorted vectors into a \
+third, with ids of 24 and of 8 bytes. If both sides of a join know the same replicas, each side has the higher count \
+for half of them. All sizes are in postcard; quipu adds two bytes that identify the type.";
 
 pub(crate) const NOTES_PN: &str =
-    "As for the G-Counter; every replica has both added and taken away.";
+    "The notes on the G-Counter apply. Every replica has both incremented and decremented.";
 
 /// Number of replicas of a large counter.
 const MANY: usize = 1_000;

@@ -11,7 +11,8 @@ use crate::row::{Row, Sampler, Target, Unit, ensure, sampler};
 pub(crate) const LISTS: &str = "Document: list";
 
 pub(crate) const NOTES: &str = "\
-Each insertion is encoded, and received by the others from its bytes. yrs keeps a trace of removed items, ours does not.";
+Each insertion is encoded, and the other replicas decode and apply it. yrs keeps tombstones for removed items; quipu \
+does not.";
 
 const ITEMS: usize = 8_000;
 

@@ -13,8 +13,9 @@ use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 pub(crate) const MV_REGISTER: &str = "Multi-value register";
 
 pub(crate) const NOTES: &str = "\
-Values are numbers. Each sibling was written by a replica of its own that had seen nothing; no replica wrote on both sides. \
-A write replaces the one value there is; what it returns is dropped. abyo-crdt has no such register. Sizes: postcard for all, with two bytes in front for quipu that say what it is.";
+Values are numbers. Each sibling was written by a different replica, which had seen no other write. No replica wrote \
+on both sides of a join. A write replaces the only value, and its return value is dropped. abyo-crdt has no \
+multi-value register. All sizes are in postcard; quipu adds two bytes that identify the type.";
 
 const CALLS: usize = 1_000;
 

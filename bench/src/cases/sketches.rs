@@ -14,12 +14,13 @@ use crate::row::{Row, Sampler, Target, Unit, ensure, sampler};
 pub(crate) const HYPER_LOG_LOG: &str = "HyperLogLog";
 
 pub(crate) const NOTES: &str = "\
-Precision 12 for all: 4,096 registers, a standard error of 1.6 %. At 11, the default of quipu, cardinality-estimator (1.0.3) cannot \
-be compared: the coefficient -7.8e-03 has lost a sign in its table of corrections and is -7.8e03, so that it estimates nothing \
-right while registers are empty. Elements are numbers; quipu returns the delta of each add. The first 100 are added to a sketch \
-that is made within the measured time. hyperloglogplus hashes with wyhash here, as cardinality-estimator does; \"plus\" is its sparse \
-type with bias correction, \"pf\" the plain one, which has 32 bits of hash and no sparse form. The error is the root of the mean \
-square over seeds 0 to 29: up to 1.4 standard errors is chance.";
+All sketches have precision 12: 4,096 registers, and a standard error of 1.6 %. quipu's default is 11, but \
+cardinality-estimator 1.0.3 cannot be compared at that precision. Its table of corrections has -7.8e03 instead of \
+-7.8e-03, so its estimates are wrong while any register is empty. Elements are numbers. quipu returns a delta for each \
+add. The time of the first 100 adds includes the creation of the sketch. hyperloglogplus hashes with wyhash here, as \
+cardinality-estimator does. \"plus\" is its sparse type with bias correction. \"pf\" is its plain type, which has a \
+32-bit hash and no sparse form. The error is the root mean square over the seeds 0 to 29. Up to 1.4 standard errors \
+can occur by chance.";
 
 const PRECISION: u8 = 12;
 /// The target for the error, in percent. Up to 1.4 standard errors can occur by chance with 30 seeds.

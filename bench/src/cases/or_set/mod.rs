@@ -16,12 +16,13 @@ use states::{Abyo, Kit, Ours};
 pub(crate) const OR_SET: &str = "OR-Set";
 
 pub(crate) const NOTES: &str = "\
-Elements are random numbers of 64 bits. Adds are made by one replica, into a set in which each replica has added one element \
-before. The sets that are joined were built by 3 replicas; then one of them added 1 % new elements and removed 1 % of the old \
-ones. The delta is the join of those changes' deltas; for crdts the same as operations, for crdt-kit the delta that it makes \
-of both whole states, for abyo-crdt the part of the log that is new. crdt-kit keeps a tombstone for each removed add, \
-abyo-crdt all operations. Floor: two vectors sorted by element, merged by the same rule; it can be neither changed nor asked. \
-Sizes and times of encoding: postcard for all, with three bytes in front for quipu that say what it is; \"beside the payload\" is what is left of the bytes without the elements' own.";
+Elements are random 64-bit numbers. One replica makes the measured adds, to a set that has one element from each \
+replica. The joined sets were built by 3 replicas. One of them then added 1 % new elements and removed 1 % of the old \
+ones. The delta is the join of the deltas of those changes. Instead of it, crdts applies the operations, crdt-kit a \
+delta computed from both full states, and abyo-crdt the new part of its log. crdt-kit keeps a tombstone for each \
+removed add, and abyo-crdt keeps all operations. The floor merges two sorted vectors by the same rule; it supports \
+neither updates nor queries. All sizes and encoding times are for postcard; quipu adds three bytes that identify the \
+type. The payload is the encoding of the elements themselves.";
 
 /// The numbers of elements in the measured sets.
 const SMALL: usize = 10_000;
@@ -387,7 +388,7 @@ fn overhead() -> Row {
 
     Row::new(
         OR_SET,
-        "bytes per element beside the payload, 100,000 elements",
+        "bytes per element excluding the payload, 100,000 elements",
         Unit::BytesEach,
     )
     .ours(move || per_element(super::encode_ours(&states::quipu_set(LARGE)?)))

@@ -28,34 +28,38 @@ pub(crate) const RESUME: &str = "Text: load what was saved, and edit it";
 pub(crate) const FULL: &str = "Text: bytes, full history";
 pub(crate) const COMPACT: &str = "Text: bytes after dropping deleted text";
 pub(crate) const HEAP_LIVE: &str = "Text: heap after local edits";
-pub(crate) const HEAP_PEAK: &str = "Text: heap at most, while loading";
+pub(crate) const HEAP_PEAK: &str = "Text: peak heap while loading";
 
 pub(crate) const NOTES_LOCAL: &str = "\
-A session is done in one replica, one commit per recorded transaction. Every session's characters are ASCII, so that each \
-library counts positions in its own way at no cost. cola keeps no text; the rope crop stands beside it. Floors: the ropes \
-jumprope and crop alone.";
+One replica replays a session, with one commit for each recorded transaction. All characters are ASCII, so each \
+library can count positions in its own unit without a conversion. cola stores no text, so it is paired with the rope \
+crop. The floors are the ropes jumprope and crop alone.";
 pub(crate) const NOTES_REMOTE: &str = "\
-A live document receives every transaction by itself, as an editor does. cola's messages are in postcard. automerge receives \
-the first 1,000 changes, and its time is scaled up: a lower bound, since its cost grows with the document.";
+A live document receives one transaction at a time, as in an editor. cola's messages are encoded in postcard. \
+automerge receives only the first 1,000 changes, and its time is extrapolated. This is a lower bound, because its cost \
+grows with the document.";
 pub(crate) const NOTES_WIRE: &str = "\
-The mean over the session; without any transport around it. Ours are made by `Text::encode_short`. Ids are as each \
-library makes them by default: ours have 49 random bits, yrs' 53, cola's and loro's 64, automerge's 128. Applications name \
-the agents of diamond-types.";
+The mean size over the session, without transport overhead. quipu encodes changes with `Text::encode_short`. Each \
+library has its default ids: 49 random bits in quipu, 53 in yrs, 64 in cola and loro, and 128 in automerge. In \
+diamond-types, the application chooses the names of the agents.";
 pub(crate) const NOTES_HISTORY: &str = "\
-Reading the text once is part of it. From the form in which replicas exchange a whole history: for loro all updates; for yrs \
-one update in which deleted text is gone already, which is less than the others read; automerge and diamond-types have one form.";
+The time includes reading the text once. The input is the format in which replicas exchange a whole history. For loro, \
+this is all updates. For yrs, it is one update without deleted text, so yrs reads less than the others. automerge and \
+diamond-types have only one format.";
 pub(crate) const NOTES_SAVE: &str = "\
-The form in which the library stores documents: ours is `Text::save`, loro's the snapshot with history, yrs' an update in its \
-first version, which is the faster; for cola the index and the text. Ours and loro's open without the history, which the first \
-edit needs. Saved is a document \
-that was just replayed, since loro keeps what it encoded before.";
+Each library uses its format for stored documents: `Text::save` for quipu, the snapshot with history for loro, an \
+update in the faster format version 1 for yrs, and the index and the text for cola. quipu and loro defer loading the \
+history until the first edit needs it. The saved document has just been replayed, because loro caches what it has \
+encoded before.";
 pub(crate) const NOTES_FULL: &str = "\
-Every change and all text. yrs: a document that keeps deleted text, in the second version of its format, the smaller; it does \
-not keep the order of changes. loro: the smaller of snapshot and updates.";
+The size of all changes and all text, including deleted text. For yrs, this is a document that keeps deleted text, in \
+the smaller format version 2; it does not keep the order of changes. For loro, it is the smaller of the snapshot and \
+the updates.";
 pub(crate) const NOTES_COMPACT: &str = "\
-What is left when deleted text is dropped; the text can still be edited and joined. diamond-types: the graph without inserted \
-text, and the final text in LZ4, which this version of it can write and not read. loro: state only, without history.";
-pub(crate) const NOTES_HEAP: &str = "Counted at the allocator, in a process of its own.";
+The size without deleted text. The document can still be edited and joined. For diamond-types, this is the graph \
+without inserted text, plus the final text in LZ4; this version can write that format but not read it. For loro, it is \
+the state without the history.";
+pub(crate) const NOTES_HEAP: &str = "Measured with a counting allocator, in a separate process.";
 
 /// Returns the rows of all sessions, one session after the other, so that the data of each is dropped before the next
 /// begins.
