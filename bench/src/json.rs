@@ -39,7 +39,7 @@ fn row(row: &Measured) -> Value {
             Unit::Percent => "percent",
         },
         "figures": results.collect::<Vec<_>>(),
-        "failed": row.failed.iter().map(|(library, error)| json!({ "library": library, "error": error })).collect::<Vec<_>>(),
+        "failed": row.failed.iter().map(|(library, error)| json!({ "library": library, "error": error.to_string() })).collect::<Vec<_>>(),
         "best_peer_by_ours": row.ratio(),
         "met": row.is_met(),
     })

@@ -25,4 +25,45 @@ pub mod row;
 pub mod run;
 pub mod table;
 
+use std::fmt;
+
 pub use cases::heap;
+
+/// The reason why a measurement, or the whole benchmark, has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// The command line is invalid.
+    Usage(String),
+    /// A file or a child process could not be used.
+    Io(String),
+    /// A measured library has returned an error.
+    Library(String),
+    /// A task has finished, but this part of its result is wrong.
+    WrongResult(String),
+    /// Another error, with the name of the row or the library in which it occurred.
+    Context(String, Box<Self>),
+}
+
+impl Error {
+    /// Converts the error of a measured library. Only its message is kept, because shared results must be cloned.
+    pub fn library(error: impl fmt::Display) -> Self {
+        Self::Library(error.to_string())
+    }
+
+    /// Adds the name of the row or the library in which the error occurred.
+    pub fn context(self, name: &str) -> Self {
+        Self::Context(name.to_owned(), Box::new(self))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Usage(text) | Self::Io(text) | Self::Library(text) => f.write_str(text),
+            Self::WrongResult(what) => write!(f, "wrong result: {what}"),
+            Self::Context(name, error) => write!(f, "{name}: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}

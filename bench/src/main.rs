@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use quipu_bench::measure::{Meter, cpu_seconds};
 use quipu_bench::row::Row;
 use quipu_bench::run::{Plan, measure};
-use quipu_bench::{cases, json, table};
+use quipu_bench::{Error, cases, json, table};
 
 const HELP: &str = include_str!("../help.txt");
 
@@ -27,8 +27,8 @@ struct Options {
 fn main() -> ExitCode {
     let options = match parse(std::env::args().skip(1)) {
         Ok(options) => options,
-        Err(message) => {
-            eprintln!("error: {message}; --help lists the options");
+        Err(error) => {
+            eprintln!("error: {error}; --help lists the options");
             return ExitCode::from(2);
         }
     };
@@ -41,17 +41,20 @@ fn main() -> ExitCode {
     match run(&options) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
-        Err(message) => {
-            eprintln!("error: {message}");
+        Err(error) => {
+            eprintln!("error: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
+fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, Error> {
     let mut options = Options::default();
     while let Some(arg) = args.next() {
-        let mut value = || args.next().ok_or(format!("{arg} needs a value"));
+        let mut value = || {
+            args.next()
+                .ok_or_else(|| Error::Usage(format!("{arg} needs a value")))
+        };
         match arg.as_str() {
             "-h" | "--help" => options.help = true,
             "--quick" => options.quick = true,
@@ -60,11 +63,12 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
             "--rounds" => {
                 let text = value()?;
                 let rounds = text.parse().ok().filter(|rounds| *rounds > 0);
-                options.rounds =
-                    Some(rounds.ok_or(format!("`{text}` is not a number of rounds above 0"))?);
+                let invalid =
+                    || Error::Usage(format!("`{text}` is not a number of rounds above 0"));
+                options.rounds = Some(rounds.ok_or_else(invalid)?);
             }
             unknown if unknown.starts_with('-') => {
-                return Err(format!("unknown option `{unknown}`"));
+                return Err(Error::Usage(format!("unknown option `{unknown}`")));
             }
             filter => options.filters.push(filter.to_lowercase()),
         }
@@ -74,7 +78,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Result<Options, String> {
 
 /// Measures the selected rows and prints the tables, or only lists the rows for `--list`. Returns false if a target was
 /// missed.
-fn run(options: &Options) -> Result<bool, String> {
+fn run(options: &Options) -> Result<bool, Error> {
     let is_selected = |row: &Row| {
         let name = row.name().to_lowercase();
         let matches_filter = options.filters.is_empty()
@@ -84,7 +88,7 @@ fn run(options: &Options) -> Result<bool, String> {
     let rows: Vec<Row> = cases::all()?.into_iter().filter(is_selected).collect();
 
     if rows.is_empty() {
-        return Err("no row matches; --list prints all".into());
+        return Err(Error::Usage("no row matches; --list prints all".into()));
     }
 
     if options.list {
@@ -107,7 +111,7 @@ fn run(options: &Options) -> Result<bool, String> {
     if let Some(path) = &options.json {
         let document = format!("{:#}\n", json::document(&plan, &measured));
         std::fs::write(path, document)
-            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            .map_err(|error| Error::Io(format!("cannot write {}: {error}", path.display())))?;
     }
 
     let failed = table::failed(&measured);
@@ -132,7 +136,7 @@ fn run(options: &Options) -> Result<bool, String> {
 }
 
 /// Measures each row, and prints progress to stderr.
-fn measure_all(rows: Vec<Row>, plan: &Plan) -> Result<Vec<quipu_bench::run::Measured>, String> {
+fn measure_all(rows: Vec<Row>, plan: &Plan) -> Result<Vec<quipu_bench::run::Measured>, Error> {
     let meter = Meter::new(plan.sample_milliseconds);
     let count = rows.len();
     let mut measured = Vec::with_capacity(count);
@@ -140,7 +144,7 @@ fn measure_all(rows: Vec<Row>, plan: &Plan) -> Result<Vec<quipu_bench::run::Meas
         let name = row.name();
         let begin = cpu_seconds();
         eprint!("[{:>3}/{count}] {name} ...", index + 1);
-        measured.push(measure(row, plan, &meter).map_err(|error| format!("{name}: {error}"))?);
+        measured.push(measure(row, plan, &meter).map_err(|error| error.context(&name))?);
         eprintln!(" {:.1} s", cpu_seconds() - begin);
     }
     Ok(measured)

@@ -8,6 +8,8 @@ use std::hint::black_box;
 
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::Error;
+
 /// Returns the CPU time that this process has used, in nanoseconds.
 fn cpu_nanoseconds() -> f64 {
     let time = clock_gettime(ClockId::ProcessCPUTime);
@@ -84,8 +86,8 @@ impl Meter {
         batch: Batch,
         mut make: impl FnMut() -> I,
         mut run: impl FnMut(&mut I) -> O,
-        check: impl Fn(&I) -> Result<(), String>,
-    ) -> Result<f64, String> {
+        check: impl Fn(&I) -> Result<(), Error>,
+    ) -> Result<f64, Error> {
         let mut batches = Vec::new();
         let mut measured = 0.0;
         let begin = cpu_nanoseconds();

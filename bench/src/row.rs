@@ -1,15 +1,16 @@
 //! Rows of the tables: a task, the libraries that perform it, and the targets for ours.
 
+use crate::Error;
 use crate::measure::Meter;
 
 /// The library that the others are compared with.
 pub const OURS: &str = "quipu";
 
 /// Takes one sample, in the unit of the row. Returns an error if the result of the task is wrong.
-pub type Sampler = Box<dyn FnMut(&Meter) -> Result<f64, String>>;
+pub type Sampler = Box<dyn FnMut(&Meter) -> Result<f64, Error>>;
 
 /// Creates a sampler, when its row is about to be measured.
-type Prepare = Box<dyn FnOnce() -> Result<Sampler, String>>;
+type Prepare = Box<dyn FnOnce() -> Result<Sampler, Error>>;
 
 /// A task that several libraries perform.
 pub struct Row {
@@ -91,7 +92,7 @@ impl Row {
     }
 
     /// Adds our library.
-    pub fn ours(self, prepare: impl FnOnce() -> Result<Sampler, String> + 'static) -> Self {
+    pub fn ours(self, prepare: impl FnOnce() -> Result<Sampler, Error> + 'static) -> Self {
         self.entry(OURS, Role::Library, prepare)
     }
 
@@ -99,7 +100,7 @@ impl Row {
     pub fn peer(
         self,
         library: &'static str,
-        prepare: impl FnOnce() -> Result<Sampler, String> + 'static,
+        prepare: impl FnOnce() -> Result<Sampler, Error> + 'static,
     ) -> Self {
         self.entry(library, Role::Library, prepare)
     }
@@ -108,7 +109,7 @@ impl Row {
     pub fn floor(
         self,
         library: &'static str,
-        prepare: impl FnOnce() -> Result<Sampler, String> + 'static,
+        prepare: impl FnOnce() -> Result<Sampler, Error> + 'static,
     ) -> Self {
         self.entry(library, Role::Floor, prepare)
     }
@@ -118,7 +119,7 @@ impl Row {
         mut self,
         library: &'static str,
         role: Role,
-        prepare: impl FnOnce() -> Result<Sampler, String> + 'static,
+        prepare: impl FnOnce() -> Result<Sampler, Error> + 'static,
     ) -> Self {
         self.entries.push(Entry {
             library,
@@ -148,21 +149,21 @@ impl Row {
 
 /// Creates a sampler from a closure.
 pub fn sampler(
-    sample: impl FnMut(&Meter) -> Result<f64, String> + 'static,
-) -> Result<Sampler, String> {
+    sample: impl FnMut(&Meter) -> Result<f64, Error> + 'static,
+) -> Result<Sampler, Error> {
     Ok(Box::new(sample))
 }
 
 /// Creates a sampler that always returns the same value, such as a size.
-pub fn constant(value: usize) -> Result<Sampler, String> {
+pub fn constant(value: usize) -> Result<Sampler, Error> {
     sampler(move |_| Ok(value as f64))
 }
 
 /// Returns an error unless the condition holds. If the result of a task is wrong, its time means nothing.
-pub fn ensure(holds: bool, what: &str) -> Result<(), String> {
+pub fn ensure(holds: bool, what: &str) -> Result<(), Error> {
     if holds {
         Ok(())
     } else {
-        Err(format!("wrong result: {what}"))
+        Err(Error::WrongResult(what.to_owned()))
     }
 }

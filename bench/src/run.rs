@@ -1,5 +1,6 @@
 //! Takes the samples in rounds. Each round runs every library once, so a disturbance affects all of them alike.
 
+use crate::Error;
 use crate::measure::{Meter, cpu_seconds, median};
 use crate::row::{Entry, OURS, Role, Row, Sampler, Target, Unit};
 
@@ -28,7 +29,7 @@ pub struct Measured {
     /// The targets for our library.
     pub targets: Vec<Target>,
     /// Peers that failed or gave a wrong result, with the error.
-    pub failed: Vec<(&'static str, String)>,
+    pub failed: Vec<(&'static str, Error)>,
 }
 
 /// The result of one library for one task.
@@ -50,7 +51,7 @@ pub struct Measurement {
 
 /// Measures one row. If a peer fails or gives a wrong result, it is left out and listed. If ours does, an error is
 /// returned.
-pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String> {
+pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, Error> {
     let Row {
         group,
         work,
@@ -97,12 +98,12 @@ pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String>
 
 /// Adds a peer's error to `failed`. An error of our own library is returned instead.
 fn record_failure(
-    failed: &mut Vec<(&'static str, String)>,
+    failed: &mut Vec<(&'static str, Error)>,
     library: &'static str,
-    error: String,
-) -> Result<(), String> {
+    error: Error,
+) -> Result<(), Error> {
     if library == OURS {
-        return Err(format!("{library}: {error}"));
+        return Err(error.context(library));
     }
     failed.push((library, error));
     Ok(())
@@ -121,7 +122,7 @@ struct Running {
 }
 
 impl Running {
-    fn new(column: usize, entry: Entry) -> Result<Self, String> {
+    fn new(column: usize, entry: Entry) -> Result<Self, Error> {
         let sampler = (entry.prepare)()?;
         Ok(Self {
             column,
@@ -134,7 +135,7 @@ impl Running {
     }
 
     /// Takes one more sample, unless the library has used up [`Plan::max_seconds`].
-    fn sample(&mut self, plan: &Plan, meter: &Meter) -> Result<(), String> {
+    fn sample(&mut self, plan: &Plan, meter: &Meter) -> Result<(), Error> {
         if !self.samples.is_empty() && self.seconds >= plan.max_seconds {
             return Ok(());
         }
@@ -288,15 +289,18 @@ mod tests {
             sample_milliseconds: 1.0,
             max_seconds: 1.0,
         };
-        let wrong = || Err("wrong result: 3".into());
+        let error = || Error::WrongResult("3".to_owned());
+        let wrong = move || Err(error());
         let row = row(10.0, 30.0, 6.0).peer("broken", wrong);
         let measured = measure(row, &plan, &Meter::new(1.0)).unwrap();
-        assert_eq!(measured.failed, [("broken", "wrong result: 3".to_owned())]);
+        assert_eq!(measured.failed, [("broken", error())]);
         assert_eq!(measured.ratio(), Some(3.0));
 
         let ours = Row::new("group", "work", Unit::Time).ours(wrong);
         assert_eq!(
-            measure(ours, &plan, &Meter::new(1.0)).unwrap_err(),
+            measure(ours, &plan, &Meter::new(1.0))
+                .unwrap_err()
+                .to_string(),
             "quipu: wrong result: 3"
         );
     }

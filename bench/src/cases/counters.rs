@@ -10,6 +10,7 @@ use quipu_crdt::{GCounter, Lattice, PnCounter};
 
 use super::floors;
 use super::ids::{actor_ids, replica};
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 
@@ -63,12 +64,12 @@ fn count(index: usize, side: usize) -> u64 {
     1_000 + index as u64 * 7 + u64::from(index % 2 == side) * 100
 }
 
-fn quipu_counter(replicas: usize, side: usize) -> Result<GCounter, String> {
+fn quipu_counter(replicas: usize, side: usize) -> Result<GCounter, Error> {
     let mut counter = GCounter::default();
     for index in 0..replicas {
         counter
             .increment(replica(index), count(index, side))
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
     }
     Ok(counter)
 }
@@ -309,12 +310,12 @@ fn disjoint_join() -> Row {
         Unit::Time,
     )
     .ours(move || {
-        let build = |side| -> Result<GCounter, String> {
+        let build = |side| -> Result<GCounter, Error> {
             let mut counter = GCounter::default();
             for index in half(side) {
                 counter
                     .increment(replica(index), 5)
-                    .map_err(|error| error.to_string())?;
+                    .map_err(Error::library)?;
             }
             Ok(counter)
         };
@@ -407,15 +408,15 @@ fn encoded_size() -> Row {
         })
 }
 
-fn pn_quipu(side: usize) -> Result<PnCounter, String> {
+fn pn_quipu(side: usize) -> Result<PnCounter, Error> {
     let mut counter = PnCounter::default();
     for index in 0..MANY {
         counter
             .increment(replica(index), count(index, side))
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
         counter
             .decrement(replica(index), 3)
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
     }
     Ok(counter)
 }

@@ -5,6 +5,7 @@ use yrs::updates::decoder::Decode;
 use yrs::{Array, ClientID, Doc, Options, Transact, Update};
 
 use super::ids::{author, replica};
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Row, Sampler, Target, Unit, ensure, sampler};
 
@@ -18,12 +19,12 @@ const ITEMS: usize = 8_000;
 
 /// A replica of a document with one list of numbers.
 trait List: Sized + 'static {
-    fn new(author: usize) -> Result<Self, String>;
+    fn new(author: usize) -> Result<Self, Error>;
 
     /// Inserts an item and returns the message for other replicas.
-    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, String>;
+    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, Error>;
 
-    fn receive(&mut self, change: &[u8]) -> Result<(), String>;
+    fn receive(&mut self, change: &[u8]) -> Result<(), Error>;
 
     fn len(&self) -> usize;
 }
@@ -32,22 +33,21 @@ struct Ours(Causal<Document>, ReplicaId);
 
 impl List for Ours {
     /// All documents begin with the same change, which creates the list.
-    fn new(author: usize) -> Result<Self, String> {
+    fn new(author: usize) -> Result<Self, Error> {
         let mut document = Causal::<Document>::default();
         document
             .set(replica(99), &path!["list"], Json::list())
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
         Ok(Self(document, replica(author)))
     }
 
-    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, String> {
+    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, Error> {
         let delta = self.0.insert(self.1, &path!["list", index], value);
-        Ok(wire::encode(&delta.map_err(|error| error.to_string())?))
+        Ok(wire::encode(&delta.map_err(Error::library)?))
     }
 
-    fn receive(&mut self, change: &[u8]) -> Result<(), String> {
-        self.0
-            .join(&wire::decode(change).map_err(|error| error.to_string())?);
+    fn receive(&mut self, change: &[u8]) -> Result<(), Error> {
+        self.0.join(&wire::decode(change).map_err(Error::library)?);
         Ok(())
     }
 
@@ -59,28 +59,28 @@ impl List for Ours {
 struct Yrs(Doc, yrs::ArrayRef);
 
 impl List for Yrs {
-    fn new(index: usize) -> Result<Self, String> {
+    fn new(index: usize) -> Result<Self, Error> {
         let document = Doc::with_options(Options::with_client_id(ClientID::new(author(index, 53))));
         let list = document.get_or_insert_array("list");
         Ok(Self(document, list))
     }
 
-    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, String> {
+    fn insert(&mut self, index: usize, value: i64) -> Result<Vec<u8>, Error> {
         let mut transaction = self.0.transact_mut();
         self.1.insert(
             &mut transaction,
-            u32::try_from(index).map_err(|error| error.to_string())?,
+            u32::try_from(index).map_err(Error::library)?,
             value,
         );
         Ok(transaction.encode_update_v1())
     }
 
-    fn receive(&mut self, change: &[u8]) -> Result<(), String> {
-        let update = Update::decode_v1(change).map_err(|error| error.to_string())?;
+    fn receive(&mut self, change: &[u8]) -> Result<(), Error> {
+        let update = Update::decode_v1(change).map_err(Error::library)?;
         self.0
             .transact_mut()
             .apply_update(update)
-            .map_err(|error| error.to_string())
+            .map_err(Error::library)
     }
 
     fn len(&self) -> usize {
@@ -111,7 +111,7 @@ pub(crate) fn rows() -> Vec<Row> {
     ]
 }
 
-fn time_to_fill<L: List>(authors: usize) -> Result<Sampler, String> {
+fn time_to_fill<L: List>(authors: usize) -> Result<Sampler, Error> {
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,
@@ -122,17 +122,17 @@ fn time_to_fill<L: List>(authors: usize) -> Result<Sampler, String> {
     })
 }
 
-fn largest_change<L: List>(authors: usize) -> Result<Sampler, String> {
+fn largest_change<L: List>(authors: usize) -> Result<Sampler, Error> {
     let bytes = fill::<L>(authors)?;
     sampler(move |_| Ok(bytes as f64))
 }
 
 /// Inserts [`ITEMS`] items in the middle of the list, by each author in turn, and delivers every change to the others
 /// at once. Returns the size of the largest change, in bytes.
-fn fill<L: List>(authors: usize) -> Result<usize, String> {
+fn fill<L: List>(authors: usize) -> Result<usize, Error> {
     let mut replicas = (0..authors)
         .map(L::new)
-        .collect::<Result<Vec<L>, String>>()?;
+        .collect::<Result<Vec<L>, Error>>()?;
 
     let mut largest = 0;
     for (number, value) in (0..ITEMS).zip(0..) {

@@ -13,6 +13,7 @@ pub use text::heap;
 
 use quipu_crdt::{Lattice, wire};
 
+use crate::Error;
 use crate::row::Row;
 
 /// The tables in order, each with its notes.
@@ -37,7 +38,7 @@ pub const GROUPS: [(&str, &str); 17] = [
 ];
 
 /// Returns all rows, in the order of measuring.
-pub fn all() -> Result<Vec<Row>, String> {
+pub fn all() -> Result<Vec<Row>, Error> {
     let mut rows = counters::rows();
     rows.extend(or_set::rows());
     rows.extend(mv_register::rows());
@@ -54,6 +55,6 @@ fn encode_ours<T: Lattice + wire::Encoded>(state: &T) -> Vec<u8> {
 
 /// Encodes a peer's state in postcard, the most compact binary format that the serde support of all libraries can
 /// write.
-fn encode(state: &impl serde::Serialize) -> Result<Vec<u8>, String> {
-    postcard::to_stdvec(state).map_err(|error| format!("cannot encode: {error}"))
+fn encode(state: &impl serde::Serialize) -> Result<Vec<u8>, Error> {
+    postcard::to_stdvec(state).map_err(|error| Error::Library(format!("cannot encode: {error}")))
 }

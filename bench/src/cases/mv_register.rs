@@ -7,6 +7,7 @@ use crdts::{CmRDT, CvRDT, MVReg};
 use quipu_crdt::{Causal, Lattice, MvRegister};
 
 use super::ids::{actor_ids, replica};
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 
@@ -33,12 +34,12 @@ pub(crate) fn rows() -> Vec<Row> {
 }
 
 /// Returns a register with one concurrent value from each of these replicas.
-fn quipu_register(writers: std::ops::Range<usize>) -> Result<Ours, String> {
+fn quipu_register(writers: std::ops::Range<usize>) -> Result<Ours, Error> {
     let mut register = Ours::default();
     for index in writers {
         let written = Ours::default()
             .write(replica(index), index as u64)
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
         register.join(&written);
     }
     Ok(register)

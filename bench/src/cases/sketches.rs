@@ -8,6 +8,7 @@ use hyperloglogplus::{HyperLogLog as _, HyperLogLogPF, HyperLogLogPlus};
 use quipu_crdt::{HyperLogLog, Lattice};
 use wyhash::WyHash;
 
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Row, Sampler, Target, Unit, ensure, sampler};
 
@@ -166,7 +167,7 @@ pub(crate) fn rows() -> Vec<Row> {
 }
 
 /// Prepares the sampler of one library.
-type Make = fn() -> Result<Sampler, String>;
+type Make = fn() -> Result<Sampler, Error>;
 
 /// Adds the four sketch types to a row.
 fn with_libraries(row: Row, ours: Make, estimator: Make, plus: Make, plain: Make) -> Row {
@@ -189,7 +190,7 @@ fn sketch<S: Sketch>(seed: u64, size: u64) -> S {
 }
 
 /// Measures the first 100 adds, including the creation of the sketch.
-fn add_first<S: Sketch>() -> Result<Sampler, String> {
+fn add_first<S: Sketch>() -> Result<Sampler, Error> {
     sampler(|meter| {
         let batch = Batch {
             inputs: 20,
@@ -208,7 +209,7 @@ fn add_first<S: Sketch>() -> Result<Sampler, String> {
 }
 
 /// Measures adds to a sketch of 100,000 elements.
-fn add_late<S: Sketch>() -> Result<Sampler, String> {
+fn add_late<S: Sketch>() -> Result<Sampler, Error> {
     let start: S = sketch(1, 100_000);
     sampler(move |meter| {
         Ok(meter.time(
@@ -221,7 +222,7 @@ fn add_late<S: Sketch>() -> Result<Sampler, String> {
     })
 }
 
-fn merge<S: Sketch>(size: u64) -> Result<Sampler, String> {
+fn merge<S: Sketch>(size: u64) -> Result<Sampler, Error> {
     let left: S = sketch(1, size);
     let right: S = sketch(2, size);
     let mut both = left.clone();
@@ -238,15 +239,15 @@ fn merge<S: Sketch>(size: u64) -> Result<Sampler, String> {
     })
 }
 
-fn merge_large<S: Sketch>() -> Result<Sampler, String> {
+fn merge_large<S: Sketch>() -> Result<Sampler, Error> {
     merge::<S>(100_000)
 }
 
-fn merge_small<S: Sketch>() -> Result<Sampler, String> {
+fn merge_small<S: Sketch>() -> Result<Sampler, Error> {
     merge::<S>(100)
 }
 
-fn estimate<S: Sketch>() -> Result<Sampler, String> {
+fn estimate<S: Sketch>() -> Result<Sampler, Error> {
     let start: S = sketch(1, 100_000);
     sampler(move |meter| {
         Ok(meter.time(
@@ -262,7 +263,7 @@ fn estimate<S: Sketch>() -> Result<Sampler, String> {
 }
 
 /// Computes the root mean square of the relative error at `size` elements, in percent.
-fn rms_error<S: Sketch>(size: u64) -> Result<Sampler, String> {
+fn rms_error<S: Sketch>(size: u64) -> Result<Sampler, Error> {
     const SEEDS: u64 = 30;
     let squares: f64 = (0..SEEDS)
         .map(|seed| (sketch::<S>(seed, size).estimate() / size as f64 - 1.0).powi(2))

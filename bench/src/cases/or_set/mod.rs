@@ -6,6 +6,7 @@ use quipu_crdt::{Lattice, wire};
 
 use super::floors::joined;
 use super::ids::{actor_ids, elements, replica};
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Row, Target, Unit, constant, ensure, sampler};
 
@@ -377,7 +378,7 @@ fn encoded_size() -> Row {
 
 /// Measures the encoded bytes per element, beyond those of the element itself.
 fn overhead() -> Row {
-    let per_element = |bytes: Vec<u8>| -> Result<_, String> {
+    let per_element = |bytes: Vec<u8>| -> Result<_, Error> {
         let mut payload = 0_usize;
         for element in elements(LARGE) {
             payload += super::encode(&element)?.len();
@@ -417,7 +418,7 @@ fn encode() -> Row {
         .target(Target::Fastest)
 }
 
-fn encode_sampler(set: impl serde::Serialize + 'static) -> Result<crate::row::Sampler, String> {
+fn encode_sampler(set: impl serde::Serialize + 'static) -> Result<crate::row::Sampler, Error> {
     sampler(move |meter| Ok(meter.time_of(1, || super::encode(&set))))
 }
 
@@ -452,12 +453,12 @@ fn decode() -> Row {
 fn decode_sampler<S>(
     set: &S,
     is_equal: impl Fn(&S, &S) -> bool,
-) -> Result<crate::row::Sampler, String>
+) -> Result<crate::row::Sampler, Error>
 where
     S: serde::Serialize + serde::de::DeserializeOwned,
 {
     let bytes = super::encode(set)?;
-    let back: S = postcard::from_bytes(&bytes).map_err(|error| error.to_string())?;
+    let back: S = postcard::from_bytes(&bytes).map_err(Error::library)?;
     ensure(is_equal(set, &back), "decoded")?;
 
     sampler(move |meter| {

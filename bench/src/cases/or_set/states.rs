@@ -10,6 +10,7 @@ use quipu_crdt::{Causal, Lattice, OrSet};
 
 use super::super::floors::FlatSet;
 use super::super::ids::{actor_ids, elements, replica};
+use crate::Error;
 
 /// Number of replicas that built the joined sets.
 const BUILDERS: usize = 3;
@@ -19,11 +20,11 @@ pub(super) type Kit = crdt_kit::ORSet<u64>;
 pub(super) type Abyo = abyo_crdt::Set<u64>;
 
 /// Returns a set to which each of `replicas` replicas has added one element.
-pub(super) fn seeded_quipu(replicas: usize) -> Result<Ours, String> {
+pub(super) fn seeded_quipu(replicas: usize) -> Result<Ours, Error> {
     let mut set = Ours::default();
     for index in 0..replicas {
         set.add(replica(index), index as u64)
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
     }
     Ok(set)
 }
@@ -69,11 +70,11 @@ pub(super) fn seeded_abyo(replicas: usize) -> Abyo {
 }
 
 /// Returns a set whose elements were added by the builders in turn.
-pub(super) fn quipu_set(count: usize) -> Result<Ours, String> {
+pub(super) fn quipu_set(count: usize) -> Result<Ours, Error> {
     let mut set = Ours::default();
     for (index, element) in elements(count).into_iter().enumerate() {
         set.add(replica(index % BUILDERS), element)
-            .map_err(|error| error.to_string())?;
+            .map_err(Error::library)?;
     }
     Ok(set)
 }
@@ -86,16 +87,13 @@ fn changes(count: usize) -> (Vec<u64>, Vec<u64>) {
 }
 
 /// Returns the changed set, and the delta of all changes.
-pub(super) fn changed_quipu(set: &Ours) -> Result<(Ours, Ours), String> {
+pub(super) fn changed_quipu(set: &Ours) -> Result<(Ours, Ours), Error> {
     let mut set = set.clone();
     let mut delta = Ours::default();
     let (added, removed) = changes(set.len());
 
     for element in added {
-        delta.join(
-            &set.add(replica(0), element)
-                .map_err(|error| error.to_string())?,
-        );
+        delta.join(&set.add(replica(0), element).map_err(Error::library)?);
     }
     for element in removed {
         delta.join(&set.remove(replica(0), &element));

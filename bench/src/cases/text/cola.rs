@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::super::ids;
 use super::library::Library;
 use super::session::Patch;
+use crate::Error;
 
 pub(crate) struct Cola;
 
@@ -44,7 +45,7 @@ impl Library for Cola {
     const HAS_HISTORY: bool = false;
     type Document = Document;
 
-    fn new(author: usize) -> Result<Document, String> {
+    fn new(author: usize) -> Result<Document, Error> {
         // All replicas are forks of one, because even the empty text belongs to a replica.
         Ok(Document {
             replica: Replica::new(1, 0).fork(ids::author(author, 64)),
@@ -52,7 +53,7 @@ impl Library for Cola {
         })
     }
 
-    fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
+    fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), Error> {
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
                 document.delete(*position, *deleted);
@@ -64,7 +65,7 @@ impl Library for Cola {
         Ok(())
     }
 
-    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, Error> {
         let mut messages = Vec::new();
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
@@ -80,17 +81,16 @@ impl Library for Cola {
         crate::cases::encode(&messages)
     }
 
-    fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
-        let messages: Vec<Message> =
-            postcard::from_bytes(change).map_err(|error| error.to_string())?;
+    fn receive(document: &mut Document, change: &[u8]) -> Result<(), Error> {
+        let messages: Vec<Message> = postcard::from_bytes(change).map_err(Error::library)?;
 
         for message in messages {
             match message {
                 Message::Insert(insertion, text) => {
                     let offset = document.replica.integrate_insertion(&insertion);
-                    document
-                        .rope
-                        .insert(offset.ok_or("an insertion came too early")?, text);
+                    let offset =
+                        offset.ok_or_else(|| Error::library("an insertion came too early"))?;
+                    document.rope.insert(offset, text);
                 }
                 Message::Delete(deletion) => {
                     for range in document
@@ -111,23 +111,23 @@ impl Library for Cola {
         document.rope.to_string()
     }
 
-    fn save(document: &Document) -> Result<Vec<u8>, String> {
+    fn save(document: &Document) -> Result<Vec<u8>, Error> {
         crate::cases::encode(&Stored {
             replica: document.replica.encode(),
             text: Self::text(document),
         })
     }
 
-    fn load(bytes: &[u8]) -> Result<Document, String> {
-        let stored: Stored = postcard::from_bytes(bytes).map_err(|error| error.to_string())?;
-        let replica = Replica::decode(99, &stored.replica).map_err(|error| error.to_string())?;
+    fn load(bytes: &[u8]) -> Result<Document, Error> {
+        let stored: Stored = postcard::from_bytes(bytes).map_err(Error::library)?;
+        let replica = Replica::decode(99, &stored.replica).map_err(Error::library)?;
         Ok(Document {
             replica,
             rope: Rope::from(stored.text),
         })
     }
 
-    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, Error> {
         Self::save(document)
     }
 }

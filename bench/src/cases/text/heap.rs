@@ -14,6 +14,7 @@ use super::loro::Loro;
 use super::quipu::Quipu;
 use super::session::Session;
 use super::yrs::Yrs;
+use crate::Error;
 
 /// The counters of an allocator.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +37,7 @@ pub struct Counted {
 }
 
 /// Measures a library by its name, for `quipu-bench-heap`. Returns the fields of [`Counted`], separated by a space.
-pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, String> {
+pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, Error> {
     let Counted {
         live_after_edits,
         peak_while_loading,
@@ -47,12 +48,12 @@ pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, S
         Yrs::NAME => measure::<Yrs>(session, counter),
         Loro::NAME => measure::<Loro>(session, counter),
         Automerge::NAME => measure::<Automerge>(session, counter),
-        unknown => Err(format!("unknown library `{unknown}`")),
+        unknown => Err(Error::Usage(format!("unknown library `{unknown}`"))),
     }?;
     Ok(format!("{live_after_edits} {peak_while_loading}"))
 }
 
-fn measure<L: Library>(session: &str, counter: Counter) -> Result<Counted, String> {
+fn measure<L: Library>(session: &str, counter: Counter) -> Result<Counted, Error> {
     let session = Session::read(session)?;
     let (live_after_edits, stored) = if session.authors() == 1 {
         let before = (counter.now)();
@@ -79,11 +80,12 @@ fn measure<L: Library>(session: &str, counter: Counter) -> Result<Counted, Strin
 }
 
 /// Runs `quipu-bench-heap`, which must be in the same directory as this program, and parses its output.
-pub(crate) fn measure_in_child_process(library: &str, session: &str) -> Result<Counted, String> {
-    let here = std::env::current_exe().map_err(|error| error.to_string())?;
+pub(crate) fn measure_in_child_process(library: &str, session: &str) -> Result<Counted, Error> {
+    let here = std::env::current_exe().map_err(|error| Error::Io(error.to_string()))?;
     let program = here.with_file_name("quipu-bench-heap");
     let output = Command::new(&program).args([library, session]).output();
-    let output = output.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
+    let output =
+        output.map_err(|error| Error::Io(format!("cannot run {}: {error}", program.display())))?;
 
     let text = String::from_utf8_lossy(&output.stdout);
     let results: Vec<usize> = text
@@ -95,9 +97,9 @@ pub(crate) fn measure_in_child_process(library: &str, session: &str) -> Result<C
             live_after_edits: *live_after_edits,
             peak_while_loading: *peak_while_loading,
         }),
-        _ => Err(format!(
+        _ => Err(Error::Io(format!(
             "the heap was not counted: {}",
             String::from_utf8_lossy(&output.stderr).trim()
-        )),
+        ))),
     }
 }

@@ -1,6 +1,7 @@
 //! The interface that each text library's adapter implements, and the replay of an editing session through it.
 
 use super::session::{Patch, Session};
+use crate::Error;
 
 /// A library with replicated text.
 pub(crate) trait Library: 'static {
@@ -21,20 +22,19 @@ pub(crate) trait Library: 'static {
     type Document: 'static;
 
     /// Creates an empty text for this author.
-    fn new(author: usize) -> Result<Self::Document, String>;
+    fn new(author: usize) -> Result<Self::Document, Error>;
 
     /// Makes the changes of one transaction.
-    fn edit(document: &mut Self::Document, patches: &[Patch]) -> Result<(), String>;
+    fn edit(document: &mut Self::Document, patches: &[Patch]) -> Result<(), Error>;
 
     /// Makes the changes of one transaction, and returns the message for other replicas.
-    fn edit_and_encode(document: &mut Self::Document, patches: &[Patch])
-    -> Result<Vec<u8>, String>;
+    fn edit_and_encode(document: &mut Self::Document, patches: &[Patch]) -> Result<Vec<u8>, Error>;
 
     /// Applies a message of another author.
-    fn receive(document: &mut Self::Document, change: &[u8]) -> Result<(), String>;
+    fn receive(document: &mut Self::Document, change: &[u8]) -> Result<(), Error>;
 
     /// Applies several messages in causal order, in the fastest way that the library has.
-    fn receive_all(document: &mut Self::Document, changes: &[&[u8]]) -> Result<(), String> {
+    fn receive_all(document: &mut Self::Document, changes: &[&[u8]]) -> Result<(), Error> {
         changes
             .iter()
             .try_for_each(|change| Self::receive(document, change))
@@ -44,30 +44,33 @@ pub(crate) trait Library: 'static {
     fn text(document: &Self::Document) -> String;
 
     /// Encodes the document in the format in which the library stores documents.
-    fn save(document: &Self::Document) -> Result<Vec<u8>, String>;
+    fn save(document: &Self::Document) -> Result<Vec<u8>, Error>;
 
     /// Loads a document that was saved.
-    fn load(bytes: &[u8]) -> Result<Self::Document, String>;
+    fn load(bytes: &[u8]) -> Result<Self::Document, Error>;
 
     /// Encodes the whole history in the format in which replicas exchange it. By default, this is the stored format.
-    fn encode_history(document: &Self::Document) -> Result<Vec<u8>, String> {
+    fn encode_history(document: &Self::Document) -> Result<Vec<u8>, Error> {
         Self::save(document)
     }
 
     /// Creates a live document from the result of [`Self::encode_history`].
-    fn replay(bytes: &[u8]) -> Result<Self::Document, String> {
+    fn replay(bytes: &[u8]) -> Result<Self::Document, Error> {
         Self::load(bytes)
     }
 
     /// Encodes every change and all text, including deleted text, in the smallest format. `_changes` has the messages
     /// of all transactions, for libraries whose documents drop deleted text.
-    fn encode_full(document: &Self::Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    fn encode_full(document: &Self::Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
         Self::save(document)
     }
 
     /// Encodes the document without deleted text, in the smallest format that can still be edited and joined.
-    fn encode_compact(_document: &Self::Document) -> Result<Vec<u8>, String> {
-        Err(format!("{} cannot drop deleted text", Self::NAME))
+    fn encode_compact(_document: &Self::Document) -> Result<Vec<u8>, Error> {
+        Err(Error::Library(format!(
+            "{} cannot drop deleted text",
+            Self::NAME
+        )))
     }
 }
 
@@ -82,7 +85,7 @@ pub(crate) struct Recording<L: Library> {
 impl<L: Library> Recording<L> {
     /// Replays a session with one replica for each author. Before each transaction, the replica receives exactly the
     /// changes that its author had seen. Fails unless the final text is the recorded one.
-    pub(crate) fn record(session: &Session) -> Result<Self, String> {
+    pub(crate) fn record(session: &Session) -> Result<Self, Error> {
         // Each replica has a document, and a flag for each transaction that it has seen.
         let mut replicas = Vec::new();
         for author in 0..session.authors() {
@@ -138,17 +141,17 @@ fn take_unseen_ancestors(session: &Session, parents: &[usize], is_seen: &mut [bo
 pub(crate) fn check_final_text<L: Library>(
     session: &Session,
     document: &L::Document,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let text = L::text(document);
     let same = text == session.end;
     if same {
         Ok(())
     } else {
-        Err(format!(
-            "wrong result: {} bytes of text, not the {} recorded",
+        Err(Error::WrongResult(format!(
+            "{} bytes of text, not the {} recorded",
             text.len(),
             session.end.len()
-        ))
+        )))
     }
 }
 

@@ -7,6 +7,7 @@ use quipu_crdt::{Lattice, ReplicaId, wire};
 use super::super::ids::author;
 use super::library::Library;
 use super::session::Patch;
+use crate::Error;
 use crate::row::OURS;
 
 pub(crate) struct Quipu;
@@ -22,22 +23,18 @@ fn replica(index: usize) -> ReplicaId {
 
 impl Document {
     /// Makes the changes, and passes each delta to `on_delta`.
-    fn edit(&mut self, patches: &[Patch], mut on_delta: impl FnMut(Text)) -> Result<(), String> {
+    fn edit(&mut self, patches: &[Patch], mut on_delta: impl FnMut(Text)) -> Result<(), Error> {
         for Patch(position, deleted, inserted) in patches {
             let at = Offset::Chars(*position);
             if *deleted > 0 {
                 let end = Offset::Chars(position + deleted);
-                on_delta(
-                    self.text
-                        .delete(self.me, at..end)
-                        .map_err(|error| error.to_string())?,
-                );
+                on_delta(self.text.delete(self.me, at..end).map_err(Error::library)?);
             }
             if !inserted.is_empty() {
                 on_delta(
                     self.text
                         .insert(self.me, at, inserted)
-                        .map_err(|error| error.to_string())?,
+                        .map_err(Error::library)?,
                 );
             }
         }
@@ -49,27 +46,27 @@ impl Library for Quipu {
     const NAME: &'static str = OURS;
     type Document = Document;
 
-    fn new(author: usize) -> Result<Document, String> {
+    fn new(author: usize) -> Result<Document, Error> {
         Ok(Document {
             text: Text::default(),
             me: replica(author),
         })
     }
 
-    fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
+    fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), Error> {
         document.edit(patches, drop)
     }
 
-    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, Error> {
         let mut all = Text::default();
         document.edit(patches, |delta| all.join(&delta))?;
         Ok(all.encode_short())
     }
 
-    fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
+    fn receive(document: &mut Document, change: &[u8]) -> Result<(), Error> {
         document
             .text
-            .join(&wire::decode(change).map_err(|error| error.to_string())?);
+            .join(&wire::decode(change).map_err(Error::library)?);
         Ok(())
     }
 
@@ -77,42 +74,42 @@ impl Library for Quipu {
         document.text.to_string()
     }
 
-    fn save(document: &Document) -> Result<Vec<u8>, String> {
+    fn save(document: &Document) -> Result<Vec<u8>, Error> {
         Ok(document.text.save())
     }
 
-    fn load(bytes: &[u8]) -> Result<Document, String> {
-        let text = Text::load(bytes).map_err(|error| error.to_string())?;
+    fn load(bytes: &[u8]) -> Result<Document, Error> {
+        let text = Text::load(bytes).map_err(Error::library)?;
         Ok(Document {
             text,
             me: replica(98),
         })
     }
 
-    fn encode_history(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_history(document: &Document) -> Result<Vec<u8>, Error> {
         encode(&document.text)
     }
 
-    fn replay(bytes: &[u8]) -> Result<Document, String> {
+    fn replay(bytes: &[u8]) -> Result<Document, Error> {
         Ok(Document {
             text: decode(bytes)?,
             me: replica(98),
         })
     }
 
-    fn encode_full(document: &Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    fn encode_full(document: &Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
         encode(&document.text)
     }
 
-    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, Error> {
         encode(&document.text.without_deleted_text())
     }
 }
 
-fn encode(text: &Text) -> Result<Vec<u8>, String> {
+fn encode(text: &Text) -> Result<Vec<u8>, Error> {
     crate::cases::encode(text)
 }
 
-fn decode(bytes: &[u8]) -> Result<Text, String> {
-    postcard::from_bytes(bytes).map_err(|error| error.to_string())
+fn decode(bytes: &[u8]) -> Result<Text, Error> {
+    postcard::from_bytes(bytes).map_err(Error::library)
 }

@@ -3,11 +3,12 @@
 use std::rc::Rc;
 
 use super::session::{Patch, Session};
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Sampler, ensure, sampler};
 
 /// Measures `jumprope`, with its buffer of the last edits.
-pub(crate) fn jumprope(session: &Rc<Session>) -> Result<Sampler, String> {
+pub(crate) fn jumprope(session: &Rc<Session>) -> Result<Sampler, Error> {
     edit_sampler(
         session,
         jumprope::JumpRopeBuf::new,
@@ -24,7 +25,7 @@ pub(crate) fn jumprope(session: &Rc<Session>) -> Result<Sampler, String> {
 }
 
 /// Measures `crop`.
-pub(crate) fn crop(session: &Rc<Session>) -> Result<Sampler, String> {
+pub(crate) fn crop(session: &Rc<Session>) -> Result<Sampler, Error> {
     edit_sampler(
         session,
         crop::Rope::new,
@@ -41,7 +42,7 @@ fn edit_sampler<R: 'static>(
     new: fn() -> R,
     edit: fn(&mut R, &Patch),
     text: fn(&R) -> String,
-) -> Result<Sampler, String> {
+) -> Result<Sampler, Error> {
     let session = Rc::clone(session);
     sampler(move |meter| {
         meter.time_checked(

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use flate2::bufread::GzDecoder;
 use serde::Deserialize;
 
+use crate::Error;
+
 /// Sessions with one author at a time. A quick run leaves out the long ones.
 pub(crate) const SEQUENTIAL_SHORT: [&str; 2] = ["friendsforever_flat", "sveltecomponent"];
 pub(crate) const SEQUENTIAL_LONG: [&str; 3] = ["rustcode", "seph-blog1", "automerge-paper"];
@@ -49,10 +51,11 @@ struct Recorded {
 impl Session {
     /// Reads the session of this name. Every non-ASCII character becomes `_`, so that positions are the same in
     /// characters, bytes and UTF-16 units, and each library can use its own unit.
-    pub(crate) fn read(name: &str) -> Result<Self, String> {
+    pub(crate) fn read(name: &str) -> Result<Self, Error> {
         let file = find(name)?;
-        let cannot =
-            |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
+        let cannot = |error: &dyn std::fmt::Display| {
+            Error::Io(format!("cannot read {}: {error}", file.display()))
+        };
         let reader = BufReader::new(File::open(&file).map_err(|error| cannot(&error))?);
         let recorded: Recorded = serde_json::from_reader(BufReader::new(GzDecoder::new(reader)))
             .map_err(|error| cannot(&error))?;
@@ -88,7 +91,7 @@ fn ascii(text: &str) -> String {
 }
 
 /// Returns the path of a session's file, in the directory that `QUIPU_TRACES` names or in the tests of `quipu-crdt`.
-fn find(name: &str) -> Result<PathBuf, String> {
+fn find(name: &str) -> Result<PathBuf, Error> {
     let dir = std::env::var_os("QUIPU_TRACES").map_or_else(
         || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../crates/quipu-crdt/tests/traces"),
         PathBuf::from,
@@ -99,9 +102,9 @@ fn find(name: &str) -> Result<PathBuf, String> {
         .into_iter()
         .find(|path| path.exists())
         .ok_or_else(|| {
-            format!(
+            Error::Io(format!(
                 "no recorded session {name} in {}; QUIPU_TRACES names the directory",
                 dir.display()
-            )
+            ))
         })
 }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use super::heap;
 use super::library::{Library, Recording, check_final_text};
 use super::session::{Patch, Session};
+use crate::Error;
 use crate::measure::Batch;
 use crate::row::{Role, Sampler, constant, ensure, sampler};
 
@@ -53,10 +54,10 @@ impl Work {
 }
 
 /// Creates a sampler, when its row is about to be measured.
-pub(crate) type Prepare = Box<dyn FnOnce() -> Result<Sampler, String>>;
+pub(crate) type Prepare = Box<dyn FnOnce() -> Result<Sampler, Error>>;
 
 /// A shared value, or its error, that is computed on first use.
-type Lazy<T> = Rc<LazyCell<Result<T, String>, Box<dyn FnOnce() -> Result<T, String>>>>;
+type Lazy<T> = Rc<LazyCell<Result<T, Error>, Box<dyn FnOnce() -> Result<T, Error>>>>;
 
 /// A session that is read when it is first needed.
 #[derive(Clone)]
@@ -75,7 +76,7 @@ impl SharedSession {
         }
     }
 
-    pub(crate) fn get(&self) -> Result<Rc<Session>, String> {
+    pub(crate) fn get(&self) -> Result<Rc<Session>, Error> {
         LazyCell::force(&self.read).clone()
     }
 }
@@ -90,7 +91,7 @@ impl<L: Library> Clone for SharedRecording<L> {
 }
 
 impl<L: Library> SharedRecording<L> {
-    fn get(&self) -> Result<&Recording<L>, String> {
+    fn get(&self) -> Result<&Recording<L>, Error> {
         LazyCell::force(&self.0).as_ref().map_err(Clone::clone)
     }
 }
@@ -154,7 +155,7 @@ pub(crate) fn prepare<L: Library>(
     Some((role, prepare))
 }
 
-fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, String> {
+fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, Error> {
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,
@@ -176,7 +177,7 @@ fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, String> {
 fn remote<L: Library>(
     session: Rc<Session>,
     recording: SharedRecording<L>,
-) -> Result<Sampler, String> {
+) -> Result<Sampler, Error> {
     let count = recording.get()?.changes.len();
     let received = count.min(L::MAX_REMOTE_CHANGES);
 
@@ -204,14 +205,14 @@ fn remote<L: Library>(
     })
 }
 
-fn wire<L: Library>(recording: &Recording<L>) -> Result<Sampler, String> {
+fn wire<L: Library>(recording: &Recording<L>) -> Result<Sampler, Error> {
     let bytes: usize = recording.changes.iter().map(Vec::len).sum();
     let mean = bytes as f64 / recording.changes.len() as f64;
     sampler(move |_| Ok(mean))
 }
 
 /// Saves a freshly decoded document, because a library may cache what it has encoded before.
-fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, String> {
+fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, Error> {
     let document = &recording.get()?.document;
     let (bytes, read): (_, fn(&[u8]) -> _) = if L::HAS_HISTORY {
         (L::encode_history(document)?, L::replay)
@@ -236,7 +237,7 @@ fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, String> {
 }
 
 /// Loads a document, makes one edit, and reads the text.
-fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, String> {
+fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, Error> {
     let load_and_edit = move || {
         let mut document = L::load(&bytes)?;
         L::edit(&mut document, &[Patch(0, 0, "x".to_owned())])?;
@@ -246,8 +247,9 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, S
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,
-            || Err(String::new()),
-            |result: &mut Result<_, String>| *result = load_and_edit(),
+            // The placeholder allocates nothing, so replacing it adds no measured time.
+            || Err(Error::WrongResult(String::new())),
+            |result: &mut Result<_, Error>| *result = load_and_edit(),
             |result| {
                 let (text, _) = result.as_ref().map_err(Clone::clone)?;
                 ensure(
@@ -263,8 +265,8 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, S
 fn decode_and_read<L: Library>(
     session: Rc<Session>,
     bytes: Vec<u8>,
-    read: fn(&[u8]) -> Result<L::Document, String>,
-) -> Result<Sampler, String> {
+    read: fn(&[u8]) -> Result<L::Document, Error>,
+) -> Result<Sampler, Error> {
     check_final_text::<L>(&session, &read(&bytes)?)?;
     sampler(move |meter| {
         meter.time_checked(

@@ -10,6 +10,7 @@ use yrs::{
 use super::super::ids;
 use super::library::Library;
 use super::session::Patch;
+use crate::Error;
 
 pub(crate) struct Yrs;
 
@@ -25,8 +26,8 @@ impl Document {
         Self { doc, text }
     }
 
-    fn edit(&self, transaction: &mut TransactionMut, patches: &[Patch]) -> Result<(), String> {
-        let to_u32 = |size: usize| u32::try_from(size).map_err(|error| error.to_string());
+    fn edit(&self, transaction: &mut TransactionMut, patches: &[Patch]) -> Result<(), Error> {
+        let to_u32 = |size: usize| u32::try_from(size).map_err(Error::library);
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
                 self.text
@@ -44,29 +45,29 @@ impl Library for Yrs {
     const NAME: &'static str = "yrs";
     type Document = Document;
 
-    fn new(author: usize) -> Result<Document, String> {
+    fn new(author: usize) -> Result<Document, Error> {
         Ok(Document::new(Options::with_client_id(ClientID::new(
             ids::author(author, 53),
         ))))
     }
 
-    fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
+    fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), Error> {
         document.edit(&mut document.doc.transact_mut(), patches)
     }
 
-    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, String> {
+    fn edit_and_encode(document: &mut Document, patches: &[Patch]) -> Result<Vec<u8>, Error> {
         let mut transaction = document.doc.transact_mut();
         document.edit(&mut transaction, patches)?;
         Ok(transaction.encode_update_v1())
     }
 
-    fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
-        let update = Update::decode_v1(change).map_err(|error| error.to_string())?;
+    fn receive(document: &mut Document, change: &[u8]) -> Result<(), Error> {
+        let update = Update::decode_v1(change).map_err(Error::library)?;
         document
             .doc
             .transact_mut()
             .apply_update(update)
-            .map_err(|error| error.to_string())
+            .map_err(Error::library)
     }
 
     fn text(document: &Document) -> String {
@@ -74,21 +75,21 @@ impl Library for Yrs {
     }
 
     /// Uses the first version of the format, which is larger than the second, but faster.
-    fn save(document: &Document) -> Result<Vec<u8>, String> {
+    fn save(document: &Document) -> Result<Vec<u8>, Error> {
         Ok(document
             .doc
             .transact()
             .encode_state_as_update_v1(&StateVector::default()))
     }
 
-    fn load(bytes: &[u8]) -> Result<Document, String> {
+    fn load(bytes: &[u8]) -> Result<Document, Error> {
         let mut document = Self::new(98)?;
         Self::receive(&mut document, bytes)?;
         Ok(document)
     }
 
     /// Applies all changes to a new document that keeps deleted text, and encodes that document.
-    fn encode_full(_document: &Document, changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
+    fn encode_full(_document: &Document, changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
         let options = Options {
             skip_gc: true,
             ..Options::with_client_id(ClientID::new(99))
@@ -100,7 +101,7 @@ impl Library for Yrs {
         Self::encode_compact(&document)
     }
 
-    fn encode_compact(document: &Document) -> Result<Vec<u8>, String> {
+    fn encode_compact(document: &Document) -> Result<Vec<u8>, Error> {
         Ok(document
             .doc
             .transact()
