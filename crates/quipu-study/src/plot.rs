@@ -15,7 +15,9 @@ use scale::Scale;
 pub struct Picture {
     /// The file's name without its extension.
     pub name: &'static str,
-    /// The description.
+    /// The title that is drawn in the picture.
+    pub title: String,
+    /// A sentence for below the picture.
     pub caption: String,
     /// The picture.
     pub svg: String,
@@ -134,6 +136,7 @@ pub fn lines(
 
     Picture {
         name,
+        title: axes.title.to_owned(),
         caption: caption.into(),
         svg: svg.finish(axes.title, WIDTH, row + 16.0),
     }
@@ -180,6 +183,7 @@ pub fn map(
 
     Picture {
         name,
+        title: title.to_owned(),
         caption: caption.into(),
         svg: svg.finish(title, WIDTH.max(right + 14.0), top + 52.0),
     }

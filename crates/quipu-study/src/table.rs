@@ -67,6 +67,25 @@ pub(crate) const fn three_decimals(number: f64) -> Cell {
     Cell::Number(number, 3)
 }
 
+/// Selects rows: in each of the named columns, a row must have one of the listed texts.
+pub type RowFilter = &'static [(&'static str, &'static [&'static str])];
+
+/// The part of a table that the report's `README.md` shows. The CSV file always has the whole table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TablePart {
+    /// The whole table.
+    All,
+    /// Some columns of some rows.
+    Excerpt {
+        /// The keys of the columns.
+        columns: &'static [&'static str],
+        /// The rows.
+        rows: RowFilter,
+    },
+    /// Only the caption and the link to the file.
+    Link,
+}
+
 /// A named table; the name is that of its CSV file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
@@ -74,12 +93,14 @@ pub struct Table {
     pub name: &'static str,
     /// A description in one sentence.
     pub caption: String,
-    /// The column headers, with units.
+    /// The keys of the columns, with units. They are the header of the CSV file; the report prints some differently.
     pub columns: Vec<&'static str>,
     /// The rows, with one cell for each column.
     pub rows: Vec<Vec<Cell>>,
-    /// True if the report shows the table. Otherwise it only names its file.
+    /// True if the HTML page and the printed report contain the table. Otherwise it is only in its file.
     pub shown: bool,
+    /// The part that `README.md` contains.
+    pub readme_part: TablePart,
 }
 
 impl Table {
@@ -91,13 +112,60 @@ impl Table {
             columns: columns.to_vec(),
             rows: Vec::new(),
             shown: true,
+            readme_part: TablePart::All,
         }
     }
 
-    /// Marks the table as too long for the report.
+    /// Leaves the table out of every form of the report, except for a link to its file.
     pub fn in_file_only(mut self) -> Self {
         self.shown = false;
+        self.linked_from_readme()
+    }
+
+    /// Leaves the table out of `README.md`, except for a link to its file.
+    pub fn linked_from_readme(mut self) -> Self {
+        self.readme_part = TablePart::Link;
         self
+    }
+
+    /// Limits `README.md` to these columns and rows.
+    pub fn with_excerpt(mut self, columns: &'static [&'static str], rows: RowFilter) -> Self {
+        self.readme_part = TablePart::Excerpt { columns, rows };
+        self
+    }
+
+    /// Returns the part that `README.md` contains, or `None` if it has only a link.
+    ///
+    /// # Panics
+    /// The excerpt names a column that the table does not have.
+    pub fn abridged(&self) -> Option<Self> {
+        let (columns, filter) = match self.readme_part {
+            TablePart::All => return Some(self.clone()),
+            TablePart::Excerpt { columns, rows } => (columns, rows),
+            TablePart::Link => return None,
+        };
+
+        let mut excerpt = Self::new(self.name, self.caption.clone(), columns);
+        for row in &self.rows {
+            let is_selected = filter.iter().all(|&(column, texts)| {
+                let text = row[self.column_index(column)].text();
+                texts.contains(&text.as_str())
+            });
+            if is_selected {
+                let cells = columns
+                    .iter()
+                    .map(|&column| row[self.column_index(column)].clone());
+                excerpt.push_row(cells.collect());
+            }
+        }
+        Some(excerpt)
+    }
+
+    fn column_index(&self, key: &str) -> usize {
+        self.columns
+            .iter()
+            .position(|column| *column == key)
+            .unwrap_or_else(|| panic!("the table `{}` has no column `{key}`", self.name))
     }
 
     /// Adds a row.
@@ -128,7 +196,8 @@ impl Table {
 
     /// Formats the table as Markdown. A column is aligned to the right if its first cell is a number.
     pub fn to_markdown(&self) -> String {
-        let mut text = format!("| {} |\n", self.columns.join(" | "));
+        let headings: Vec<&str> = self.columns.iter().copied().map(heading).collect();
+        let mut text = format!("| {} |\n", headings.join(" | "));
         let first = self.rows.first();
         let rule = (0..self.columns.len()).map(|column| {
             let right = first
@@ -159,7 +228,7 @@ impl Table {
                 html,
                 "<th{}>{}</th>",
                 number.map_or("", class),
-                escaped(column)
+                escaped(heading(column))
             );
         }
         html.push_str("</tr></thead><tbody>\n");
@@ -178,6 +247,33 @@ impl Table {
         }
         html.push_str("</tbody></table></div>\n");
         html
+    }
+}
+
+/// The heading under which the report prints a column. The CSV files keep the keys, because scripts may read them.
+fn heading(key: &str) -> &str {
+    match key {
+        "law ms" => "predicted ms",
+        "law /s" => "predicted /s",
+        "law off by %" => "prediction error %",
+        "off without timeouts %" => "error without timeouts %",
+        "median off by %" => "median error %",
+        "worst off by %" => "max error %",
+        "refusals, worst add" => "most rejections of one add",
+        "refused %" => "rejected %",
+        "abandoned" => "timed out",
+        "leases ended" => "expired leases",
+        "refused by the fence" => "fenced writes",
+        "healed after s" => "recovery s",
+        "refused while some was left" => "refused despite stock",
+        "unknown" => "unknown outcomes",
+        "reads that go back" => "non-monotonic reads",
+        "own add not seen" => "read-your-writes violations",
+        "lost, counted" => "lost adds, absolute",
+        "times an add of 16 bytes" => "amplification",
+        "lives of each" => "incarnations per replica",
+        "a number" => "plain integer",
+        _ => key,
     }
 }
 

@@ -30,12 +30,12 @@ pub(super) fn page(report: &Report) -> String {
             let _ = writeln!(html, "<h2>{}</h2>", escaped(section.title));
         }
         add_paragraphs(&mut html, &section.text);
-        for table in &section.tables {
+        for table in section.tables.iter().filter_map(Table::abridged) {
             let _ = writeln!(
                 html,
                 "{}<p class=\"caption\">{}</p>",
                 table.to_html(),
-                caption(table)
+                caption(&table)
             );
         }
 

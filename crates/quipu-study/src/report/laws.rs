@@ -16,7 +16,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
     let mut by_kind: BTreeMap<(Mechanism, &str), Vec<f64>> = BTreeMap::new();
     let mut outliers = Table::new(
         "laws-off",
-        "Every prediction with an error above ten percent, and the reason.",
+        "The predictions with an error above ten percent.",
         &[
             "section",
             "mechanism",
@@ -25,7 +25,19 @@ pub(super) fn section(checks: &[Check]) -> Section {
             "off without timeouts %",
             "why",
         ],
+    )
+    .with_excerpt(
+        &[
+            "section",
+            "mechanism",
+            "setting",
+            "law off by %",
+            "off without timeouts %",
+        ],
+        &[],
     );
+    // One paragraph for each distinct reason, however many outliers it explains.
+    let mut reasons: Vec<String> = Vec::new();
 
     for check in checks {
         let row = vec![
@@ -40,6 +52,11 @@ pub(super) fn section(checks: &[Check]) -> Section {
             .push(check.error_percent.abs());
         if check.error_percent.abs() > TOLERANCE {
             let why = reason_for_error(check).unwrap_or("not explained");
+            let reason = format!("**{}.** {why}", check.mechanism.name());
+            if !reasons.contains(&reason) {
+                reasons.push(reason);
+            }
+
             let without_timeouts = check.error_without_timeouts.map_or(Cell::None, one_decimal);
             outliers.push_row(
                 row.iter()
@@ -53,7 +70,7 @@ pub(super) fn section(checks: &[Check]) -> Section {
 
     let mut summary = Table::new(
         "laws-summary",
-        "Predictions by mechanism and section.",
+        "Errors by mechanism and section.",
         &[
             "mechanism",
             "section",
@@ -62,7 +79,8 @@ pub(super) fn section(checks: &[Check]) -> Section {
             "median off by %",
             "worst off by %",
         ],
-    );
+    )
+    .linked_from_readme();
     let mut within = 0;
     for ((mechanism, section), mut errors) in by_kind {
         errors.sort_by(f64::total_cmp);
@@ -78,27 +96,26 @@ pub(super) fn section(checks: &[Check]) -> Section {
         ]);
     }
 
+    let mut text = vec![
+        "The cost model has one formula, or law, per mechanism; nothing in it is fitted to the measurements. For \
+         CRDTs, leader and quorum, the law sums the deliveries, round trips and fsyncs of an add. The lock is one \
+         queue per counter, solved by mean value analysis. A CAS fails with the probability that another add lands \
+         between its read and its swap. Full-state gossip is a Markov chain that is solved exactly."
+            .to_owned(),
+        format!(
+            "Of {} predictions, {within} are within ten percent of the measured goodput or convergence time. Any \
+             larger error has its reason below.",
+            checks.len()
+        ),
+    ];
+    text.extend(reasons);
+
     Section {
         id: "laws",
-        title: "Cost laws: prediction beside measurement",
-        text: vec![
-            format!(
-                "Each mechanism has a law that predicts the cost of an add from the round trip, the skew, the \
-                 computing time, the fsync, the number of users and the number of replicas. Nothing in it is fitted \
-                 to the measurements. Of {} predictions, {within} are within ten percent of the measured goodput or \
-                 convergence time. The others are listed below, each with its reason.",
-                checks.len()
-            ),
-            "CRDT and escrow: two deliveries and the fsync. Leader: the same, plus a round trip and two deliveries. \
-             Quorum: the same as the leader, plus a round trip to a majority. Lock: a queue for each counter, in \
-             which the service time is the time for which the lock is held (round trip, computing, fsync), solved by \
-             mean value analysis. Optimistic: an attempt fails if the counter changes between its read and its swap, \
-             so it succeeds with probability one minus the rate of changes times that interval. Gossip: the exact \
-             mean of the random process."
-                .into(),
-        ],
+        title: "Cost model: predictions and their errors",
+        text,
         pictures: Vec::new(),
-        tables: vec![summary, outliers, all],
+        tables: vec![outliers, summary, all],
     }
 }
 

@@ -4,8 +4,10 @@ use std::fmt::Write as _;
 
 use super::Report;
 use crate::sweep::Section;
+use crate::table::{Table, TablePart};
 
-/// The report as Markdown. Without `has_files`, it has no pictures and no links to files.
+/// The report as Markdown. With `has_files`, it has pictures, excerpts of the long tables, and links to the files.
+/// Without, it has the whole tables instead.
 pub(super) fn page(report: &Report, has_files: bool) -> String {
     let mut text = format!("# {}\n\n", super::TITLE);
     for section in &report.conclusions {
@@ -36,28 +38,32 @@ fn add_section(text: &mut String, section: &Section, has_files: bool) {
         section.title,
         section.text.join("\n\n")
     );
-    if has_files {
-        for picture in &section.pictures {
-            let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.caption, picture.name);
-            let _ = writeln!(text, "*{}*\n", picture.caption);
+    if !has_files {
+        for table in section.tables.iter().filter(|table| table.shown) {
+            let _ = writeln!(text, "{}\n\n{}", table.caption, table.to_markdown());
         }
+        return;
     }
 
-    for table in section
-        .tables
-        .iter()
-        .filter(|table| table.shown || has_files)
-    {
-        let name = table.name;
-        let link = if has_files {
-            format!(" [csv/{name}.csv](csv/{name}.csv)")
-        } else {
-            String::new()
-        };
-        let _ = writeln!(text, "{}{link}\n", table.caption);
-        if table.shown {
-            let _ = writeln!(text, "{}", table.to_markdown());
-        }
+    for picture in &section.pictures {
+        let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.title, picture.name);
+        let _ = writeln!(text, "*{}*\n", picture.caption);
+    }
+    for table in &section.tables {
+        add_abridged_table(text, table);
+    }
+}
+
+/// Appends a table's caption, the link to its file, and the part of it that `README.md` shows.
+fn add_abridged_table(text: &mut String, table: &Table) {
+    let Table { name, caption, .. } = table;
+    let label = match table.readme_part {
+        TablePart::Excerpt { .. } => "Excerpt of ",
+        TablePart::All | TablePart::Link => "",
+    };
+    let _ = writeln!(text, "{caption} {label}[{name}.csv](csv/{name}.csv)\n");
+    if let Some(part) = table.abridged() {
+        let _ = writeln!(text, "{}", part.to_markdown());
     }
 }
 

@@ -80,17 +80,22 @@ fn method(study: &Study, quick: bool) -> Vec<String> {
 
     vec![
         format!(
-            "All mechanisms run the same workload and are judged by the same checker. Users add to counters, read \
-             them and take from them, at nodes that are a round trip apart. All results come from {} runs in virtual \
-             time, so they are exact: `quipu compare --out DIR` creates the same files again. {scope}",
+            "All mechanisms run the same workload under the same checker: users add to counters, read them and take \
+             from them. The {} runs use virtual time, so `quipu compare --out DIR` reproduces them exactly. {scope}",
             study.runs
         )
         .trim_end()
         .to_owned(),
-        "Computing takes no time in this simulation. The results show the time spent waiting for messages, disks and \
-         other users. Real engines, with their CPUs and disks, are measured separately. Unless stated \
-         otherwise, there are five nodes. The home, n0, is the store, the leader or the hub, and has no users of its \
-         own."
+        "Nodes use no CPU time, so the results show only the waiting for messages, disks and other users. Real \
+         engines are measured separately. Unless stated otherwise, there are five nodes with a round trip of 20 ms, \
+         and operations time out after 4 s. The **home**, n0, is the store, the leader or the gossip hub; users are \
+         at the other nodes. **Goodput** is the number of successful adds per second. **Skew** is the Zipf exponent \
+         of the choice of counter."
+            .to_owned(),
+        "`crdt-full` and `crdt-delta` gossip a PN-Counter as full states or as deltas; `escrow` is a bounded \
+         counter. `leader` adds atomically at the home, and `quorum` also waits for a majority. The others read the \
+         value from the home, compute for 1 ms and write it back: `optimistic` by compare-and-swap (CAS), \
+         `lock-fenced` and `lock-unfenced` under a lease, and `blind`, the control, without protection."
             .to_owned(),
     ]
 }

@@ -26,16 +26,16 @@ fn number(study: &Study, table: &str, filter: &[(&str, &str)], column: &str) -> 
         .ok()
 }
 
-/// Like [`number`], as text for a sentence.
-fn number_text(study: &Study, table: &str, filter: &[(&str, &str)], column: &str) -> String {
-    readable(number(study, table, filter, column))
+/// Formats a result with its unit, or as "not measured" if the study lacks it.
+fn with_unit(number: Option<f64>, unit: &str) -> String {
+    number.map_or_else(
+        || "not measured".to_owned(),
+        |number| readable(number) + unit,
+    )
 }
 
 /// A number for a sentence: whole and with thousands separators from 10 on, and with two significant digits below.
-fn readable(number: Option<f64>) -> String {
-    let Some(number) = number else {
-        return "not measured".to_owned();
-    };
+fn readable(number: f64) -> String {
     if number < 10.0 {
         let decimals = if number < 0.1 {
             3
@@ -68,34 +68,29 @@ impl Evidence<'_> {
     /// The median latency of adds at a round trip of 80 ms.
     fn p50(&self, mechanism: &str) -> String {
         let row = [("mechanism", mechanism), ("round trip ms", "80.0")];
-        number_text(self.0, "latency-by-round-trip", &row, "p50 ms") + " ms"
+        with_unit(
+            number(self.0, "latency-by-round-trip", &row, "p50 ms"),
+            " ms",
+        )
     }
 
     /// The adds per second of 16 users on one counter.
     fn hot_key(&self, mechanism: &str) -> String {
-        number_text(
-            self.0,
-            "goodput-hot-key",
-            &[("mechanism", mechanism), ("users", "16")],
-            "goodput /s",
-        )
+        let row = [("mechanism", mechanism), ("users", "16")];
+        with_unit(number(self.0, "goodput-hot-key", &row, "goodput /s"), "")
     }
 
     /// A result of selling a stock during a partition, with even demand.
     fn stock_in_partition(&self, mechanism: &str, column: &str) -> String {
-        number_text(
-            self.0,
-            "stock",
-            &[
-                ("mechanism", mechanism),
-                ("partition", "yes"),
-                ("demand", "even"),
-            ],
-            column,
-        )
+        let row = [
+            ("mechanism", mechanism),
+            ("partition", "yes"),
+            ("demand", "even"),
+        ];
+        with_unit(number(self.0, "stock", &row, column), "")
     }
 
-    /// The frequency of an anomaly, in percent of all operations.
+    /// The frequency of an anomaly, in percent of all operations. `users` is "stay" for sticky sessions, or "roam".
     fn anomaly(&self, mechanism: &str, users: &str, column: &str) -> String {
         let per_million = number(
             self.0,
@@ -103,7 +98,7 @@ impl Evidence<'_> {
             &[("mechanism", mechanism), ("users", users)],
             column,
         );
-        readable(per_million.map(|count| count / 1e4)) + "%"
+        with_unit(per_million.map(|count| count / 1e4), "%")
     }
 
     /// The share of adds that is served on the minority side of a partition.
@@ -112,7 +107,7 @@ impl Evidence<'_> {
             ("mechanism", mechanism),
             ("cut off from the home", "2 of 5"),
         ];
-        number_text(self.0, "partition", &row, "other side %") + "%"
+        with_unit(number(self.0, "partition", &row, "other side %"), "%")
     }
 
     fn for_no_lost_adds(&self) -> String {
@@ -158,7 +153,8 @@ impl Evidence<'_> {
 
     fn for_fresh_reads(&self) -> String {
         format!(
-            "Stale reads are {} of all operations with a leader, {} with a quorum, and {} with a CRDT.",
+            "If users switch nodes, stale reads are {} of all operations with a leader, {} with a quorum, and {} \
+             with a CRDT.",
             self.anomaly("leader", "roam", "stale reads"),
             self.anomaly("quorum", "roam", "stale reads"),
             self.anomaly("crdt-delta", "roam", "stale reads")
@@ -171,9 +167,9 @@ pub(super) fn answer(study: &Study) -> Section {
     let evidence = Evidence(study);
     let mut table = Table::new(
         "summary",
-        "Five nodes in a simulation. Latency: the median add, at a round trip of 80 ms. Hot key: 16 users on one \
-         counter, at 10 ms. Served when cut off: adds on the minority side of a partition. Stale reads: of all \
-         operations. Oversold: units beyond a stock of 200, in a partition.",
+        "Five simulated nodes. Latency: the median add, at a round trip of 80 ms. Hot key: 16 users on one counter, \
+         at 10 ms. Served when cut off: adds on the minority side of a partition. Stale reads: as a share of all \
+         operations, half of them reads, with sticky sessions. Oversold: units beyond a stock of 200, in a partition.",
         &[
             "mechanism",
             "latency",
@@ -209,12 +205,14 @@ pub(super) fn answer(study: &Study) -> Section {
     }
 }
 
+/// The cheapest mechanism for each invariant. The evidence repeats other tables, so `README.md` leaves it out.
 pub(super) fn decisions(study: &Study) -> Section {
     let mut table = Table::new(
         "decisions",
         "The cheapest mechanism that keeps each invariant.",
         &["invariant", "mechanism", "evidence"],
-    );
+    )
+    .with_excerpt(&["invariant", "mechanism"], &[]);
     let evidence = Evidence(study);
     let locking =
         "Without contention, compare-and-swap costs the same and needs no lease. A lock without a fencing \
@@ -260,43 +258,33 @@ pub(super) fn decisions(study: &Study) -> Section {
     Section {
         id: "decisions",
         title: "From invariant to mechanism",
-        text: vec!["Choose by the invariant first, and then by the cost.".into()],
+        text: vec![
+            "Choose by the invariant first, and then by the cost. No merge can undo two winners: \
+             `quipu compare advise --invariant exactly-one-winner` prints the shortest counterexample. Without \
+             contention, compare-and-swap can replace the lock: it costs the same and needs no lease."
+                .into(),
+        ],
         pictures: Vec::new(),
         tables: vec![table],
     }
 }
 
+/// The cases in which a CRDT is worse than coordination.
 pub(super) fn where_crdts_lose(study: &Study) -> Section {
-    let cell = |name: &str, wanted: &[(&str, &str)], column: &str| {
-        number_text(study, name, wanted, column)
+    let stale_reads = |mechanism: &str| Evidence(study).anomaly(mechanism, "stay", "stale reads");
+    let traffic = |mechanism: &str| {
+        let row = [
+            ("mechanism", mechanism),
+            ("adds /s", "16"),
+            ("replicas", "5"),
+        ];
+        with_unit(number(study, "bytes", &row, "bytes per add"), " bytes")
     };
-    let bytes = |mechanism: &str, rate: &str| {
-        cell(
-            "bytes",
-            &[
-                ("mechanism", mechanism),
-                ("adds /s", rate),
-                ("replicas", "5"),
-            ],
-            "bytes per add",
-        )
-    };
-    let refused = |demand: &str| {
-        cell(
-            "stock",
-            &[
-                ("mechanism", "escrow"),
-                ("partition", "yes"),
-                ("demand", demand),
-            ],
-            "refused while some was left",
-        )
-    };
-    let counter_bytes = |incarnations: &str| {
-        cell(
-            "space-counters",
-            &[("replicas", "5"), ("lives of each", incarnations)],
-            "PN-Counter",
+    let counter_size = |incarnations: &str| {
+        let row = [("replicas", "5"), ("lives of each", incarnations)];
+        with_unit(
+            number(study, "space-counters", &row, "PN-Counter"),
+            " bytes",
         )
     };
 
@@ -304,40 +292,30 @@ pub(super) fn where_crdts_lose(study: &Study) -> Section {
         id: "where-crdts-lose",
         title: "Where CRDTs lose",
         text: vec![
+            "**Invariants that span replicas.** If two replicas see the last unit, both sell it. Escrow protects a \
+             bound on a sum, but no other invariant."
+                .to_owned(),
             format!(
-                "**Invariants that span replicas.** If both sides of a partition see the last unit, both sell \
-                 it: {} of 200 units were oversold in a partition of ten seconds. Escrow solves this for a bound on \
-                 a sum, and for no other invariant. It also refuses requests while there is stock, because other \
-                 nodes hold the rights: {} requests if demand is even, and {} if all demand is at one node.",
-                cell("stock", &[("mechanism", "crdt-delta"), ("partition", "yes"), ("demand", "even")], "oversold"),
-                refused("even"),
-                refused("at one node")
+                "**Freshness.** Even with sticky sessions, stale reads are {} of all operations with deltas and {} \
+                 with full states every 100 ms, against {} with a leader.",
+                stale_reads("crdt-delta"),
+                stale_reads("crdt-full"),
+                stale_reads("leader")
             ),
             format!(
-                "**Freshness.** Per million operations, {} reads are stale with deltas, {} with full states every 100 ms, \
-                 and none with a leader. Reading the newest value requires a request to the leader.",
-                cell("anomalies", &[("mechanism", "crdt-delta"), ("users", "stay")], "stale reads"),
-                cell("anomalies", &[("mechanism", "crdt-full"), ("users", "stay")], "stale reads")
+                "**Traffic at low rates.** At 16 adds a second, an add costs {} with deltas and {} with full states, \
+                 against {} with a leader.",
+                traffic("crdt-delta"),
+                traffic("crdt-full"),
+                traffic("leader")
             ),
             format!(
-                "**Network traffic at low rates, or with full states.** With five replicas and 16 adds a second, an add \
-                 costs {} bytes with deltas, {} with full states and {} at a leader. At 320 adds a second, it costs \
-                 {}, {} and {}.",
-                bytes("crdt-delta", "16"),
-                bytes("crdt-full", "16"),
-                bytes("leader", "16"),
-                bytes("crdt-delta", "320"),
-                bytes("crdt-full", "320"),
-                bytes("leader", "320")
+                "**Space.** A PN-Counter of five replicas takes {}, and {} after each has used 200 replica IDs. It \
+                 never shrinks, because removing an entry requires agreement.",
+                counter_size("1"),
+                counter_size("200")
             ),
-            format!(
-                "**Space.** A number takes 8 bytes. A PN-Counter of five replicas takes {}, and {} after each replica \
-                 has had 200 incarnations. It never shrinks, because removing slots requires agreement.",
-                counter_bytes("1"),
-                counter_bytes("200")
-            ),
-            "**Operations that do not commute.** Addition commutes; computing interest from a value that was read, or \
-             assigning the next free number, does not."
+            "**Operations that do not commute**, such as computing interest or assigning the next free number."
                 .to_owned(),
         ],
         pictures: Vec::new(),

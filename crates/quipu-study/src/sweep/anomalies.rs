@@ -12,7 +12,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     sweep.set_section("anomalies");
     let mut table = Table::new(
         "anomalies",
-        "Per million operations done: 16 users, 64 counters (Zipf 1), half of the operations reads, 20 ms apart.",
+        "Per million successful operations, half of them reads: 16 users, 64 counters, skew 1.",
         &[
             "mechanism",
             "users",
@@ -24,6 +24,17 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
             "lost, counted",
             "p99 read or add ms",
         ],
+    )
+    .with_excerpt(
+        &[
+            "mechanism",
+            "users",
+            "lost adds",
+            "stale reads",
+            "reads that go back",
+            "own add not seen",
+        ],
+        &[("mechanism", &["crdt-full", "crdt-delta", "leader", "blind"])],
     );
 
     for roaming in [false, true] {
@@ -63,14 +74,13 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
         id: "anomalies",
         title: "Anomalies per million operations",
         text: vec![
-            "A read is stale if it lacks an add that was acknowledged to any user before the read began. It goes \
-             back if the same user has read a higher value before. An own add is not seen if a read shows less than \
-             the user's own add returned. Users either stay at their node or use a random node for each operation."
+            "A read is **stale** if it lacks an add that was acknowledged to any user before the read began. It is \
+             **non-monotonic** if the same user has read a higher value before. It violates **read-your-writes** if \
+             it shows less than the user's own add returned. Users either `stay` at one node (sticky sessions) or \
+             `roam` to a random node for each operation."
                 .into(),
-            "The control loses updates; none of the mechanisms does. Linearizable mechanisms show no anomalies, even \
-             if users change nodes. Replicated counters return stale reads, but a user who stays at a node always \
-             sees their own adds and never reads an older value. Read-your-writes therefore costs nothing if each user \
-             is always sent to the same node."
+            "CAS, the locks and the quorum show no anomalies, like the leader. With a CRDT, sticky sessions give both \
+             session guarantees at no cost, but no fresher reads."
                 .into(),
         ],
         pictures: Vec::new(),

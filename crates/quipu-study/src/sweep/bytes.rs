@@ -12,7 +12,7 @@ use crate::table::{Table, one_decimal};
 fn table() -> Table {
     Table::new(
         "bytes",
-        "Between nodes, per add done: 16 users on 64 counters, 20 ms apart, each 1 or 20 times a second.",
+        "Traffic between nodes per successful add: 16 users, 64 counters.",
         &[
             "mechanism",
             "adds /s",
@@ -20,6 +20,31 @@ fn table() -> Table {
             "messages per add",
             "bytes per add",
             "times an add of 16 bytes",
+        ],
+    )
+    .with_excerpt(
+        &[
+            "mechanism",
+            "adds /s",
+            "replicas",
+            "messages per add",
+            "bytes per add",
+            "times an add of 16 bytes",
+        ],
+        &[
+            (
+                "mechanism",
+                &[
+                    "crdt-full",
+                    "crdt-delta",
+                    "optimistic",
+                    "lock-fenced",
+                    "leader",
+                    "quorum",
+                ],
+            ),
+            ("adds /s", &["320"]),
+            ("replicas", &["5"]),
         ],
     )
 }
@@ -74,22 +99,20 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
         log_y: true,
         ..Axes::default()
     };
-    let caption = "Bytes per add against the replicas: full states cost several times as much as deltas, and more with \
-                   every replica. The cost of deltas grows by one message per replica. A leader sends nothing to \
-                   other replicas.";
+    let caption =
+        "The traffic of deltas grows linearly with the replicas, and that of full states faster.";
 
     Section {
         id: "bytes",
         title: "The network: messages and bytes per add",
         text: vec![
-            "Sizes are those of messages encoded with postcard, with the name of their type but without field names. \
-             The last column is the redundancy, compared with a key and a number of 8 bytes each."
+            "Messages are encoded with postcard, with their type's name but without field names. **Amplification** is \
+             the traffic relative to a key and a number of 8 bytes each."
                 .into(),
-            "The cost of gossip depends on time, not on the number of adds: at a twentieth of the rate, an add costs \
-             several times as much. Coordinated mechanisms send the same number of bytes for each add. At the high \
-             rate, deltas need the fewest messages, because one message carries many adds. In bytes, a leader is \
-             cheaper from four replicas on, because it sends nothing to the others. A quorum is more expensive, \
-             because it sends each add to every replica. Full states suit small states and few replicas."
+            "The traffic of gossip depends on elapsed time, so an add is cheaper at high rates, where one message \
+             carries many. Coordinated mechanisms cost the same per add at any rate. A leader replicates nothing, so \
+             with five or more replicas it needs fewer bytes than deltas. A quorum sends each add to every replica. \
+             Full states suit only small states and few replicas."
                 .into(),
         ],
         pictures: vec![lines("bytes", caption, &axes, &chart_lines)],

@@ -80,21 +80,30 @@ pub(super) fn goodput_section(sweep: &mut Sweep<'_>) -> Section {
     let setup = Setup::default().with_round_trip(ROUND_TRIP);
     let mut by_zipf = Table::new(
         "goodput-by-zipf",
-        "64 users on 64 counters, 10 ms apart, against the skew.",
+        "Goodput by skew: 64 users, 64 counters.",
         &COLUMNS,
     )
     .in_file_only();
     let mut by_users = Table::new(
         "goodput-by-users",
-        "64 counters, Zipf 1, 10 ms apart, against the users.",
+        "Goodput by number of users: 64 counters, skew 1.",
         &COLUMNS,
     )
     .in_file_only();
-    let mut hot_key = Table::new(
-        "goodput-hot-key",
-        "One counter, 10 ms apart, against the users.",
-        &COLUMNS,
-    );
+    let mut hot_key = Table::new("goodput-hot-key", "All users on one counter.", &COLUMNS)
+        .with_excerpt(
+            &[
+                "mechanism",
+                "users",
+                "goodput /s",
+                "p99 ms",
+                "attempts per add",
+            ],
+            &[
+                ("mechanism", &["optimistic", "lock-fenced"]),
+                ("users", &["1", "16", "256"]),
+            ],
+        );
 
     let mut zipf_lines = Vec::new();
     let mut hot_lines = Vec::new();
@@ -139,23 +148,22 @@ pub(super) fn goodput_section(sweep: &mut Sweep<'_>) -> Section {
         add_lines(&mut hot_lines, mechanism, points, law);
     }
 
-    let (policies, policy_text) = retry_policies(sweep);
+    let policies = retry_policies(sweep);
     let pictures = goodput_pictures(&zipf_lines, &hot_lines);
     Section {
         id: "contention",
         title: "Contention: goodput, attempts, waits",
         text: vec![
-            "Goodput is the number of successful adds per second, not of attempts. Replicated counters, leader and \
-             quorum are not affected by contention, because an add never depends on other adds. Mechanisms that \
-             fetch the value to compute with it are affected: an optimistic add fails if another add came in \
-             between, and a lock makes others wait. On the hottest counter, both are limited to one add per round \
-             trip and computing time, for any number of users."
+            "The round trip is 10 ms here. CRDTs, leader and quorum apply the add itself, so contention does not \
+             affect them. CAS and the lock fetch the value first, so concurrent adds must retry or wait. One counter \
+             then completes at most one add per round trip and computing time."
                 .into(),
-            "Lines are measurements, and rings are the predictions of the cost laws.".into(),
-            policy_text,
+            "Back-off saves CAS many wasted attempts. There is no livelock with or without it, because one competitor \
+             always succeeds, but an add can starve until it times out."
+                .into(),
         ],
         pictures,
-        tables: vec![hot_key, by_zipf, by_users, policies],
+        tables: vec![hot_key, policies, by_zipf, by_users],
     }
 }
 
@@ -174,10 +182,8 @@ fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
         ..axes.clone()
     };
 
-    let of_zipf = "Goodput of all mechanisms against the skew of the choice of counter: constant for those that send \
-                   the operation, decreasing for those that fetch the value.";
-    let of_hot = "Goodput of one counter against the number of users: optimistic and lock are limited to one \
-                  add per round trip. Rings are the predictions of the cost laws.";
+    let of_zipf = "Skew slows only CAS and the lock.";
+    let of_hot = "CAS and the lock stop scaling. Rings are the predictions of the cost model.";
     vec![
         lines("goodput-zipf", of_zipf, &axes, zipf_lines),
         lines("goodput-hot-key", of_hot, &hot_axes, hot_lines),
@@ -197,11 +203,11 @@ fn add_lines(
     }
 }
 
-/// Measures compare-and-swap with and without back-off, at several computing times. Returns a table and a paragraph.
-fn retry_policies(sweep: &mut Sweep<'_>) -> (Table, String) {
+/// Measures compare-and-swap with and without back-off, at several computing times.
+fn retry_policies(sweep: &mut Sweep<'_>) -> Table {
     let mut table = Table::new(
         "optimistic-retry",
-        "Optimistic adds to one counter, 10 ms apart: computing time and back-off.",
+        "CAS on one counter, with and without back-off.",
         &[
             "users",
             "compute ms",
@@ -213,11 +219,20 @@ fn retry_policies(sweep: &mut Sweep<'_>) -> (Table, String) {
             "refusals, worst add",
             "abandoned",
         ],
+    )
+    .with_excerpt(
+        &[
+            "users",
+            "compute ms",
+            "back-off",
+            "goodput /s",
+            "messages per add",
+            "refusals, worst add",
+            "abandoned",
+        ],
+        &[("users", &["64"]), ("compute ms", &["0", "20"])],
     );
 
-    // Messages per add under the highest contention.
-    let mut with_backoff = 0.0;
-    let mut without_backoff = 0.0;
     for clients in [16, 64] {
         for compute in sweep.grid(&[0, 5, 20]) {
             for backoff in [true, false] {
@@ -233,13 +248,6 @@ fn retry_policies(sweep: &mut Sweep<'_>) -> (Table, String) {
                 let refused = 100.0 * tally.rejections as f64 / tally.attempts.max(1) as f64;
                 let messages =
                     sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64;
-                if clients == 64 && compute == 0 {
-                    if backoff {
-                        with_backoff = messages;
-                    } else {
-                        without_backoff = messages;
-                    }
-                }
 
                 table.push_row(vec![
                     u64::from(clients).into(),
@@ -255,13 +263,7 @@ fn retry_policies(sweep: &mut Sweep<'_>) -> (Table, String) {
             }
         }
     }
-
-    let text = format!(
-        "Back-off avoids wasted work: with 64 users and no computing, an add costs {with_backoff:.0} messages with back-off and \
-         {without_backoff:.0} without. There is no livelock either way, because one of the competing clients always succeeds. \
-         Starvation is possible: see the worst add, and the adds abandoned after 4 s.",
-    );
-    (table, text)
+    table
 }
 
 /// A cell of the crossover map: a label with the mechanism of higher goodput and its factor, and its colour.
@@ -279,7 +281,7 @@ pub(super) fn crossover_section(sweep: &mut Sweep<'_>) -> Section {
     sweep.set_section("crossover");
     let mut table = Table::new(
         "crossover",
-        "Goodput of 32 users on 64 counters, by skew and round trip.",
+        "Goodput by skew and round trip.",
         &[
             "Zipf",
             "round trip ms",
@@ -329,7 +331,7 @@ pub(super) fn crossover_section(sweep: &mut Sweep<'_>) -> Section {
     let column_names: Vec<String> = trips.iter().map(|ms| format!("{ms} ms")).collect();
     let picture = map(
         "crossover",
-        "For each skew and round trip: whether optimistic or lock does more adds per second, and how many times as many.",
+        "The mechanism with the higher goodput, and its factor over the other.",
         (
             "When the value must be fetched: optimistic or lock?",
             "round trip",
@@ -344,19 +346,15 @@ pub(super) fn crossover_section(sweep: &mut Sweep<'_>) -> Section {
         title: "Crossover: which mechanism, at which skew and distance",
         text: vec![
             format!(
-                "If the operation can be sent to the leader, there is no crossover: the leader does at least as many \
-                 adds as optimistic and lock everywhere on this map. If the only invariant is a lower bound, escrow \
-                 does even more, by the ratio of a round trip to a local operation (see the file). The map is for \
-                 operations that must fetch the value to compute with it. The hottest of 64 counters receives {:.0} \
-                 % of all operations at Zipf 0, {:.0} % at 0.8 and {:.0} % at 1.4.",
+                "Here 32 users share 64 counters. The hottest receives {:.0}% of the adds at skew 0, {:.0}% at 0.8 and \
+                 {:.0}% at 1.4. A leader beats CAS and the lock at every setting, and escrow beats the leader by the \
+                 ratio of a round trip to a local operation.",
                 hottest(0.0),
                 hottest(0.8),
                 hottest(1.4)
             ),
-            "Without contention, both cost two round trips (see latency). With 32 users on 64 counters there is some \
-             contention even at Zipf 0. A queue wastes no attempts, so the lock does 1.1 to 1.3 times as many adds. \
-             At long round trips and hot counters, waits approach the timeout of 4 s, and optimistic does more: a \
-             client that waits for a lock and then gives up has wasted the whole 4 s."
+            "If the client must fetch the value, the lock usually wins, because a queue wastes no attempts. CAS wins \
+             once waits approach the timeout: a client that gives up on a lock has wasted its whole wait."
                 .into(),
         ],
         pictures: vec![picture],

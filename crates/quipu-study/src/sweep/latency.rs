@@ -35,12 +35,13 @@ pub(super) fn round_trip_section(sweep: &mut Sweep<'_>) -> Section {
     sweep.set_section("latency");
     let mut by_trip = Table::new(
         "latency-by-round-trip",
-        "Latency of an add against the round trip, five replicas.",
+        "Latency of an add by round trip.",
         &COLUMNS,
-    );
+    )
+    .linked_from_readme();
     let mut by_replicas = Table::new(
         "latency-by-replicas",
-        "Latency of an add against the replicas, 80 ms apart.",
+        "Latency of an add by number of replicas, at a round trip of 80 ms.",
         &COLUMNS,
     )
     .in_file_only();
@@ -75,19 +76,17 @@ pub(super) fn round_trip_section(sweep: &mut Sweep<'_>) -> Section {
         log_y: true,
         ..Axes::default()
     };
-    let caption = "p99 latency against the round trip: replicated counters do not depend on it, a leader pays it once, \
-                   optimistic, lock and quorum twice.";
+    let caption = "The latency of a CRDT does not depend on the round trip.";
 
     Section {
         id: "latency",
         title: "Latency: round trips on the critical path",
         text: vec![
-            "Eight users on 1,024 counters, so there is no contention. All nodes except the home have users; with a \
-             single node, the users are at the home. A local operation takes two deliveries of 0.25 ms. The rest of \
-             the latency is the number of round trips: none for replicated counters, one for the leader, and two for \
-             optimistic (read, swap), for the lock (lock, then write and unlock) and for the quorum (to the leader, \
-             and from it to a majority). More than two replicas make no difference, because a majority is asked in \
-             parallel and all links have the same latency."
+            "Eight users share 1,024 counters, so there is no contention. A local operation takes two deliveries of \
+             0.25 ms; the rest is round trips. A leader needs one. CAS (read, then swap), the lock (lock, then write \
+             and unlock) and the quorum (to the leader, then to a majority) need two. A single replica serves its \
+             users locally. More than two replicas add no latency, because a majority is asked in parallel over \
+             equal links."
                 .into(),
         ],
         pictures: vec![lines("latency", caption, &axes, &chart_lines)],
@@ -126,7 +125,7 @@ pub(super) fn durability_section(sweep: &mut Sweep<'_>) -> Section {
     sweep.set_section("durability");
     let mut table = Table::new(
         "durability",
-        "Adds by 32 users on 64 counters (Zipf 0.8), 10 ms apart, against the time of an fsync.",
+        "Adds by fsync time: 32 users, 64 counters, skew 0.8, round trip 10 ms.",
         &[
             "mechanism",
             "fsync ms",
@@ -136,7 +135,8 @@ pub(super) fn durability_section(sweep: &mut Sweep<'_>) -> Section {
             "law /s",
             "law off by %",
         ],
-    );
+    )
+    .linked_from_readme();
 
     let mut chart_lines = Vec::new();
     for mechanism in super::without_control() {
@@ -181,17 +181,16 @@ pub(super) fn durability_section(sweep: &mut Sweep<'_>) -> Section {
         log_y: true,
         ..Axes::default()
     };
-    let caption = "The cost of durable acknowledgements: the disk takes a large part of a local operation, and a small \
-                   part of a remote one.";
+    let caption = "An fsync dominates a local operation, and is a smaller part of a remote one.";
 
     Section {
         id: "durability",
         title: "Durability: one fsync before the acknowledgement",
         text: vec![
-            "With a disk, every acknowledgement waits until its record is durable: at the user's node for replicated \
-             counters, at a majority for the quorum, and at the home for the others. Syncs of one disk overlap, as \
-             with group commit, so a disk adds latency but does not limit throughput. The exception is the lock, \
-             which is held during the sync."
+            "An acknowledgement waits until its record is durable: at the user's node for CRDTs, at a majority for \
+             the quorum, and at the home for the others. Syncs overlap, as with group commit, so the disk adds \
+             latency but does not cap throughput. The exception is a contended counter: a lock is held during the \
+             sync, and a CAS has longer to conflict."
                 .into(),
         ],
         pictures: vec![lines("durability", caption, &axes, &chart_lines)],

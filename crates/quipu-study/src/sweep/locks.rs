@@ -41,7 +41,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     sweep.set_section("locks");
     let mut table = Table::new(
         "lock-expiry",
-        "Eight users on one counter, 20 ms apart, lease 200 ms; one node of four is paused every 2 s.",
+        "Eight users on one counter, with a lease of 200 ms. One of their four nodes is paused every 2 s.",
         &[
             "mechanism",
             "pause ms",
@@ -54,15 +54,14 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
             "wait p50 ms",
             "wait p99 ms",
         ],
+    )
+    .with_excerpt(
+        &["mechanism", "pause ms", "computing ms", "adds done", "leases ended", "refused by the fence", "adds lost"],
+        &[("computing ms", &["1"]), ("pause ms", &["100", "300", "1000"])],
     );
 
     let seconds = if sweep.quick { 20 } else { 120 };
-    // The acknowledged adds that were lost with a fencing token, and without one.
-    let mut lost = [0, 0];
-    for (number, mechanism) in [Mechanism::LockFenced, Mechanism::LockUnfenced]
-        .into_iter()
-        .enumerate()
-    {
+    for mechanism in [Mechanism::LockFenced, Mechanism::LockUnfenced] {
         for compute in [1, 20] {
             for pause in sweep.grid(&[0, 100, 300, 500, 1000]) {
                 let lease = Duration::from_millis(200);
@@ -77,7 +76,6 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
                 let tally = &sample.history.tally;
                 let mut lock_waits = tally.lock_waits.clone();
                 lock_waits.sort_unstable();
-                lost[number] += sample.history.counted.lost;
                 table.push_row(vec![
                     mechanism.name().into(),
                     pause.into(),
@@ -96,18 +94,14 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
 
     Section {
         id: "locks",
-        title: "Leases: expiry, and corruption without a fence",
+        title: "Leases: expiry and fencing",
         text: vec![
-            format!(
-                "Leases expire so that a dead holder does not block others. A holder that was only paused, for \
-                 example by garbage collection or by the migration of a virtual machine, does not know that its \
-                 lease has expired, and writes. Without a fencing token, the store accepts the write and loses the \
-                 adds that others made in the meantime: {} acknowledged adds were lost in these runs. With a token, \
-                 the store refuses the write: {} were lost. A pause shorter than the lease only makes others wait. A \
-                 longer lease does not solve the problem, because pauses have no upper bound.",
-                lost[1], lost[0]
-            ),
-            "Deadlock cannot occur: an operation here holds one lock.".into(),
+            "Leases expire so that a dead holder does not block others. A holder that was only paused, for example by \
+             garbage collection, still writes afterwards. Without a fencing token, that write erases the adds made in \
+             the meantime; with one, the store refuses it. A pause within the lease only makes others wait, but a \
+             longer lease is no cure, because pauses have no upper bound. An operation holds only one lock, so there \
+             are no deadlocks."
+                .into(),
         ],
         pictures: Vec::new(),
         tables: vec![table],

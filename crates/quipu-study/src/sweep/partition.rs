@@ -67,7 +67,8 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     };
     let mut table = Table::new(
         "partition",
-        "Share of adds done during the partition (10 s), by side. Lost adds are counted at the end of the run.",
+        "Successful adds in the first 9 s of the partition, by side. Unknown outcomes and lost adds are those of the \
+         whole run.",
         &[
             "mechanism",
             "cut off from the home",
@@ -78,10 +79,14 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
             "lost",
             "healed after s",
         ],
+    )
+    .with_excerpt(
+        &["mechanism", "cut off from the home", "home's side %", "other side %", "unknown outcomes", "lost"],
+        &[("mechanism", &["crdt-delta", "optimistic", "lock-fenced", "leader", "quorum"])],
     );
     let mut series = Table::new(
         "partition-by-second",
-        "The same by second.",
+        "The same shares for each half second.",
         &[
             "mechanism",
             "cut off from the home",
@@ -170,27 +175,19 @@ fn picture(histories: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Pictu
         marked: Some((CUT as f64, HEALED as f64, "partition")),
         ..Axes::default()
     };
-    let caption = "Share of adds done over time: replicated counters always serve all users. Optimistic, lock and leader \
-                   serve only the home's side (a quarter of the users). The quorum serves none, because its leader has no \
-                   majority.";
+    let caption = "A quarter of the users are on the home's side.";
     lines("partition", caption, &axes, &all.collect::<Vec<_>>())
 }
 
 fn text() -> Vec<String> {
     vec![
-        "Every user starts ten operations a second, without waiting for answers. An operation is abandoned after a \
-         second. Users are at n1 to n4; the home is n0. Either n3 and n4 are cut off from the home, or n2, n3 \
-         and n4."
+        "Two or three nodes are cut off from the home for 10 s. Each user starts ten adds a second, with a timeout of \
+         1 s. No mechanism loses an acknowledged add, but the coordinated ones serve at most one side. Leader and \
+         quorum send the add itself, so a timeout leaves its outcome unknown. CAS and the lock nearly always time \
+         out before they write, so their adds can be retried safely."
             .into(),
-        "No mechanism loses an acknowledged add. For coordinated mechanisms, a partition costs availability: users \
-         who cannot reach the home are not served. The mechanisms differ in what their users know afterwards. Leader \
-         and quorum send the change itself, so every add on the other side ends with an unknown outcome. Optimistic \
-         and lock first read or lock, so nearly all of their failed adds certainly did not happen and can be \
-         retried."
-            .into(),
-        "A quorum whose leader is in the minority serves no users. A real system would elect a new leader on the \
-         other side after a timeout, which this simulation leaves out. That side is then served, and the home's side \
-         is not. At most one side is served at any time."
+        "A quorum whose leader is in the minority serves nobody. A real system would elect a leader on the majority \
+         side and serve only that side; this simulation has no elections."
             .into(),
     ]
 }

@@ -76,7 +76,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     sweep.set_section("space");
     let mut table = Table::new(
         "space-counters",
-        "Bytes of one counter on the wire, by the number of replicas and of incarnations (lives) of each. Every incarnation uses a new identity.",
+        "Encoded size of one counter in bytes.",
         &[
             "replicas",
             "lives of each",
@@ -85,6 +85,17 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
             "bounded counter",
             "a number",
         ],
+    )
+    .with_excerpt(
+        &[
+            "replicas",
+            "lives of each",
+            "G-Counter",
+            "PN-Counter",
+            "bounded counter",
+            "a number",
+        ],
+        &[("lives of each", &["1"])],
     );
 
     let mut churn: Vec<Vec<(f64, f64)>> = vec![Vec::new(); 3];
@@ -113,7 +124,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
 
     let mut set_table = Table::new(
         "space-sets",
-        "Bytes of a set of ten elements, against the number of elements ever added.",
+        "Encoded size of a set of ten elements in bytes.",
         &[
             "ever added",
             "OR-Set, causal context",
@@ -143,20 +154,18 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
         id: "space",
         title: "Space, and two counters compared with a register",
         text: vec![
-            "A replicated counter has a slot for every identity that ever changed it, and never removes one. With a \
-             fixed set of replicas, each slot takes a few bytes. If identities come and go, the counter grows \
-             without bound. A restarted node therefore keeps its identity if it is certain that it has lost no \
-             state; otherwise it must take a new one. A set with a causal context does not grow in this way: removed \
-             elements leave only a range of numbers."
+            "A CRDT counter keeps an entry for every replica ID that ever changed it. A node that may have lost state \
+             must restart with a new ID, as a new **incarnation**, so the counter can grow without bound. An OR-Set \
+             does not grow with removals: its causal context records them as a range of numbers."
                 .into(),
         ],
         pictures: vec![lines(
             "space",
-            "Bytes of a counter grow in proportion to the identities that ever changed it.",
+            "The size is proportional to the number of replica IDs.",
             &axes,
             &drawn,
         )],
-        tables: vec![counters_and_register(sweep), table, set_table],
+        tables: vec![table, set_table, counters_and_register(sweep)],
     }
 }
 
@@ -165,8 +174,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
 fn counters_and_register(sweep: &mut Sweep<'_>) -> Table {
     let mut table = Table::new(
         "counters-and-register",
-        "The same counter as G-Counter, PN-Counter and shared register, measured: five replicas, 20 ms apart, 16 users on one \
-         counter.",
+        "One counter with 16 users, as a CRDT and as a shared register at the home.",
         &[
             "dimension",
             "G-Counter",

@@ -32,8 +32,25 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     ];
     let mut table = Table::new(
         "convergence",
-        "Time from the acknowledgement of an add until the last node has it; 20 ms apart.",
+        "Time from the acknowledgement of an add until the last node has it, with a single user.",
         &columns,
+    )
+    .with_excerpt(
+        &[
+            "mechanism",
+            "replicas",
+            "interval ms",
+            "fanout",
+            "loss %",
+            "mean ms",
+            "p99 ms",
+        ],
+        &[
+            ("replicas", &["5", "9"]),
+            ("interval ms", &["100.0", "1000.0"]),
+            ("fanout", &["1", "4"]),
+            ("loss %", &["0.0", "30.0"]),
+        ],
     );
 
     let interval = |ms| Setup {
@@ -78,19 +95,18 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
         id: "convergence",
         title: "Convergence and staleness",
         text: vec![
-            "One user adds at one node, and each node records when it receives the add. Full states are sent in \
-             rounds at random times; the law is the exact mean of that process. Deltas are sent immediately through \
-             the hub, n0, and take about one round trip for any interval. After a loss, they wait for a retry. The \
-             law for deltas, two one-way trips, applies only without loss."
+            "Full states go to `fanout` random peers, in rounds at random times. Deltas are pushed through the home and \
+             take about one round trip at any interval. A lost delta waits for a retry, which the cost model does \
+             not cover."
                 .into(),
-            "Staleness follows PBS (probabilistically bounded staleness): the probability of reading a value older \
-             than t. A fresh read has age zero, so each curve begins at the share of fresh reads."
+            "The **age** of a read is that of the oldest acknowledged add that it lacks, or zero if it is fresh, as in \
+             probabilistically bounded staleness (PBS). Under load, a node batches its deltas for up to 50 ms, which \
+             adds to the age."
                 .into(),
         ],
         pictures: vec![lines(
             "staleness",
-            "Share of reads that are not older than t: with deltas, nearly all reads lag by at most a round trip; with full \
-             states, by several intervals.",
+            "Each curve begins at the share of fresh reads. Full states lag by up to several intervals.",
             &axes,
             &picture_lines,
         )],
@@ -194,7 +210,7 @@ fn convergence_times(sample: &Sample, replicas: usize) -> Vec<Duration> {
 fn staleness(sweep: &mut Sweep<'_>) -> (Table, Vec<Line>) {
     let mut table = Table::new(
         "staleness",
-        "Age of reads: 16 users, each 20 operations a second, half of them reads, Zipf 1.",
+        "Age of reads: 16 users with 20 operations a second each, half of them reads, skew 1.",
         &[
             "mechanism",
             "interval ms",

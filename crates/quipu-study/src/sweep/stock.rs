@@ -48,8 +48,8 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     };
     let mut table = Table::new(
         "stock",
-        "200 units, in equal parts at four nodes. About 640 users want one unit each within 20 s. In the partition, \
-         two of the nodes are cut off from the home from second 2 to 12.",
+        "About 640 requests in 20 s for 200 units, which start in equal parts at four nodes. The partition cuts two of \
+         them off from second 2 to 12. The timeout is 1 s.",
         &[
             "mechanism",
             "partition",
@@ -62,9 +62,12 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
             "requests for rights",
             "half sold after s",
         ],
+    )
+    .with_excerpt(
+        &["mechanism", "partition", "demand", "sold", "oversold", "refused while some was left", "unknown"],
+        &[("mechanism", &["crdt-delta", "escrow", "lock-fenced", "leader"]), ("partition", &["yes"])],
     );
 
-    let mut oversold = 0;
     for skewed in [false, true] {
         for partition in [false, true] {
             for mechanism in super::without_control() {
@@ -75,9 +78,6 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
                     .map(|op| op.completed.since(sample.history.began).as_secs_f64())
                     .collect();
                 sales.sort_by(f64::total_cmp);
-                if partition && mechanism == Mechanism::CrdtDelta {
-                    oversold = oversold.max(counts.oversold);
-                }
 
                 table.push_row(vec![
                     mechanism.name().into(),
@@ -101,15 +101,10 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
         id: "stock",
         title: "A stock that must not go below zero",
         text: vec![
-            format!(
-                "A replicated counter that is checked before each sale still oversells if two nodes check at the \
-                 same time: {oversold} units beyond 200 in the partition. Escrow never sells more than the stock: a \
-                 node sells only the units for which it holds rights, even in a partition, and refuses further \
-                 requests although other nodes may hold rights. Those units remain unsold until rights can be \
-                 transferred. Coordinated mechanisms never oversell, but refuse users who cannot reach the home."
-            ),
-            "Refused while some was left: for escrow, the node had too few rights and asked for more; for the others, the \
-             home did not answer in time."
+            "A plain CRDT oversells although it checks before each sale, because other nodes sell concurrently. With \
+             escrow, a node sells only the units for which it holds rights. Without rights, it refuses and asks other \
+             nodes for theirs, so units stay unsold until the rights arrive. Coordinated mechanisms never oversell, \
+             but fail the requests that the home does not answer in time."
                 .into(),
         ],
         pictures: Vec::new(),

@@ -47,14 +47,14 @@ fn an_interrupted_study_reports_the_sections_that_were_finished() {
     assert_eq!(ids, ["latency"]);
     assert!(study.checks.iter().all(|check| check.section == "latency"));
 
-    assert!(
-        files(&study, true)[1]
-            .1
-            .contains("The study was interrupted")
-    );
+    // The file links to the table of latencies, and the printed report contains it.
+    let (_, readme) = &files(&study, true)[1];
+    assert!(readme.contains("The study was interrupted"));
+    assert!(readme.contains("](csv/latency-by-round-trip.csv)") && !readme.contains("| p99 ms |"));
     let text = text(&study, true);
     assert!(
         text.contains("The study was interrupted")
+            && text.contains("| p99 ms |")
             && !text.contains("](svg/")
             && !text.contains("](csv/")
     );
@@ -75,6 +75,24 @@ fn cells_with_commas_are_quoted_and_html_is_escaped() {
         "{}",
         table.to_markdown()
     );
+}
+
+#[test]
+fn an_excerpt_has_readable_headings_and_the_file_keeps_its_keys_and_rows() {
+    let mut table = Table::new("t", "", &["replicas", "lives of each", "bytes"])
+        .with_excerpt(&["lives of each", "bytes"], &[("replicas", &["5"])]);
+    table.push_row(vec![Cell::Whole(3), Cell::Whole(1), Cell::Whole(51)]);
+    table.push_row(vec![Cell::Whole(5), Cell::Whole(2), Cell::Whole(163)]);
+
+    assert_eq!(
+        table.abridged().unwrap().to_markdown(),
+        "| incarnations per replica | bytes |\n| ---: | ---: |\n| 2 | 163 |\n"
+    );
+    assert_eq!(
+        table.to_csv(),
+        "replicas,lives of each,bytes\n3,1,51\n5,2,163\n"
+    );
+    assert_eq!(table.linked_from_readme().abridged(), None);
 }
 
 #[test]
