@@ -38,7 +38,8 @@ fn main() -> io::Result<()> {
     fs::write(directory("OUT_DIR")?.join("files.rs"), code)
 }
 
-/// Adds the paths of all files at or below `path`, which is relative to `root`.
+/// Appends the paths of all files at or below `path`, which is relative to `root`. Skips hidden files, editors' backups
+/// and the [`IGNORED`] directories.
 fn collect(root: &Path, path: &str, paths: &mut Vec<String>) -> io::Result<()> {
     let full = root.join(path);
     if full.is_file() {
@@ -57,6 +58,7 @@ fn collect(root: &Path, path: &str, paths: &mut Vec<String>) -> io::Result<()> {
     Ok(())
 }
 
+/// The name of the generated table that holds a file.
 fn table_of(path: &str) -> &'static str {
     match path.rsplit('/').next() {
         Some("task.json" | "outline.json") => "DEFINITIONS",

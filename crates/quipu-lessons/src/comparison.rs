@@ -12,7 +12,8 @@ use crate::report::{Block, Claim, Story};
 use crate::stats::Rate;
 use crate::test_node::TestNode;
 
-/// The challenge's test, with half its load: 3 nodes, 100 operations a second for 10 s, then 10 s without requests.
+/// The test of the Gossip Glomers counter challenge, at half its length: 3 nodes, 100 operations a second for 10 s,
+/// then 10 s without requests.
 pub(crate) fn challenge_options() -> Options {
     Options {
         node_count: 3,
@@ -23,17 +24,17 @@ pub(crate) fn challenge_options() -> Options {
     }
 }
 
-/// A description of the test, for the middle of a sentence.
+/// Describes a test's load and quiet time, as part of a sentence.
 pub(crate) fn describe_test(options: &Options) -> String {
     format!(
         "{}, then {} s without requests",
-        load(options),
+        describe_load(options),
         options.quiet_time
     )
 }
 
-/// The load of a test without final reads, for the middle of a sentence.
-pub(crate) fn load(options: &Options) -> String {
+/// Describes a test's load, as part of a sentence.
+pub(crate) fn describe_load(options: &Options) -> String {
     let Options {
         node_count,
         rate,
@@ -43,15 +44,17 @@ pub(crate) fn load(options: &Options) -> String {
     format!("{node_count} nodes, {rate} operations a second for {time_limit} s")
 }
 
-/// A node and its measured failure rate.
+/// The results of testing one node on many seeds.
 pub(crate) struct Measured {
     pub(crate) rate: Rate,
     pub(crate) exploration: Exploration,
+    /// The command line that repeats the measurement. `None` for a node that exists only in a lesson.
     command: Option<String>,
 }
 
 impl Measured {
-    pub(crate) fn of(
+    /// Tests a node on the first `seeds` seeds.
+    pub(crate) fn explore(
         lab: &Lab<'_>,
         node: &TestNode,
         options: &Options,
@@ -96,11 +99,11 @@ impl Measured {
     }
 }
 
-/// A failing node and a correct one.
+/// The results of a failing node and a correct one on the same seeds.
 pub(crate) struct Comparison {
     pub(crate) failing: Measured,
     pub(crate) correct: Measured,
-    /// Both nodes on the shortest failing schedule.
+    /// Both nodes on the shortest failing schedule. `None` if no seed failed.
     pub(crate) shortest: Option<Shortest>,
 }
 
@@ -128,8 +131,8 @@ impl Comparison {
         options: &Options,
         seeds: u64,
     ) -> Result<Self, LessonError> {
-        let measured = Measured::of(lab, failing, options, seeds)?;
-        let measured_correct = Measured::of(lab, correct, options, seeds)?;
+        let measured = Measured::explore(lab, failing, options, seeds)?;
+        let measured_correct = Measured::explore(lab, correct, options, seeds)?;
 
         let schedule = match measured.exploration.first_failure {
             Some(seed) => lab.shortest(failing, options, seed)?,
@@ -169,7 +172,7 @@ impl Comparison {
 
     /// Claims that one node fails, that the other does not, and that the shortest schedule shows the difference.
     pub(crate) fn claims(&self) -> Vec<Claim> {
-        let differ = self
+        let correct_passes = self
             .shortest
             .as_ref()
             .is_some_and(|it| it.correct_verdict != Validity::Invalid);
@@ -178,19 +181,20 @@ impl Comparison {
             Claim::never(&self.correct.rate),
             Claim::new(
                 "the correct node passes on the shortest failing schedule",
-                differ,
+                correct_passes,
             ),
         ]
     }
 
     /// The number of operations in the shortest failing run, for a sentence; "no" if none was found.
-    pub(crate) fn operations(&self) -> String {
+    pub(crate) fn shortest_length(&self) -> String {
         self.shortest
             .as_ref()
             .map_or_else(|| "no".into(), |shortest| shortest.operations().to_string())
     }
 }
 
+/// Replays a schedule with both nodes.
 fn run_both(
     failing: &TestNode,
     correct: &TestNode,
@@ -213,7 +217,7 @@ fn run_both(
     })
 }
 
-/// The command that measures a built-in node in the same way.
+/// The `quipu explore` command that repeats a measurement. `None` if the node is not built in.
 fn command(node: &TestNode, options: &Options, seeds: u64) -> Option<String> {
     let mut args = format!(
         "quipu explore -w {} {} --seeds {seeds} --node-count {} --rate {} --time-limit {}",

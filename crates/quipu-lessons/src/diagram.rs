@@ -1,6 +1,6 @@
-//! Pictures of data types without a network, in the style of the harness's diagrams.
+//! Stories and space-time diagrams for lessons that call data types directly, without the simulator.
 //!
-//! Each step is recorded with its actual result when it is carried out.
+//! The lesson performs each step itself and records it here with its result. The diagrams look like the harness's.
 
 use quipu_harness::report::page::{
     PageData, PageEvent, PageEventKind, PageMessage, PageOperation, PageOutcome, diagram_svg,
@@ -10,10 +10,10 @@ use crate::report::Story;
 
 /// Virtual nanoseconds between two steps.
 const STEP: u64 = 10_000_000;
-/// The duration of a message or an operation.
+/// The latency of a message in virtual nanoseconds.
 const LATENCY: u64 = 2_000_000;
 
-/// A picture under construction.
+/// A story and its diagram under construction.
 pub(crate) struct Diagram {
     data: PageData,
     lines: Vec<String>,
@@ -75,33 +75,49 @@ impl Diagram {
         self.now += STEP;
     }
 
-    /// Records a message from one node to another, and its effect there.
-    pub(crate) fn send(&mut self, from: u16, to: u16, what: &str, then: &str) {
+    /// Records a message from one node to another. `value_after` is the receiver's value afterwards, or empty.
+    pub(crate) fn send(&mut self, from: u16, to: u16, label: &str, value_after: &str) {
         let from = format!("n{from}");
         let to = format!("n{to}");
-        let after = if then.is_empty() {
+        let after = if value_after.is_empty() {
             String::new()
         } else {
-            format!("; {to} then shows {then}")
+            format!("; {to} then shows {value_after}")
         };
-        let step = self.add_step(&format!("{from} sends {to}: {what}{after}"));
-        self.message(&from, &to, what, (self.now, self.now + LATENCY), step);
+        let step = self.add_step(&format!("{from} sends {to}: {label}{after}"));
+        self.message(&from, &to, label, (self.now, self.now + LATENCY), step);
         self.now += STEP;
     }
 
     /// Records two nodes that send each other their states at the same time.
-    pub(crate) fn exchange(&mut self, (one, of_one): (u16, &str), (two, of_two): (u16, &str)) {
+    pub(crate) fn exchange(
+        &mut self,
+        (one, state_of_one): (u16, &str),
+        (two, state_of_two): (u16, &str),
+    ) {
         let one = format!("n{one}");
         let two = format!("n{two}");
         let step = self.add_step(&format!(
-            "{one} sends {two}: {of_one}; at the same time, {two} sends {one}: {of_two}"
+            "{one} sends {two}: {state_of_one}; at the same time, {two} sends {one}: {state_of_two}"
         ));
-        self.message(&one, &two, of_one, (self.now, self.now + 3 * LATENCY), step);
-        self.message(&two, &one, of_two, (self.now, self.now + 3 * LATENCY), step);
+        self.message(
+            &one,
+            &two,
+            state_of_one,
+            (self.now, self.now + 3 * LATENCY),
+            step,
+        );
+        self.message(
+            &two,
+            &one,
+            state_of_two,
+            (self.now, self.now + 3 * LATENCY),
+            step,
+        );
         self.now += STEP;
     }
 
-    /// Records that a node dies and restarts.
+    /// Records that a node crashes and restarts. `text` follows the node's name in the story.
     pub(crate) fn restart(&mut self, node: u16, text: &str) {
         let participant = format!("n{node}");
         self.add_step(&format!("{participant} {text}"));
@@ -127,7 +143,7 @@ impl Diagram {
         self.lines.push(format!("{}: {text}", Story::CONCLUSION));
     }
 
-    pub(crate) fn story(mut self, title: &str) -> Story {
+    pub(crate) fn into_story(mut self, title: &str) -> Story {
         self.data.ended = self.now;
         self.data.messages_total = self.data.messages.len() as u64;
         Story {

@@ -1,9 +1,9 @@
 //! The grader of the course's tasks, in the browser and in the terminal.
 //!
 //! A node solves a task if it passes test runs with random requests and faults, and then meets the task's requirements
-//! in scripted scenes. Both see only messages, so the [`Subject`] may be a node in the simulator or a program in any
-//! language. [`grade`] does everything in order. The page calls its parts, [`many`], [`shortest`] and [`assess`], in
-//! several workers.
+//! in *scenes*, which are scripted runs. Both see only messages, so the [`Subject`] may be a node in the simulator or a
+//! program in any language. [`grade`] does everything in order. The course's web page instead calls its parts,
+//! [`many`], [`shortest_failure`] and [`assess`], in several workers.
 //!
 //! | file | content |
 //! |---|---|
@@ -13,10 +13,10 @@
 //! | `error` | the reasons why a run has no verdict |
 //! | `deadline` | distinguishes a slow node from a wrong one |
 //! | [`scene`] | plays a script, and records all messages |
-//! | `stage`, `updates` | the building blocks of experiments |
-//! | `requirements`, `redelivery`, `rare` | the experiments for `requires` |
-//! | `merges`, `trials` | the laws of merge functions; measurements with goals |
-//! | `techniques` | the experiments for praise |
+//! | `stage`, `updates` | the building blocks of scenes |
+//! | `requirements`, `redelivery`, `rare` | the scenes that check the requirements |
+//! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
+//! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
 //! | `verdict` | the result, and its text |
 
 mod deadline;
@@ -46,7 +46,7 @@ use crate::stats::Table;
 pub use deadline::Lateness;
 pub use error::SubjectError;
 pub use rules::{Rules, RulesError, conditions, parse_options};
-pub use runs::{Explained, Explored, Failure, many, shortest, test};
+pub use runs::{Explained, Explored, Failure, many, shortest_failure, test};
 use stage::Stage;
 pub use story::{Arrow, Line};
 pub use subject::{Cluster, Subject};
@@ -55,7 +55,7 @@ pub use verdict::{Grade, Verdict};
 /// The number of test runs for a program. Scenes catch the taught mistakes that so few runs could miss.
 pub const PROGRAM_RUNS: u64 = 20;
 
-/// The stage in which a failing run is shrunk. Ending it early keeps the verdict.
+/// The [`Progress::stage`] while a failing run is shrunk. A `Break` during it ends only the shrinking, not the grading.
 pub const SHRINKING: &str = "shrinking the failure";
 
 /// The progress of [`grade`].
@@ -82,7 +82,10 @@ pub struct Assessment {
     pub scenes: u64,
 }
 
-/// Grades a node with the first `runs` seeds. `watch` is called between runs, and can end the grading.
+/// Grades a node: `runs` test runs with consecutive seeds, then the task's scenes.
+///
+/// `watch` receives the progress. A `Break` before a test run or before the first scene interrupts the grading; between
+/// scenes it is ignored.
 pub fn grade(
     subject: &Subject,
     rules: &Rules,
@@ -101,7 +104,8 @@ pub fn grade(
     // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
     if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
         let stage = Stage::new(subject, &rules.options, &|_| {});
-        let Assessment { unmet, table, .. } = laws_and_trials(&stage, rules).unwrap_or_default();
+        let Assessment { unmet, table, .. } =
+            check_laws_and_trials(&stage, rules).unwrap_or_default();
         grade.scenes = stage.scenes();
         grade.unmet = unmet;
         grade.table = table;
@@ -109,7 +113,7 @@ pub fn grade(
     grade
 }
 
-/// Returns the verdict, and records everything else in `grade`.
+/// Runs the tests and the scenes, and returns the verdict. Writes the counts and the trials' table to `grade`.
 fn decide(
     subject: &Subject,
     rules: &Rules,
@@ -117,7 +121,8 @@ fn decide(
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     grade: &mut Grade,
 ) -> Result<Verdict, SubjectError> {
-    let mut late = None;
+    // The options of the first run that failed only because it missed the deadline.
+    let mut first_late_run = None;
     for done in 0..runs {
         let progress = Progress {
             stage: "test runs",
@@ -137,11 +142,11 @@ fn decide(
             continue;
         }
         if runs::is_late(subject, &options) {
-            late.get_or_insert(options);
+            first_late_run.get_or_insert(options);
             continue;
         }
 
-        let failure = shortest(subject, &options, &mut |effort| {
+        let failure = shortest_failure(subject, &options, &mut |effort| {
             watch(Progress {
                 stage: SHRINKING,
                 done: effort.runs,
@@ -168,11 +173,11 @@ fn decide(
         techniques,
         table,
         scenes,
-    } = on_stage(subject, rules, &on_scene, all_scenes);
+    } = run_scenes(subject, rules, &on_scene, check_all);
     grade.scenes = scenes;
     grade.table = table;
 
-    let Some(options) = late else {
+    let Some(options) = first_late_run else {
         return Ok(if unmet.is_empty() {
             Verdict::Solved { techniques }
         } else {
@@ -180,7 +185,7 @@ fn decide(
         });
     };
 
-    let late = Lateness::of(
+    let late = Lateness::measure(
         subject,
         &options,
         quipu_harness::run::world_seed(options.seed),
@@ -196,34 +201,36 @@ fn decide(
 
 /// Checks all requirements of a task on a node that has passed its test runs, and recognizes its techniques.
 pub fn assess(subject: &Subject, rules: &Rules) -> Assessment {
-    on_stage(subject, rules, &|_| {}, all_scenes)
+    run_scenes(subject, rules, &|_| {}, check_all)
 }
 
-/// Checks only the laws and trials of a task. They help a learner also while the test runs fail.
-pub fn examine(subject: &Subject, rules: &Rules) -> Assessment {
-    on_stage(subject, rules, &|_| {}, laws_and_trials)
+/// Checks only the merge laws and the trials of a task. Their results help a learner even while the test runs fail.
+pub fn assess_laws_and_trials(subject: &Subject, rules: &Rules) -> Assessment {
+    run_scenes(subject, rules, &|_| {}, check_laws_and_trials)
 }
 
-fn all_scenes(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
-    let mut assessment = laws_and_trials(stage, rules)?;
+/// Checks laws, trials and requirements. Detects techniques only if all of them are met.
+fn check_all(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
+    let mut assessment = check_laws_and_trials(stage, rules)?;
     assessment.unmet.extend(requirements::unmet(stage, rules)?);
     if assessment.unmet.is_empty() {
-        assessment.techniques = techniques::of(stage);
+        assessment.techniques = techniques::detect(stage);
     }
     Ok(assessment)
 }
 
-fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
-    let broken = merges::unmet(stage, &rules.merges)?;
-    let (missed, table) = trials::run(stage, &rules.trials)?;
+fn check_laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
+    let broken_laws = merges::unmet(stage, &rules.merges)?;
+    let (missed_goals, table) = trials::run(stage, &rules.trials)?;
     Ok(Assessment {
-        unmet: [broken, missed].concat(),
+        unmet: [broken_laws, missed_goals].concat(),
         table,
         ..Assessment::default()
     })
 }
 
-fn on_stage(
+/// Runs `check` on a new stage. An error of the node becomes an unmet requirement.
+fn run_scenes(
     subject: &Subject,
     rules: &Rules,
     on_scene: &dyn Fn(u64),

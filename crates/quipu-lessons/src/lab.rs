@@ -106,9 +106,9 @@ impl<'a> Lab<'a> {
         Self { seeds, jobs, watch }
     }
 
-    /// The number of seeds to run in place of a lesson's `own` number.
-    pub fn seeds(&self, own: u64) -> u64 {
-        self.seeds.unwrap_or(own)
+    /// The number of seeds to run: the lab's override, or else the lesson's `default`.
+    pub fn seeds(&self, default: u64) -> u64 {
+        self.seeds.unwrap_or(default)
     }
 
     /// Measures how often a node fails its test, over the seeds from 0 on.
@@ -129,17 +129,17 @@ impl<'a> Lab<'a> {
         };
         let watch = |so_far: &Exploration| (self.watch)(&node.label, so_far.seeds, seeds);
 
-        let found = explore(0, seeds, self.jobs, &run_seed, &watch)?;
-        if found.seeds < seeds {
+        let exploration = explore(0, seeds, self.jobs, &run_seed, &watch)?;
+        if exploration.seeds < seeds {
             Err(LessonError::Interrupted)
         } else {
-            Ok(found)
+            Ok(exploration)
         }
     }
 
     /// Counts the seeds from 0 on for which `happens` returns true, for experiments that do not test a node. After an
-    /// interruption it returns the count so far; the caller then discards the report.
-    pub(crate) fn count(
+    /// interruption the count is incomplete, and the caller must discard the report.
+    pub(crate) fn measure_rate(
         &self,
         label: impl Into<String>,
         seeds: u64,
@@ -198,7 +198,7 @@ impl Lab<'static> {
     }
 }
 
-/// Runs a schedule with a node and returns the run as a story.
+/// Runs a schedule with a node. Returns the run as a story without irrelevant messages, and the results of the checks.
 pub(crate) fn replay(
     node: &TestNode,
     schedule: &ScriptedRun,
@@ -213,10 +213,10 @@ pub(crate) fn replay(
         true,
     )?;
 
-    let left_out = trim::trim(&mut run, node.repeats);
+    let left_out = trim::trim(&mut run, node.repeats_messages);
     let mut story = story_of(&node.label, &schedule.options, &run, &checked, title, None);
     if left_out > 0 {
-        let why = if node.repeats {
+        let why = if node.repeats_messages {
             ", or that repeat a message"
         } else {
             ""

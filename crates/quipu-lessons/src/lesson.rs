@@ -1,7 +1,7 @@
 //! All lessons in their order.
 
 use crate::lab::{Lab, LessonError};
-use crate::lessons as of;
+use crate::lessons;
 use crate::report::Report;
 
 /// A lesson: its name, its subject, and the function that runs it.
@@ -102,12 +102,13 @@ pub fn find(name_or_number: &str) -> Option<&'static Lesson> {
         .find(|lesson| lesson.name == name || Some(lesson.number) == number)
 }
 
+// Defines `LESSONS` from one row per lesson. `web/site/tasks.mjs` reads this file as text.
 macro_rules! path {
     ($($number:literal $part:ident $file_stem:ident $module:ident $name:literal $title:literal $summary:literal;)*) => {
         /// All lessons in their order.
         pub const LESSONS: &[Lesson] = &[$(Lesson {
             number: $number, name: $name, title: $title, summary: $summary, part: Part::$part,
-            file_stem: stringify!($file_stem), run: of::$module::run,
+            file_stem: stringify!($file_stem), run: lessons::$module::run,
         }),*];
     };
 }
@@ -146,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_path_is_numbered_and_every_name_leads_to_its_lesson() {
+    fn lessons_are_numbered_in_order_and_found_by_name_number_and_alias() {
         for (index, lesson) in LESSONS.iter().enumerate() {
             assert_eq!(lesson.number, index + 1);
             assert_eq!(

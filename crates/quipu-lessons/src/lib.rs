@@ -3,8 +3,8 @@
 //! This crate is internal to Quipu: its items may change in any release.
 //!
 //! A lesson is a function from a [`Lab`], which runs nodes and data types, to a [`Report`]. All numbers in a report are
-//! measured by the call that returns it. Statements about the numbers ("never", "more often than") are [`Claim`]s, which
-//! the same runs confirm or refute.
+//! measured by the call that returns it. Statements about the numbers ("never", "more often than") are [`Claim`]s,
+//! which the same runs confirm or refute.
 //!
 //! ```
 //! use quipu_lessons::{Lab, find};

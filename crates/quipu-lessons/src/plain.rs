@@ -1,4 +1,4 @@
-//! A report as lines of text, for a terminal or a file.
+//! Formats a lesson's report, the list of lessons and a task's Markdown as lines of text, for a terminal or a file.
 
 use crate::lesson::{LESSONS, Lesson, Part};
 use crate::report::{Block, Claim, Report, Story};
@@ -18,18 +18,18 @@ pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
         lines.push(part.title().to_owned());
         for lesson in LESSONS.iter().filter(|lesson| lesson.part == part) {
             let mark = if is_done(lesson.name) { "done" } else { "" };
-            let first = format!(
+            let prefix = format!(
                 "{:>4} {:>2}  {:<longest$}  ",
                 mark, lesson.number, lesson.name
             );
-            lines.extend(wrapped(&first, lesson.summary, width, ""));
+            lines.extend(wrapped(&prefix, lesson.summary, width, ""));
         }
     }
     lines
 }
 
-/// The report as lines of at most `width` columns. Only a single word, a rate or a line of code may be longer. `bold` is
-/// applied to headings. `quipu` is the command that starts this program.
+/// The report as lines of at most `width` columns. Only a single word, a rate or a line of code may be longer. `bold`
+/// is applied to headings. `quipu` is the command that starts this program.
 pub fn report(
     lesson: &Lesson,
     report: &Report,
@@ -69,7 +69,7 @@ pub fn report(
     report
         .claims
         .iter()
-        .for_each(|one| page.put(if one.holds { SHOWN } else { NOT_SHOWN }, &one.text));
+        .for_each(|one| page.push_wrapped(if one.holds { SHOWN } else { NOT_SHOWN }, &one.text));
     page.lines
 }
 
@@ -116,7 +116,7 @@ fn without_emphasis(text: &str) -> String {
     text.chars().filter(is_kept).collect()
 }
 
-/// A claim, and whether the run confirms it.
+/// Formats a claim, after a label that says whether the run confirms it.
 pub fn claim(claim: &Claim) -> String {
     format!(
         "{}{}",
@@ -130,12 +130,13 @@ pub fn claim(claim: &Claim) -> String {
 const SHOWN: &str = "  shown      ";
 const NOT_SHOWN: &str = "  NOT SHOWN  ";
 
-/// Wraps text after `first`. Further lines are indented by its length, and `continuation` ends every line that continues.
-fn wrapped(first: &str, text: &str, width: usize, continuation: &str) -> Vec<String> {
+/// Wraps `text` to `width` columns. The first line starts with `prefix`, and the others are indented by its length, but
+/// by at most half the width. All lines but the last end with `continuation`.
+fn wrapped(prefix: &str, text: &str, width: usize, continuation: &str) -> Vec<String> {
     // In a very narrow window, a full indent would leave one word per line.
-    let indent = first.chars().count().min(width / 2);
+    let indent = prefix.chars().count().min(width / 2);
     let mut lines = Vec::new();
-    let mut line = first.to_owned();
+    let mut line = prefix.to_owned();
     let mut is_empty = true;
     for word in text.split_whitespace() {
         let length = line.chars().count() + 1 + word.chars().count() + continuation.chars().count();
@@ -153,7 +154,7 @@ fn wrapped(first: &str, text: &str, width: usize, continuation: &str) -> Vec<Str
     lines
 }
 
-/// Returns the length of a story line's prefix: its number, and its time if it has one.
+/// Returns the length in bytes of a story line's prefix: its number, and its time if it has one.
 fn prefix_len(line: &str) -> usize {
     let digits = |text: &str| {
         let text = text.trim_start();
@@ -167,14 +168,15 @@ fn prefix_len(line: &str) -> usize {
     let mut end = blanks(line) + digits(line);
     if end > blanks(line) {
         let time = &line[end..];
-        let behind = blanks(time) + digits(time);
-        if time[behind..].starts_with(" ms ") {
-            end += behind + " ms ".len();
+        let time_end = blanks(time) + digits(time);
+        if time[time_end..].starts_with(" ms ") {
+            end += time_end + " ms ".len();
         }
     }
     end + blanks(&line[end..])
 }
 
+/// A report's lines under construction. The other fields are the arguments of [`report`].
 struct Page<'a> {
     lines: Vec<String>,
     width: usize,
@@ -192,18 +194,19 @@ impl Page<'_> {
         self.line("");
     }
 
-    /// Appends wrapped text after `first`.
-    fn put(&mut self, first: &str, text: &str) {
+    /// Appends wrapped text after `prefix`. Commands in the text get the actual name of this program.
+    fn push_wrapped(&mut self, prefix: &str, text: &str) {
         let text = text.replace("`quipu ", &format!("`{} ", self.quipu));
-        self.lines.extend(wrapped(first, &text, self.width, ""));
+        self.lines.extend(wrapped(prefix, &text, self.width, ""));
     }
 
     fn paragraph(&mut self, text: &str) {
-        self.put("", text);
+        self.push_wrapped("", text);
         self.line("");
     }
 
-    /// Appends a command that can be copied as a whole, even if it needs several lines.
+    /// Appends `quipu` with these arguments. Wrapped lines end with a backslash, so that the command can still be
+    /// copied.
     fn command(&mut self, arguments: &str) {
         let lines = wrapped(
             "    ",
@@ -243,7 +246,7 @@ impl Page<'_> {
                     if line.chars().count() <= self.width {
                         self.line(&line);
                     } else {
-                        self.put("  ", &format!("{}:", rate.what));
+                        self.push_wrapped("  ", &format!("{}:", rate.what));
                         self.line(&format!("      {}", rate.stats()));
                     }
                     self.line("");
@@ -313,8 +316,8 @@ impl Page<'_> {
             self.line(&format!("  {bold}"));
         }
         for line in &story.lines {
-            let (first, text) = line.split_at(prefix_len(line));
-            self.put(&format!("  {first}"), text);
+            let (prefix, text) = line.split_at(prefix_len(line));
+            self.push_wrapped(&format!("  {prefix}"), text);
         }
         self.line("");
     }
@@ -327,8 +330,8 @@ mod tests {
     #[test]
     fn a_wrapped_story_line_is_indented_past_its_prefix() {
         let line = "  3.     12.345 ms  n0 asks seq-kv: read total; the answer is 5";
-        let (first, text) = line.split_at(prefix_len(line));
-        let wrapped = wrapped(first, text, 50, "");
+        let (prefix, text) = line.split_at(prefix_len(line));
+        let wrapped = wrapped(prefix, text, 50, "");
         assert_eq!(
             wrapped,
             [

@@ -11,7 +11,7 @@ pub struct Report {
     pub failure: Vec<Block>,
     /// The idea, in paragraphs.
     pub idea: Vec<String>,
-    /// The correct node on the same schedule.
+    /// The fix: the results of the correct node on the same seeds and the same schedule.
     pub fix: Vec<Block>,
     /// A further step after the lesson's exercise, if no task covers its subject.
     pub extension: Option<Extension>,
@@ -49,7 +49,7 @@ pub struct Story {
     pub picture: Option<String>,
 }
 
-/// A change to the solution of an exercise, and the command that tests it.
+/// An optional further exercise that builds on the lesson's own, and the command that tests it.
 #[derive(Clone, Debug)]
 pub struct Extension {
     /// The task.

@@ -23,7 +23,7 @@ impl Site {
     /// The site of these reports.
     pub fn new(reports: &[(&Lesson, Report)]) -> Self {
         let mut site = Self::default();
-        site.file("style.css", STYLE.into());
+        site.add_file("style.css", STYLE.into());
         site.files.extend(starters());
 
         let included: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
@@ -32,20 +32,20 @@ impl Site {
                 index.checked_sub(1).map(|before| included[before]),
                 included.get(index + 1).copied(),
             );
-            let page = Page::of(lesson, report, neighbours);
-            site.file(&page_path(lesson), page.html);
+            let page = Page::standalone(lesson, report, neighbours);
+            site.add_file(&page_path(lesson), page.html);
             site.files.extend(page.pictures);
         }
-        site.file("index.html", index(&included));
+        site.add_file("index.html", index(&included));
         site
     }
 
-    /// Paths and texts.
+    /// The path and the content of each file.
     pub fn files(&self) -> &[(String, String)] {
         &self.files
     }
 
-    fn file(&mut self, path: &str, text: String) {
+    fn add_file(&mut self, path: &str, text: String) {
         self.files.push((path.to_owned(), text));
     }
 }
@@ -54,7 +54,8 @@ fn page_path(lesson: &Lesson) -> String {
     format!("{:02}-{}.html", lesson.number, lesson.name)
 }
 
-/// Returns the starters by address: under the ids of their exercises, and under the file names of `learn --exercise`.
+/// The starting code of all exercises, by path. Each file appears under the id of its exercise. The Rust and Python
+/// ones also appear under the file names of `learn --exercise`.
 fn starters() -> BTreeMap<String, String> {
     let by_id = Exercise::all().map(|exercise| (exercise.id(), exercise, &Language::ALL[..]));
     let by_stem = LESSONS.iter().filter_map(|lesson| {
@@ -90,7 +91,7 @@ fn index(included: &[&Lesson]) -> String {
          shows a fix. All results were measured when the pages were written.</p></header>\n",
     );
     for part in Part::ALL {
-        put(
+        append(
             &mut body,
             format_args!("<section><h2>{}</h2>\n<ol class='path'>\n", part.title()),
         );
@@ -104,7 +105,7 @@ fn index(included: &[&Lesson]) -> String {
             } else {
                 title
             };
-            put(
+            append(
                 &mut body,
                 format_args!(
                     "<li value='{}'><b>{name}</b><span>{}</span></li>\n",
@@ -150,7 +151,8 @@ struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    fn of(
+    /// Builds a complete document, with links to the previous and the next lesson.
+    fn standalone(
         lesson: &'a Lesson,
         report: &Report,
         neighbours: (Option<&Lesson>, Option<&Lesson>),
@@ -162,7 +164,7 @@ impl<'a> Page<'a> {
             is_embedded: false,
         };
         let kicker = format!("{} · lesson {}", lesson.part.title(), lesson.number);
-        page.put(format_args!(
+        page.append(format_args!(
             "<nav><a href='index.html'>All lessons</a></nav>\n<header><p class='kicker'>{}</p><h1>{}</h1></header>\n",
             escape(&kicker),
             escape(lesson.title)
@@ -182,10 +184,10 @@ impl<'a> Page<'a> {
         self.section("Interview questions", |page| {
             page.html.push_str("<dl>\n");
             for question in &report.questions {
-                page.put(format_args!(
+                page.append(format_args!(
                     "<dt>{}</dt><dd>{}</dd>\n",
-                    inline(&question.ask),
-                    inline(&question.answer)
+                    inline_html(&question.ask),
+                    inline_html(&question.answer)
                 ));
             }
             page.html.push_str("</dl>\n");
@@ -198,41 +200,41 @@ impl<'a> Page<'a> {
                 } else {
                     ("not", "not shown")
                 };
-                page.put(format_args!(
+                page.append(format_args!(
                     "<li class='{class}'><b>{label}</b> {}</li>\n",
-                    inline(&claim.text)
+                    inline_html(&claim.text)
                 ));
             }
             page.html.push_str("</ul>\n");
         });
     }
 
-    fn put(&mut self, text: std::fmt::Arguments<'_>) {
-        put(&mut self.html, text);
+    fn append(&mut self, text: std::fmt::Arguments<'_>) {
+        append(&mut self.html, text);
     }
 
     fn section(&mut self, title: &str, body: impl FnOnce(&mut Self)) {
-        self.put(format_args!("<section>\n<h2>{title}</h2>\n"));
+        self.append(format_args!("<section>\n<h2>{title}</h2>\n"));
         body(self);
         self.html.push_str("</section>\n");
     }
 
     fn paragraphs(&mut self, texts: &[String]) {
         for text in texts {
-            self.put(format_args!("<p>{}</p>\n", inline(text)));
+            self.append(format_args!("<p>{}</p>\n", inline_html(text)));
         }
     }
 
     fn blocks(&mut self, blocks: &[Block]) {
         for block in blocks {
             match block {
-                Block::Text(text) => self.put(format_args!("<p>{}</p>\n", inline(text))),
+                Block::Text(text) => self.append(format_args!("<p>{}</p>\n", inline_html(text))),
                 Block::Rate(rate) => {
                     let (low, high) = rate.interval();
-                    self.put(format_args!(
+                    self.append(format_args!(
                         "<div class='rate'><p>{}</p><div class='bar'><i style='left:{:.2}%;width:{:.2}%'></i>\
                          <b style='left:{:.2}%'></b></div><p class='figures'>{}</p></div>\n",
-                        inline(&rate.what),
+                        inline_html(&rate.what),
                         100.0 * low,
                         100.0 * (high - low),
                         100.0 * rate.share(),
@@ -242,7 +244,7 @@ impl<'a> Page<'a> {
                 Block::Table(table) => self.table(table),
                 Block::Story(story) => self.story(story),
                 Block::Command(text) | Block::Code(text) => {
-                    self.put(format_args!("<pre><code>{}</code></pre>\n", escape(text)));
+                    self.append(format_args!("<pre><code>{}</code></pre>\n", escape(text)));
                 }
             }
         }
@@ -251,13 +253,13 @@ impl<'a> Page<'a> {
     fn table(&mut self, table: &Table) {
         self.html.push_str("<div class='wide'><table>\n<tr>");
         for name in &table.head {
-            self.put(format_args!("<th>{}</th>", inline(name)));
+            self.append(format_args!("<th>{}</th>", inline_html(name)));
         }
         self.html.push_str("</tr>\n");
         for row in &table.rows {
             self.html.push_str("<tr>");
             for cell in row {
-                self.put(format_args!("<td>{}</td>", inline(cell)));
+                self.append(format_args!("<td>{}</td>", inline_html(cell)));
             }
             self.html.push_str("</tr>\n");
         }
@@ -265,22 +267,22 @@ impl<'a> Page<'a> {
     }
 
     fn story(&mut self, story: &Story) {
-        self.put(format_args!(
+        self.append(format_args!(
             "<figure>\n<figcaption>{}</figcaption>\n",
-            inline(&story.title)
+            inline_html(&story.title)
         ));
 
         if self.is_embedded
             && let Some(picture) = &story.picture
         {
-            self.put(format_args!("<div class='wide'>{picture}</div>\n"));
+            self.append(format_args!("<div class='wide'>{picture}</div>\n"));
         } else if let Some(picture) = &story.picture {
             let path = format!(
                 "pictures/{}-{}.svg",
                 self.lesson.name,
                 self.pictures.len() + 1
             );
-            self.put(format_args!(
+            self.append(format_args!(
                 "<div class='wide'><a href='{path}'><img src='{path}' alt='Space-time diagram: {}'></a></div>\n",
                 escape(&story.title)
             ));
@@ -295,14 +297,14 @@ impl<'a> Page<'a> {
             } else {
                 "line"
             };
-            self.put(format_args!("<p class='{class}'>{}</p>\n", escape(line)));
+            self.append(format_args!("<p class='{class}'>{}</p>\n", escape(line)));
         }
         self.html.push_str("</div>\n</figure>\n");
     }
 
     fn exercise(&mut self, report: &Report) {
         let id = self.lesson.exercise();
-        self.put(format_args!(
+        self.append(format_args!(
             "<p>These commands write a project in <code>go</code>, <code>rust</code>, <code>python</code> or \
              <code>js</code>, print its task, and check your program:</p>\n\
              <pre><code>quipu new {id} --lang python DIR\nquipu check DIR</code></pre>\n"
@@ -310,12 +312,12 @@ impl<'a> Page<'a> {
         if !self.is_embedded {
             let links = Language::ALL
                 .map(|language| format!("<a href='{}'>{language}</a>", starter_path(id, language)));
-            self.put(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
+            self.append(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
         }
         if let Some(extension) = &report.extension {
-            self.put(format_args!(
+            self.append(format_args!(
                 "<p>Then go further. {}</p>\n<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>\n",
-                inline(&extension.task),
+                inline_html(&extension.task),
                 escape(extension.test_args)
             ));
         }
@@ -325,7 +327,7 @@ impl<'a> Page<'a> {
         self.html.push_str("<nav class='neighbours'>");
         for (lesson, class) in [(before, "before"), (after, "after")] {
             if let Some(lesson) = lesson {
-                self.put(format_args!(
+                self.append(format_args!(
                     "<a class='{class}' href='{}'>{}. {}</a>",
                     page_path(lesson),
                     lesson.number,
@@ -337,7 +339,7 @@ impl<'a> Page<'a> {
     }
 }
 
-fn put(html: &mut String, text: std::fmt::Arguments<'_>) {
+fn append(html: &mut String, text: std::fmt::Arguments<'_>) {
     html.write_fmt(text)
         .expect("writing to a string cannot fail");
 }
@@ -349,12 +351,12 @@ fn escape(text: &str) -> String {
         .replace('\'', "&#39;")
 }
 
-/// Escaped, with `code` between backticks and *words* between stars.
-fn inline(text: &str) -> String {
+/// Escapes text for HTML, and converts Markdown's backticks and asterisks to `<code>` and `<em>`.
+fn inline_html(text: &str) -> String {
     let mut html = String::new();
     for (index, part) in escape(text).split('`').enumerate() {
         if index % 2 == 1 {
-            put(&mut html, format_args!("<code>{part}</code>"));
+            append(&mut html, format_args!("<code>{part}</code>"));
         } else {
             html.push_str(&emphasised(part));
         }
@@ -362,6 +364,7 @@ fn inline(text: &str) -> String {
     html
 }
 
+/// Wraps the text between pairs of asterisks in `<em>`. Text with an odd number of asterisks stays unchanged.
 fn emphasised(text: &str) -> String {
     let parts: Vec<&str> = text.split('*').collect();
     if parts.len().is_multiple_of(2) {
@@ -384,10 +387,10 @@ mod tests {
     #[test]
     fn text_is_escaped_and_marked_up() {
         assert_eq!(
-            inline("a < b, `x & y`, *so*"),
+            inline_html("a < b, `x & y`, *so*"),
             "a &lt; b, <code>x &amp; y</code>, <em>so</em>"
         );
-        assert_eq!(inline("2 * 3"), "2 * 3");
+        assert_eq!(inline_html("2 * 3"), "2 * 3");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use quipu_harness::statistics::wilson_interval;
 /// The rate of an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rate {
-    /// The event, as the beginning of a line: "cas: tests with a wrong final read".
+    /// A label for the event, such as "cas: tests with a wrong final read".
     pub what: String,
     /// The number of times it happened.
     pub hits: u64,
@@ -25,7 +25,7 @@ impl Rate {
         }
     }
 
-    /// The share; 0 if nothing was tried.
+    /// The ratio of hits to trials; 0 without trials.
     pub fn share(&self) -> f64 {
         if self.trials == 0 {
             0.0

@@ -1,4 +1,4 @@
-//! A node under study: its constructor, its name, and its options on the command line.
+//! The nodes that lessons test: built-in ones, and the small ones of `toys/`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use quipu_node::nodes::{NodeKind, Settings};
 
 use crate::toys::{Gossiping, Replica};
 
-/// A node under study.
+/// A node that a lesson tests: its constructor, its label, and its options on the command line.
 #[derive(Clone)]
 pub struct TestNode {
     /// The name in results and pictures.
     pub label: String,
     /// The options that select it on the command line. None for a node that exists only in a lesson.
     pub args: Option<String>,
-    /// True if it repeats its messages and only the first copy matters.
-    pub(crate) repeats: bool,
+    /// True if it sends the same state again and again, so that stories can leave out the repetitions.
+    pub(crate) repeats_messages: bool,
     pub(crate) make: MakeNode,
 }
 
@@ -48,7 +48,7 @@ impl TestNode {
         Self {
             label,
             args,
-            repeats: false,
+            repeats_messages: false,
             make: Arc::new(move || kind.build(&settings)),
         }
     }
@@ -64,20 +64,20 @@ impl TestNode {
         make: impl Fn() -> Gossiping<R> + Send + Sync + 'static,
     ) -> Self {
         Self {
-            repeats: true,
-            ..Self::own(label, make)
+            repeats_messages: true,
+            ..Self::custom(label, make)
         }
     }
 
     /// A node that exists only in a lesson.
-    pub(crate) fn own<N: Node + 'static>(
+    pub(crate) fn custom<N: Node + 'static>(
         label: &str,
         make: impl Fn() -> N + Send + Sync + 'static,
     ) -> Self {
         Self {
             label: label.to_owned(),
             args: None,
-            repeats: false,
+            repeats_messages: false,
             make: Arc::new(move || Box::new(make())),
         }
     }

@@ -33,8 +33,8 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
 const TASK: &str = r#"{"requires": ["count-per-node"], "options": {
     "rate": 20, "timeLimit": 2, "quietTime": 2, "nemesis": ["partition", "no-store"], "strict": true}}"#;
 
-/// The text of the grade of `COUNTER` after a replacement.
-fn graded(from: &str, to: &str) -> String {
+/// Grades `COUNTER` after replacing `from` by `to` in its source, and returns the grade as text.
+fn grade_with_replacement(from: &str, to: &str) -> String {
     let scratch = Scratch::create().unwrap();
     let file = scratch.path().join("node.cjs");
     std::fs::write(&file, COUNTER.replace(from, to)).unwrap();
@@ -65,7 +65,7 @@ fn each_kind_of_program_gets_its_verdict() {
         (merge, "0", "Wrong: run 1 fails"),
         (merge, "missing()", "missing is not defined"),
     ] {
-        let text = graded(from, to);
+        let text = grade_with_replacement(from, to);
         println!("{text}\n");
         assert!(text.contains(verdict), "{text}");
     }

@@ -1,5 +1,5 @@
-//! Checks that lessons are repeatable, and that their stories have pictures. `cargo xtask test lessons` runs every lesson
-//! with all its seeds, and checks its parts, results and claims.
+//! Checks that lessons are repeatable, and that their stories have pictures. `cargo xtask test lessons` runs every
+//! lesson with all its seeds, and checks its parts, results and claims.
 
 use std::ops::ControlFlow;
 

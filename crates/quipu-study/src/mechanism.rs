@@ -31,7 +31,8 @@ pub enum Mechanism {
     Leader,
     /// The leader acknowledges a change once a majority has it.
     Quorum,
-    /// Read, compute and write at a store, without concurrency control. This is the study's control: it must lose updates.
+    /// Read, compute and write at a store, without concurrency control. This is the study's control: it must lose
+    /// updates.
     Blind,
 }
 

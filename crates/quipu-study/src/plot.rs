@@ -142,7 +142,8 @@ pub fn lines(
     }
 }
 
-/// Draws a heat map. `x` and `y` label the axes. `cells` has one list per row, with a text and a colour for each column.
+/// Draws a heat map. `x` and `y` label the axes. `cells` has one list per row, with a text and a colour for each
+/// column.
 pub fn map(
     name: &'static str,
     caption: impl Into<String>,

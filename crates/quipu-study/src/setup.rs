@@ -59,8 +59,8 @@ impl Default for Setup {
 }
 
 impl Setup {
-    /// Sets the round-trip time and scales the back-off with it: the first bound is half a round trip, at least 1 ms, and
-    /// the cap is 16 times that.
+    /// Sets the round-trip time and scales the back-off with it: the first bound is half a round trip, at least 1 ms,
+    /// and the cap is 16 times that.
     pub fn with_round_trip(mut self, round_trip: Duration) -> Self {
         self.round_trip = round_trip;
         self.backoff = (round_trip / 2).max(Duration::from_millis(1));

@@ -36,8 +36,8 @@ pub struct Tally {
     pub overwrites: u64,
     /// Requests for escrow rights from one node to another.
     pub rights_requests: u64,
-    /// The time, the node and the new value whenever a node's counter 0 has changed after a peer's message. Recorded only
-    /// for a gossiped PN-Counter under a load with a single counter.
+    /// The time, the node and the new value whenever a node's counter 0 has changed after a peer's message. Recorded
+    /// only for a gossiped PN-Counter under a load with a single counter.
     pub observations: Vec<(Time, NodeId, i64)>,
 }
 

@@ -1,4 +1,7 @@
-//! The scripted cluster of a figure, with every message and every state of the stores.
+//! Runs the script behind one of the course's animated figures, and returns every message and every state of the
+//! stores.
+//!
+//! The types here are the JSON that the page sends and receives. [`quipu_lessons::grade::scene`] plays the script.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +26,7 @@ pub struct Setup {
     pub seed: u64,
     /// The latency between nodes, and between nodes and services.
     pub latency: f64,
-    /// The end.
+    /// The time at which the run ends.
     pub until: f64,
     /// The script.
     pub actions: Vec<Timed>,
@@ -57,7 +60,7 @@ pub enum Action {
         /// The node that receives it.
         node: String,
     },
-    /// Cuts the link between two nodes, or between a node and all stores.
+    /// Cuts the link between two nodes. If one end is a store, cuts the node off from all stores.
     Cut {
         /// The nodes, or a node and a store.
         cut: [String; 2],
@@ -79,7 +82,7 @@ pub enum Action {
     },
 }
 
-/// Everything that happened.
+/// The result of running a script.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Trace {
     /// All messages in the order in which they were sent.
@@ -215,7 +218,7 @@ fn messages(recording: &Recording) -> Vec<Message> {
         .iter()
         .filter(|event| event.kind == TraceKind::Sent);
     let convert = |(message, event): (&scene::Message, &quipu_sim::TraceEvent)| {
-        let (kind, is_described) = match (message.from, message.to) {
+        let (kind, uses_label) = match (message.from, message.to) {
             (Endpoint::Node(_), Endpoint::Node(_)) => ("peer", !message.is_verbatim),
             (Endpoint::Client(_), _) => ("request", false),
             (_, Endpoint::Client(_)) => ("reply", false),
@@ -226,8 +229,8 @@ fn messages(recording: &Recording) -> Vec<Message> {
             to: message.to.to_string(),
             sent: message.sent,
             arrived: message.arrived,
-            body: if is_described {
-                described(&event.label)
+            body: if uses_label {
+                label_to_body(&event.label)
             } else {
                 message.body.clone()
             },
@@ -243,8 +246,8 @@ fn messages(recording: &Recording) -> Vec<Message> {
         .collect()
 }
 
-/// A description of a message as a body with its type.
-fn described(label: &str) -> Json {
+/// Wraps the trace label of a message in a body, with the label's first word as its type.
+fn label_to_body(label: &str) -> Json {
     let kind = label.split([' ', ':']).next().unwrap_or_default();
     json!({ "type": kind, "text": label })
 }
@@ -255,9 +258,9 @@ fn states(recording: &Recording) -> Vec<State> {
     let states = recording.trace.iter().filter_map(|event| {
         let state = match &event.kind {
             TraceKind::Crashed => Json::Null,
-            TraceKind::Observed(seen) if seen.changed => {
+            TraceKind::Observed(observation) if observation.changed => {
                 let (KvRequest::Write { key, value }
-                | KvRequest::CompareAndSwap { key, to: value, .. }) = &seen.request
+                | KvRequest::CompareAndSwap { key, to: value, .. }) = &observation.request
                 else {
                     return None;
                 };
@@ -276,6 +279,7 @@ fn states(recording: &Recording) -> Vec<State> {
     states.collect()
 }
 
+/// The replies that reached clients, in the order of arrival.
 fn replies(recording: &Recording) -> Vec<Answered> {
     let replies = recording.messages.iter().filter_map(|message| {
         let Endpoint::Client(request) = message.to else {

@@ -14,7 +14,8 @@ fn to_json(result: &impl Serialize) -> Result<String, JsError> {
     Ok(serde_json::to_string(result)?)
 }
 
-/// The built-in node of that name, or the learner's if there is none, and the options of its test.
+/// Returns the node to test and its options. The node is the built-in one of the given name or, with `None`, the
+/// learner's. `given` is the options as JSON.
 fn prepare(built_in: Option<String>, given: &str) -> Result<(Subject, Options), JsError> {
     let options = parse_options(given)?;
     let subject = match built_in {
@@ -57,7 +58,7 @@ pub fn explore(
 #[wasm_bindgen]
 pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> {
     let (subject, options) = prepare(built_in, given)?;
-    to_json(&grade::shortest(&subject, &options, &mut |_| {
+    to_json(&grade::shortest_failure(&subject, &options, &mut |_| {
         ControlFlow::Continue(())
     })?)
 }
@@ -74,7 +75,7 @@ pub fn assess(task: &str) -> Result<String, JsError> {
 /// Checks only the laws and trials of a task.
 #[wasm_bindgen]
 pub fn examine(task: &str) -> Result<String, JsError> {
-    to_json(&grade::examine(
+    to_json(&grade::assess_laws_and_trials(
         &learner::subject(None),
         &Rules::parse(task)?,
     ))

@@ -1,10 +1,11 @@
-//! The adapter between the contract of a node and the learner's function in JavaScript.
+//! Implements [`Node`] by calling the learner's code in JavaScript.
 //!
-//! The function runs in `web/engine/runtime.js`. Both sides know a node by a number. During a step, JavaScript calls
-//! the functions of this module's second half, which collect the effects.
+//! That code runs in `web/engine/runtime.js`. Both sides identify a node by a number. A step passes its event to one of
+//! the imported functions below. JavaScript then calls the exported functions at the end of this file, which collect
+//! the effects.
 //!
-//! Bodies and values travel as JSON. A counter's requests, replies and values are numbers, which need no text: a test
-//! has thousands of them.
+//! Bodies and values cross the boundary as JSON. Counters have a fast path that passes plain numbers, because one test
+//! has thousands of their requests.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -55,7 +56,8 @@ extern "C" {
     /// Passes an integer as the answer to an RPC.
     #[wasm_bindgen(js_namespace = quipuNodes, js_name = answerNumber)]
     fn answer_number(node: u32, now: f64, question: u32, value: f64);
-    /// Reports that a write or a swap succeeded (0), or was rejected: the key does not exist (1), or has another value (2).
+    /// Reports that a write or a swap succeeded (0), or was rejected: the key does not exist (1), or has another value
+    /// (2).
     #[wasm_bindgen(js_namespace = quipuNodes, js_name = answerBriefly)]
     fn answer_briefly(node: u32, now: f64, question: u32, outcome: u32);
     /// Forgets a node.
@@ -78,7 +80,7 @@ const MAX_SAFE_INTEGER: i128 = 1 << 53;
 /// The name of the learner's node in reports.
 pub(crate) const LABEL: &str = "your node";
 
-/// The learner's node in a test of `workload`. Without one, replies may have any shape.
+/// The learner's node in a test of `workload`. With `None`, the shapes of its replies are not checked.
 pub(crate) fn subject(workload: Option<Workload>) -> Subject {
     Subject::interpreted(LABEL, make(workload), first_error, forget_error)
 }
@@ -96,9 +98,10 @@ pub(crate) fn make(workload: Option<Workload>) -> MakeNode {
 
 /// A learner's node. Its memory is in JavaScript.
 struct Learner {
+    /// The number by which JavaScript knows this node.
     number: u32,
     workload: Option<Workload>,
-    /// Counts the requests.
+    /// The number of requests so far, which is also the number of the latest one.
     requests: u32,
 }
 
@@ -125,11 +128,13 @@ enum Output {
     },
 }
 
-/// The effects of the current step, and the open requests of its node.
+/// The state that the exported functions share with [`Learner::step`].
 #[derive(Default)]
 struct Step {
+    /// The effects of the current step.
     outputs: Vec<Output>,
-    open: BTreeMap<(u32, u32), (ReplyTo, Option<ReplyShape>)>,
+    /// The unanswered requests of all nodes, by node number and request number, with the expected shape of the reply.
+    pending_requests: BTreeMap<(u32, u32), (ReplyTo, Option<ReplyShape>)>,
 }
 
 thread_local! {
@@ -182,13 +187,15 @@ impl Learner {
         );
     }
 
-    fn request(&mut self, now: f64, from: ReplyTo, asked: &Request) {
+    fn request(&mut self, now: f64, from: ReplyTo, client_request: &Request) {
         self.requests += 1;
-        let shape = self.workload.map(|workload| shape_of(workload, asked));
+        let shape = self
+            .workload
+            .map(|workload| shape_of(workload, client_request));
         let key = (self.number, self.requests);
-        STEP.with_borrow_mut(|step| step.open.insert(key, (from, shape)));
+        STEP.with_borrow_mut(|step| step.pending_requests.insert(key, (from, shape)));
 
-        match asked {
+        match client_request {
             Request::Add(delta) => request_add(self.number, now, self.requests, *delta as f64),
             Request::Read => request_read(self.number, now, self.requests),
             other => {
@@ -224,8 +231,8 @@ impl Learner {
 impl Drop for Learner {
     fn drop(&mut self) {
         remove_node(self.number);
-        let belongs = |key: &(u32, u32)| key.0 == self.number;
-        STEP.with_borrow_mut(|step| step.open.retain(|key, _| !belongs(key)));
+        let is_own = |key: &(u32, u32)| key.0 == self.number;
+        STEP.with_borrow_mut(|step| step.pending_requests.retain(|key, _| !is_own(key)));
     }
 }
 
@@ -273,12 +280,13 @@ pub fn send(to: u32, body: &str) {
     });
 }
 
-/// Answers a request of a node. The error describes the difference from the documented shape.
+/// Answers a request of a node. Does nothing if the request is not pending. Fails if the body is not JSON of the
+/// expected shape.
 #[wasm_bindgen]
 pub fn reply(node: u32, request: u32, body: &str) -> Result<(), JsError> {
     let body = decode_body(body).map_err(|error| JsError::new(&error.to_string()))?;
     STEP.with_borrow_mut(|step| {
-        let Some((_, shape)) = step.open.get(&(node, request)) else {
+        let Some((_, shape)) = step.pending_requests.get(&(node, request)) else {
             return Ok(());
         };
         let reply = match shape {
@@ -287,25 +295,26 @@ pub fn reply(node: u32, request: u32, body: &str) -> Result<(), JsError> {
             }
             None => unchecked_reply(body),
         };
-        if let Some((to, _)) = step.open.remove(&(node, request)) {
+        if let Some((to, _)) = step.pending_requests.remove(&(node, request)) {
             step.outputs.push(Output::Reply { to, reply });
         }
         Ok(())
     })
 }
 
-/// Answers a request with `add_ok`, or with `read_ok` and an integer. False if the request needs another reply.
+/// The fast path of [`reply`]: answers with `add_ok`, or with `read_ok` if there is a `value`. Returns false and does
+/// nothing unless the request is pending and expects that reply.
 #[wasm_bindgen(js_name = replyNumber)]
 pub fn reply_number(node: u32, request: u32, value: Option<f64>) -> bool {
     STEP.with_borrow_mut(|step| {
-        let reply = match (step.open.get(&(node, request)), value) {
+        let reply = match (step.pending_requests.get(&(node, request)), value) {
             (Some((_, Some(ReplyShape::Add))), None) => Reply::AddOk,
             (Some((_, Some(ReplyShape::ReadCounter))), Some(value)) => {
                 Reply::Counter(integer(value))
             }
             _ => return false,
         };
-        if let Some((to, _)) = step.open.remove(&(node, request)) {
+        if let Some((to, _)) = step.pending_requests.remove(&(node, request)) {
             step.outputs.push(Output::Reply { to, reply });
         }
         true
@@ -347,8 +356,8 @@ pub fn ask(service: &str, body: &str) -> Result<(), JsError> {
     Ok(())
 }
 
-/// Asks `seq-kv` or another service, by its index in [`Service::ALL`], to read a key, to write an integer, or to replace
-/// the integer `from` by another. Otherwise like [`ask`].
+/// The fast path of [`ask`] for integers. `service` is an index into [`Service::ALL`]. The request is a read without
+/// `value`, a write without `from`, and otherwise a compare-and-swap, which with `create` creates a missing key.
 #[wasm_bindgen(js_name = askNumber)]
 pub fn ask_number(service: usize, key: &str, from: Option<f64>, value: Option<f64>, create: bool) {
     let key = Value::text(key);
@@ -372,7 +381,7 @@ pub fn ask_number(service: usize, key: &str, from: Option<f64>, value: Option<f6
     });
 }
 
-/// Sets a timer with a number of the caller's choice.
+/// Sets a timer that fires after `after` milliseconds, with a number of the caller's choice.
 #[wasm_bindgen]
 pub fn wake(after: f64, number: u32) {
     let after = Duration::try_from_secs_f64(after / 1000.0).unwrap_or(Duration::MAX);

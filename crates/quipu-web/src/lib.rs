@@ -16,10 +16,10 @@
 //! ```
 //!
 //! # Code map
-//! - [`subject`]: built-in nodes. [`cluster`]: the script of a figure, with everything that happens in it.
+//! - [`subject`]: built-in nodes. [`cluster`]: the scripted runs behind the course's figures.
 //!   [`lesson`]: a lesson of `quipu learn`, measured in the browser. [`shape`]: the shapes of replies.
 //! - `learner.rs`: the adapter between [`quipu_node::Node`] and the learner's function in JavaScript. `exports.rs`: the
-//!   functions that JavaScript calls. Both exist in WebAssembly alone, so that native builds need no `wasm-bindgen`.
+//!   functions that JavaScript calls. Both are compiled only for WebAssembly, so native builds need no `wasm-bindgen`.
 //!
 //! `web/engine` has the other side, and the workers that run this module.
 

@@ -44,7 +44,7 @@ fn a_valid_run_has_no_shortest_failure() {
     let chain = built_in("chain").unwrap();
     assert!(grade::test(&chain, &options, "", &[]).unwrap().valid);
     assert!(
-        grade::shortest(&chain, &options, &mut |_| ControlFlow::Continue(()))
+        grade::shortest_failure(&chain, &options, &mut |_| ControlFlow::Continue(()))
             .unwrap()
             .is_none()
     );
@@ -85,21 +85,21 @@ fn a_node_can_be_cut_off_from_the_stores() {
     let trace = play("lossy", 5, &actions).unwrap();
 
     let arrived = |message: &&Message| message.to == "seq-kv" && message.arrived.is_some();
-    let by: Vec<_> = trace
+    let senders: Vec<_> = trace
         .messages
         .iter()
         .filter(arrived)
         .map(|message| &*message.from)
         .collect();
     assert_eq!(
-        (by.first(), by.last()),
+        (senders.first(), senders.last()),
         (Some(&"n1"), Some(&"n0")),
-        "{by:?}"
+        "{senders:?}"
     );
 }
 
 #[test]
-fn stores_and_crashes_are_states() {
+fn the_trace_has_the_states_of_stores_and_the_crashes_of_nodes() {
     let add = json!({ "at": 10, "node": "n0", "request": { "type": "add", "delta": 4 } });
     let trace = play("lossy", 5, &json!([add, { "at": 500, "kill": "n0" }])).unwrap();
 
@@ -122,7 +122,7 @@ fn stores_and_crashes_are_states() {
 }
 
 #[test]
-fn impossible_actions_are_named() {
+fn an_invalid_action_fails_with_its_reason() {
     for (action, message) in [
         (json!({ "at": 1, "kill": "n3" }), "there is no node `n3`"),
         (
@@ -151,11 +151,12 @@ fn the_shortest_failure_of_a_lossy_counter_ends_with_its_cause() {
     let lossy = built_in("lossy").unwrap();
     for seed in 0..5 {
         let options = json!({ "rate": 50, "timeLimit": 2, "latency": 5, "seed": seed }).to_string();
-        let shortest = grade::shortest(&lossy, &parse_options(&options).unwrap(), &mut |_| {
-            ControlFlow::Continue(())
-        })
-        .unwrap()
-        .unwrap();
+        let shortest =
+            grade::shortest_failure(&lossy, &parse_options(&options).unwrap(), &mut |_| {
+                ControlFlow::Continue(())
+            })
+            .unwrap()
+            .unwrap();
         let last = &shortest.story.last().unwrap().text;
         assert!(
             last.starts_with("Cause: "),
@@ -166,7 +167,7 @@ fn the_shortest_failure_of_a_lossy_counter_ends_with_its_cause() {
 }
 
 #[test]
-fn a_request_does_not_wait_for_a_message_that_is_on_its_way() {
+fn requests_do_not_queue_behind_messages_in_flight() {
     let add = |at: u64, node: &str| json!({ "at": at, "node": node, "request": { "type": "add", "delta": 1 } });
     let actions: Vec<_> = (1..30)
         .map(|turn| add(50 * turn, if turn % 2 == 0 { "n0" } else { "n1" }))

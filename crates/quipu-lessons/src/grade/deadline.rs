@@ -1,4 +1,6 @@
 //! Distinguishes a slow node from a wrong one, by repeating a failed run with a longer quiet time.
+//!
+//! The *quiet time* lies between the end of the load and the final reads. It is the task's deadline for convergence.
 
 use quipu_harness::check::{Cause, CauseKind, Validity};
 use quipu_harness::history::{Options, Plan};
@@ -25,17 +27,17 @@ pub struct Lateness {
 }
 
 impl Lateness {
-    /// Measures the quiet time that a failed run needs. `None` if more time does not help.
-    pub(super) fn of(subject: &Subject, options: &Options, seed: u64) -> Option<Self> {
+    /// Bisects for the quiet time that a failed run needs. `seed` is its world seed. `None` if more time does not help.
+    pub(super) fn measure(subject: &Subject, options: &Options, seed: u64) -> Option<Self> {
         if !passes_later(subject, options, &Plan::Random, seed) {
             return None;
         }
 
-        let mut fails = options.quiet_time;
+        let mut too_short = options.quiet_time;
         let mut needed = with_long_quiet_time(options).quiet_time;
         for _ in 0..BISECTIONS {
             // The geometric mean, rounded up to a tenth of a second.
-            let quiet_time = (10.0 * (fails.max(0.1) * needed).sqrt()).ceil() / 10.0;
+            let quiet_time = (10.0 * (too_short.max(0.1) * needed).sqrt()).ceil() / 10.0;
             let attempt = Options {
                 quiet_time,
                 ..options.clone()
@@ -43,7 +45,7 @@ impl Lateness {
             if passes(subject, &attempt, &Plan::Random, seed) {
                 needed = quiet_time;
             } else {
-                fails = quiet_time;
+                too_short = quiet_time;
             }
         }
 
@@ -104,6 +106,7 @@ pub(super) fn passes_later(subject: &Subject, options: &Options, plan: &Plan, se
     passes(subject, &with_long_quiet_time(options), plan, seed)
 }
 
+/// True if a run is valid. An error of the node counts as a failure, and is cleared.
 fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
     let run = subject
         .run(options, plan, seed, false)

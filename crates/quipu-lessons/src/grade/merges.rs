@@ -1,4 +1,4 @@
-//! Tests the three laws on the merge functions of a node.
+//! Tests that a node's merge functions are idempotent, commutative and associative.
 //!
 //! The node's own code answers `{"type": "combine", "field": NAME, "a": A, "b": B}` with
 //! `{"type": "combine_ok", "value": MERGED}`. No runtime needs to know about merges, so this works in any language.
@@ -17,17 +17,18 @@ use super::stage::{LATENCY, Stage};
 #[serde(deny_unknown_fields)]
 pub(super) struct Merge {
     name: String,
-    /// Simple values come first.
+    /// The arguments to try, the simplest first, so that counterexamples are simple.
     values: Vec<Json>,
     /// Two arguments and their result. The laws alone would allow a merge that discards all data.
     #[serde(default)]
     examples: Vec<[Json; 3]>,
-    /// True if a node may represent its state differently, and then need not answer.
+    /// True if a solution may represent its state differently. It then does not have to answer `combine`.
     #[serde(default)]
     optional: bool,
 }
 
-/// The laws and examples that the merges of a node break, each with a counterexample.
+/// Describes the laws and examples that a node's merges break, each with a counterexample. An error of the node is
+/// ignored if all merges are optional.
 pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, SubjectError> {
     if merges.is_empty() {
         return Ok(Vec::new());
@@ -46,9 +47,10 @@ pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, 
 }
 
 impl Merge {
+    /// Returns the reasons why this merge is wrong. `now` is the scene's time in milliseconds, which this advances.
     fn check(&self, player: &mut Player<'_>, now: &mut f64) -> Vec<String> {
         let name = &self.name;
-        let Some(results) = self.results(player, now) else {
+        let Some(results) = self.collect_results(player, now) else {
             let reason = format!(
                 "The laws of `{name}` cannot be checked. The node must answer the request `combine` with `combine_ok` \
                  and the merged `value`, as the starting code does."
@@ -61,9 +63,18 @@ impl Merge {
         };
 
         let laws = [
-            ("idempotent", results.not_idempotent(&self.values)),
-            ("commutative", results.not_commutative(&self.values)),
-            ("associative", results.not_associative(&self.values)),
+            (
+                "idempotent",
+                results.idempotence_counterexample(&self.values),
+            ),
+            (
+                "commutative",
+                results.commutativity_counterexample(&self.values),
+            ),
+            (
+                "associative",
+                results.associativity_counterexample(&self.values),
+            ),
         ];
         let broken = laws
             .into_iter()
@@ -72,14 +83,14 @@ impl Merge {
             .map(|(law, example)| format!("The merge of `{name}` is not {law}: {example}."))
             .collect();
 
-        let missed = self
+        let failed_example = self
             .examples
             .iter()
-            .find(|[a, b, expected]| results.of(a, b) != expected);
+            .find(|[a, b, expected]| results.merged(a, b) != expected);
         if reasons.is_empty()
-            && let Some([a, b, expected]) = missed
+            && let Some([a, b, expected]) = failed_example
         {
-            let result = results.of(a, b);
+            let result = results.merged(a, b);
             reasons.push(format!(
                 "The merge of `{name}` obeys the laws, but `merge({a}, {b})` is `{result}` and must be `{expected}`."
             ));
@@ -88,15 +99,20 @@ impl Merge {
     }
 
     /// Asks for every merge that the laws and examples need. `None` if the node does not answer one of them.
-    fn results(&self, player: &mut Player<'_>, now: &mut f64) -> Option<Results> {
+    fn collect_results(&self, player: &mut Player<'_>, now: &mut f64) -> Option<Results> {
         let mut results = Results::default();
         let examples = self.examples.iter().map(|[a, b, _]| (a.clone(), b.clone()));
-        let given = pairs(&self.values).map(|(a, b)| (a.clone(), b.clone()));
-        results.request_all(&self.name, given.chain(examples).collect(), player, now)?;
+        let value_pairs = pairs(&self.values).map(|(a, b)| (a.clone(), b.clone()));
+        results.request_all(
+            &self.name,
+            value_pairs.chain(examples).collect(),
+            player,
+            now,
+        )?;
 
         let mut nested = Vec::new();
         for (a, b) in pairs(&self.values) {
-            let merged = results.of(a, b);
+            let merged = results.merged(a, b);
             nested.extend(
                 self.values
                     .iter()
@@ -119,6 +135,7 @@ fn pairs(values: &[Json]) -> impl Iterator<Item = (&Json, &Json)> {
 struct Results(BTreeMap<(String, String), Json>);
 
 impl Results {
+    /// Asks n0 to merge each pair whose result is not stored yet, and stores the results. `None` if a reply is missing.
     fn request_all(
         &mut self,
         field: &str,
@@ -140,7 +157,7 @@ impl Results {
         *now += 200.0;
         let recording = player.run_until(*now);
         for (key, client) in clients {
-            let reply = recording.answer(client);
+            let reply = recording.reply_body(client);
             if reply["type"] != "combine_ok" {
                 return None;
             }
@@ -149,24 +166,25 @@ impl Results {
         Some(())
     }
 
-    fn of(&self, a: &Json, b: &Json) -> &Json {
+    /// The stored result of `merge(a, b)`; null if there is none.
+    fn merged(&self, a: &Json, b: &Json) -> &Json {
         self.0
             .get(&(a.to_string(), b.to_string()))
             .unwrap_or(&Json::Null)
     }
 
-    fn not_idempotent(&self, values: &[Json]) -> Option<String> {
-        let a = values.iter().find(|a| self.of(a, a) != *a)?;
+    fn idempotence_counterexample(&self, values: &[Json]) -> Option<String> {
+        let a = values.iter().find(|a| self.merged(a, a) != *a)?;
         Some(format!(
             "with a = `{a}`, `merge(a, a)` is `{}`",
-            self.of(a, a)
+            self.merged(a, a)
         ))
     }
 
-    fn not_commutative(&self, values: &[Json]) -> Option<String> {
+    fn commutativity_counterexample(&self, values: &[Json]) -> Option<String> {
         pairs(values).find_map(|(a, b)| {
-            let left = self.of(a, b);
-            let right = self.of(b, a);
+            let left = self.merged(a, b);
+            let right = self.merged(b, a);
             (left != right).then(|| {
                 format!(
                     "with a = `{a}` and b = `{b}`, `merge(a, b)` is `{left}`, but `merge(b, a)` is `{right}`"
@@ -175,15 +193,15 @@ impl Results {
         })
     }
 
-    fn not_associative(&self, values: &[Json]) -> Option<String> {
+    fn associativity_counterexample(&self, values: &[Json]) -> Option<String> {
         let mut triples: Vec<_> = pairs(values)
             .flat_map(|(a, b)| values.iter().map(move |c| (a, b, c)))
             .collect();
         // Three different values make the clearest example.
         triples.sort_by_key(|(a, b, c)| a == b || b == c || a == c);
         triples.into_iter().find_map(|(a, b, c)| {
-            let left = self.of(self.of(a, b), c);
-            let right = self.of(a, self.of(b, c));
+            let left = self.merged(self.merged(a, b), c);
+            let right = self.merged(a, self.merged(b, c));
             (left != right).then(|| {
                 format!(
                     "with a = `{a}`, b = `{b}` and c = `{c}`, `merge(merge(a, b), c)` is `{left}`, but \

@@ -1,4 +1,6 @@
-//! Scenes for situations that a test run reaches rarely or never. Each returns the reason why a node fails in it.
+//! Scenes for situations that a test run reaches rarely or never.
+//!
+//! Each function returns the reason why the node fails in its scene, or `None` if it passes.
 
 use quipu_harness::text::printable;
 use quipu_sim::Distribution;
@@ -7,7 +9,7 @@ use serde_json::json;
 use super::SubjectError;
 use super::scene::Action;
 use super::stage::{LATENCY, PRECONDITION_FAILED, Stage, add, calls, read};
-use super::updates::{shown, shows, update};
+use super::updates::{includes_update, read_result, update};
 
 /// The seconds after which `update_after_uptime` sends its later updates.
 const UPTIME: f64 = 30.0;
@@ -29,7 +31,7 @@ pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, S
 
     let is_complete = (0..)
         .zip(times)
-        .all(|(index, _)| shows(workload, recording.answer(reader), index));
+        .all(|(index, _)| includes_update(workload, recording.reply_body(reader), index));
     Ok((!is_complete).then(|| {
         format!(
             "After {UPTIME} seconds, n0 loses one of its own updates. Look for a number that grows with every message, \
@@ -38,7 +40,7 @@ pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, S
     }))
 }
 
-/// Edits an empty text beyond its end.
+/// Checks that an edit beyond the end of an empty text is refused.
 pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let requests = [
         json!({ "type": "insert", "position": 1, "text": "a" }),
@@ -51,7 +53,7 @@ pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, S
     })?;
 
     Ok(requests.iter().zip(clients).find_map(|(request, client)| {
-        let answer = recording.answer(client);
+        let answer = recording.reply_body(client);
         (answer["type"] != "error" || answer["code"] != PRECONDITION_FAILED).then(|| {
             format!(
                 "The text was empty, and the answer to `{request}` was `{}`. Refuse an edit beyond the end of the text \
@@ -62,11 +64,11 @@ pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, S
     }))
 }
 
-/// Sets the quantity of one product on both sides of a partition.
+/// Checks that the largest quantity wins if isolated nodes set the quantity of one product concurrently.
 pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let read_at = 1000.0 * (1.0 + stage.options.quiet_time);
     let (reads, recording) = stage.play(stage.cluster(LATENCY), |player| {
-        stage.links(player, 0.0, Action::Cut);
+        stage.set_all_links(player, 0.0, Action::Cut);
         for (node, quantity) in stage.nodes().zip([3, 5, 4]) {
             player.request(
                 100.0,
@@ -74,7 +76,7 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, S
                 json!({ "type": "set_quantity", "product": "tea", "quantity": quantity }),
             );
         }
-        stage.links(player, 500.0, Action::Heal);
+        stage.set_all_links(player, 500.0, Action::Heal);
         let reads = stage.read_all(player, read_at);
         player.run_until(read_at + 1000.0);
         reads
@@ -82,7 +84,7 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, S
 
     let quantities: Vec<_> = reads
         .into_iter()
-        .map(|client| shown(recording.answer(client))["tea"].clone())
+        .map(|client| read_result(recording.reply_body(client))["tea"].clone())
         .collect();
     // Nodes that still disagree are slow or wrong, which the test runs report.
     let is_settled = quantities.windows(2).all(|pair| pair[0] == pair[1]);
@@ -94,11 +96,12 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, S
     }))
 }
 
-/// The number of adds in `overtaken_fence`. A read overtakes a fence that is not awaited half of the time.
+/// The number of adds in `overtaken_fence`. In each round, a read that does not wait for its fence overtakes it with a
+/// probability of one half.
 const ROUNDS: u16 = 15;
 
-/// Reads on every node long after each add, while requests to the store overtake each other. A test run has only one
-/// such round, at its end.
+/// Checks that a read waits for its fence. Reads on every node long after each add, while requests to the store
+/// overtake each other. A test run has only one such round, at its end.
 pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Uniform;
@@ -117,8 +120,8 @@ pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, Subje
                 return None;
             }
 
-            expected += i64::from(recording.answer(writer)["type"] == "add_ok");
-            let values = readers.into_iter().filter_map(|reader| recording.answer(reader)["value"].as_i64());
+            expected += i64::from(recording.reply_body(writer)["type"] == "add_ok");
+            let values = readers.into_iter().filter_map(|reader| recording.reply_body(reader)["value"].as_i64());
             if let Some(value) = values.min().filter(|value| *value < expected) {
                 return Some(format!(
                     "A read returned {value} instead of {expected}, {pause} seconds after the last add. In this run, requests \

@@ -11,13 +11,14 @@ use quipu_sim::Endpoint;
 use super::SubjectError;
 use super::scene::{Action, Message, Player};
 use super::stage::{Stage, read};
-use super::updates::{removal, shown, small_update};
+use super::updates::{read_result, removal, small_update};
 
 /// The maximum number of messages that a scene delivers.
 const MAX_MESSAGES: usize = 60;
 
-/// The milliseconds between two old messages, and between one of them and its read.
+/// The milliseconds between two old messages.
 const SPACING: f64 = 23.0;
+/// The milliseconds between an old message and the read that follows it.
 const READ_AFTER: f64 = 3.0;
 
 /// The reason why a message is old.
@@ -29,17 +30,17 @@ pub(super) enum Redelivery {
     Delayed,
 }
 
-/// Describes the first old message that changes a read.
-pub(super) fn changed_read(
+/// Describes the first old message that changes a read. `None` if there is none, or if the nodes never converge.
+pub(super) fn find_changed_read(
     stage: &Stage<'_>,
-    old: Redelivery,
+    redelivery: Redelivery,
 ) -> Result<Option<String>, SubjectError> {
     let scene = stage.play(stage.cluster(1.0), |player| {
-        let (mut at, messages) = converge(stage, player, old)?;
-        let before = shown(player.run_until(at).answer(messages.reader));
+        let (mut at, converged) = converge(stage, player, redelivery)?;
+        let before = read_result(player.run_until(at).reply_body(converged.reader));
 
         let mut deliveries = Vec::new();
-        for message in messages.old {
+        for message in converged.old_messages {
             let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else {
                 continue;
             };
@@ -58,7 +59,7 @@ pub(super) fn changed_read(
         let recording = player.run_until(at + 1000.0);
         let reads = deliveries
             .into_iter()
-            .map(|(client, message)| (shown(recording.answer(client)), message));
+            .map(|(client, message)| (read_result(recording.reply_body(client)), message));
         let (after, message) = reads
             .into_iter()
             .find(|(after, _)| !after.is_null() && *after != before)?;
@@ -66,7 +67,7 @@ pub(super) fn changed_read(
     });
     let (found, _) = scene.map_err(|error| {
         let error = Box::new(error);
-        match old {
+        match redelivery {
             Redelivery::Duplicate => SubjectError::OnDuplicates(error),
             Redelivery::Delayed => SubjectError::OnDelays(error),
         }
@@ -74,7 +75,7 @@ pub(super) fn changed_read(
 
     Ok(found.map(|(before, after, Message { from, to, body, .. })| {
         let body = printable(&body.to_string(), 160);
-        match old {
+        match redelivery {
             Redelivery::Duplicate => format!(
                 "A message that arrives twice changes the result. {to} showed {before}. Then {from}'s message `{body}` \
                  arrived again, and {to} showed {after}. A message that is already known must change nothing."
@@ -89,22 +90,24 @@ pub(super) fn changed_read(
 
 /// The old messages of a converged cluster, and a client that has read its value.
 struct Converged {
-    old: Vec<Message>,
+    old_messages: Vec<Message>,
     reader: u32,
 }
 
-/// Updates each node in two rounds, and returns the time at which all show the same. For delayed messages, the links
-/// are cut during the first round. `None` if the nodes do not converge, which other checks report.
+/// Updates each node in two rounds and waits for convergence. Returns the time then, and the messages to deliver again.
+/// For delayed messages, the links are cut during the first round, and the lost messages are the old ones.
+///
+/// Returns `None` if a request fails or the nodes do not converge, which other checks report.
 fn converge(
     stage: &Stage<'_>,
     player: &mut Player<'_>,
-    old: Redelivery,
+    redelivery: Redelivery,
 ) -> Option<(f64, Converged)> {
     let workload = stage.options.workload;
     let round = 1000.0 * stage.options.quiet_time.max(3.0);
-    if old == Redelivery::Delayed {
-        stage.links(player, 0.0, Action::Cut);
-        stage.links(player, round, Action::Heal);
+    if redelivery == Redelivery::Delayed {
+        stage.set_all_links(player, 0.0, Action::Cut);
+        stage.set_all_links(player, round, Action::Heal);
     }
 
     let mut updates = Vec::new();
@@ -125,16 +128,16 @@ fn converge(
     let end = 2.0 * round + 1200.0;
     let recording = player.run_until(end);
 
-    let is_done = |client: &u32| {
-        recording.answer(*client)["type"]
+    let has_succeeded = |client: &u32| {
+        recording.reply_body(*client)["type"]
             .as_str()
             .is_some_and(|kind| kind != "error")
     };
     let values: BTreeSet<_> = reads
         .iter()
-        .map(|client| shown(recording.answer(*client)).to_string())
+        .map(|client| read_result(recording.reply_body(*client)).to_string())
         .collect();
-    if !updates.iter().chain(&reads).all(is_done) || values.len() > 1 {
+    if !updates.iter().chain(&reads).all(has_succeeded) || values.len() > 1 {
         return None;
     }
 
@@ -142,7 +145,7 @@ fn converge(
     let messages: Vec<_> = recording
         .between_nodes()
         .filter(|message| {
-            if old == Redelivery::Delayed {
+            if redelivery == Redelivery::Delayed {
                 message.is_lost
             } else {
                 message.arrived.is_some()
@@ -159,7 +162,7 @@ fn converge(
     Some((
         end,
         Converged {
-            old: sample.map(|message| (*message).clone()).collect(),
+            old_messages: sample.map(|message| (*message).clone()).collect(),
             reader: *reads.first()?,
         },
     ))

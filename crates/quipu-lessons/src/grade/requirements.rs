@@ -1,8 +1,8 @@
 //! The demands of a task's text that its test runs do not check, or only by luck.
 //!
 //! A node can return correct values without doing the task: with a leader instead of compare-and-swap, or with a tick
-//! that is 500 times as fast. Each requirement is an experiment that returns the reason why a node misses it. The
-//! reasons name no function of any language.
+//! (the period of its timer) that is 500 times as fast. Each requirement has a scene that returns the reason why a node
+//! misses it. Learners in all languages see these reasons, so they mention no function names.
 
 use std::collections::BTreeSet;
 
@@ -12,35 +12,53 @@ use serde::Deserialize;
 
 use super::SubjectError;
 use super::rare;
-use super::redelivery::{Redelivery, changed_read};
+use super::redelivery::{Redelivery, find_changed_read};
 use super::rules::Rules;
 use super::scene::{Action, Link, Player};
 use super::stage::{LATENCY, Stage, add, read};
 use super::subject::Cluster;
 use super::techniques::{replicated, stored};
-use super::updates::{shows, update};
+use super::updates::{includes_update, update};
 
 /// A requirement, with its name in `task.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Requirement {
+    /// Nodes share no memory or files.
     SeparateMemory,
+    /// An update from during a partition arrives after it has healed.
     LossRecovery,
+    /// A message that arrives twice changes no read.
     Duplicates,
+    /// A message that arrives after newer ones changes no read.
     Reordering,
+    /// An add is acknowledged only once the store has it, so that later reads at the same node include it.
     OwnAdds,
+    /// A read includes the acknowledged adds of all nodes.
     CurrentReads,
+    /// A read long after the last add is current, even if requests to the store overtake each other.
     SettledReads,
+    /// The sum changes only by compare-and-swap.
     CompareAndSwap,
+    /// The nodes take turns to change the sum.
     Lock,
+    /// Messages contain the total of each node's own adds.
     CountPerNode,
+    /// Messages contain increments and decrements as separate totals.
     Halves,
+    /// A node sends to only one peer at a time.
     OnePeer,
+    /// A node chooses its peers at random.
     RandomPeer,
+    /// Updates spread through other nodes.
     Forwarding,
+    /// Idle nodes send no more messages than the starting code.
     IdleBudget,
+    /// A node still accepts updates after it has run for a long time.
     Uptime,
+    /// An edit beyond the end of the text is refused.
     Positions,
+    /// The largest of concurrently set quantities wins.
     LargerSetting,
 }
 
@@ -92,8 +110,8 @@ impl Requirement {
         match self {
             Self::SeparateMemory => shared_memory(stage),
             Self::LossRecovery => unrepeated_message(stage),
-            Self::Duplicates => changed_read(stage, Redelivery::Duplicate),
-            Self::Reordering => changed_read(stage, Redelivery::Delayed),
+            Self::Duplicates => find_changed_read(stage, Redelivery::Duplicate),
+            Self::Reordering => find_changed_read(stage, Redelivery::Delayed),
             Self::OwnAdds => early_acknowledgement(stage),
             Self::CurrentReads => stale_read(stage),
             Self::Forwarding => unforwarded_update(stage),
@@ -136,15 +154,16 @@ impl Requirement {
     }
 }
 
-/// Whether one node shows the update of another.
+/// The visibility of `writer`'s update in a read at `reader`.
 struct Observation {
     reader: u16,
     writer: u16,
-    sees: bool,
+    is_visible: bool,
 }
 
-/// Updates each node under some faults, and reads on each one after some seconds.
-fn visibility(
+/// Updates each node under the faults that `faults` schedules, and reads on each one at `seconds`. Returns one
+/// observation for each ordered pair of nodes.
+fn observe_visibility(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
     seconds: f64,
@@ -165,7 +184,7 @@ fn visibility(
         let observation = |writer| Observation {
             reader,
             writer,
-            sees: shows(workload, recording.answer(client), writer),
+            is_visible: includes_update(workload, recording.reply_body(client), writer),
         };
         observations.extend(
             stage
@@ -177,14 +196,15 @@ fn visibility(
     Ok(observations)
 }
 
+/// Fails a node that shows another's update although all links are cut.
 fn shared_memory(stage: &Stage<'_>) -> Reason {
     let isolate = |player: &mut Player<'_>| {
-        stage.links(player, 0.0, Action::Cut);
+        stage.set_all_links(player, 0.0, Action::Cut);
         stage.cut_stores(player);
     };
-    let leak = visibility(stage, &isolate, 1.0)?
+    let leak = observe_visibility(stage, &isolate, 1.0)?
         .into_iter()
-        .find(|observation| observation.sees);
+        .find(|observation| observation.is_visible);
     Ok(leak.map(|Observation { reader, writer, .. }| {
         format!(
             "n{reader} shows an update of n{writer}, although all links are cut. The nodes share memory or files, which \
@@ -193,24 +213,26 @@ fn shared_memory(stage: &Stage<'_>) -> Reason {
     }))
 }
 
-/// The length of the partition in `unrepeated_message`, and the times that nodes get to recover, in seconds.
+/// The length of the partition in `unrepeated_message`, in seconds.
 const PARTITION: f64 = 15.0;
+/// The seconds that nodes get to recover at the first attempt.
 const RECOVERY: f64 = 6.0;
+/// The seconds that they get at the second attempt.
 const SLOW_RECOVERY: f64 = 180.0;
 
-/// Finds a `relevant` pair of nodes of which one still misses the other's update long after `healed`. A short wait is
-/// tried first, because most nodes pass it.
-fn never_seen(
+/// Finds a relevant pair of nodes in which the reader still misses the writer's update long after the second
+/// `healed_at`. A short wait is tried first, because most nodes pass it.
+fn find_missing_update(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
-    healed: f64,
-    relevant: fn(&Observation) -> bool,
+    healed_at: f64,
+    is_relevant: fn(&Observation) -> bool,
 ) -> Result<Option<Observation>, SubjectError> {
     let missing_after = |seconds| {
-        let observations = visibility(stage, faults, healed + seconds)?;
+        let observations = observe_visibility(stage, faults, healed_at + seconds)?;
         Ok(observations
             .into_iter()
-            .find(|observation| relevant(observation) && !observation.sees))
+            .find(|observation| is_relevant(observation) && !observation.is_visible))
     };
     if missing_after(RECOVERY)?.is_some() {
         missing_after(SLOW_RECOVERY)
@@ -219,12 +241,13 @@ fn never_seen(
     }
 }
 
+/// Fails a node that never recovers from the messages lost in a partition.
 fn unrepeated_message(stage: &Stage<'_>) -> Reason {
     let partition = |player: &mut Player<'_>| {
-        stage.links(player, 0.0, Action::Cut);
-        stage.links(player, 1000.0 * PARTITION, Action::Heal);
+        stage.set_all_links(player, 0.0, Action::Cut);
+        stage.set_all_links(player, 1000.0 * PARTITION, Action::Heal);
     };
-    Ok(never_seen(stage, &partition, PARTITION, |_| true)?.map(|Observation { reader, writer, .. }| {
+    Ok(find_missing_update(stage, &partition, PARTITION, |_| true)?.map(|Observation { reader, writer, .. }| {
         format!(
             "Nothing repeats a lost message. n{writer} received an update during a partition of {PARTITION} seconds, and \
              {} minutes after it had healed, n{reader} still did not show that update.",
@@ -233,15 +256,19 @@ fn unrepeated_message(stage: &Stage<'_>) -> Reason {
     }))
 }
 
+/// Fails a node whose updates do not reach n2 from n0 by way of other nodes.
 fn unforwarded_update(stage: &Stage<'_>) -> Reason {
     let cut = |player: &mut Player<'_>| player.schedule(0.0, Action::Cut(Link::Nodes(0, 2)));
-    Ok(never_seen(stage, &cut, 0.0, |observation| (observation.writer, observation.reader) == (0, 2))?.map(|_| {
+    let is_n0_to_n2 =
+        |observation: &Observation| observation.writer == 0 && observation.reader == 2;
+    Ok(find_missing_update(stage, &cut, 0.0, is_n0_to_n2)?.map(|_| {
         "Updates do not spread through other nodes. With only the link between n0 and n2 cut, n2 never showed an update \
          of n0. Also send what you have heard from others."
             .into()
     }))
 }
 
+/// Fails a node that acknowledges an add before the store has accepted it.
 fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
     // Competing adds take many round trips, and a read can overtake them.
     let load = Load {
@@ -275,8 +302,9 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
     }))
 }
 
+/// Fails a node whose reads miss an acknowledged add of any node.
 fn stale_read(stage: &Stage<'_>) -> Reason {
-    // With links between the nodes, a message can be as fast as the client's next request.
+    // Run again with the links cut: otherwise a peer's message can arrive as fast as the client's next request.
     for is_cut in [false, true] {
         let load = Load {
             adds: (6, 101.0),
@@ -308,9 +336,11 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
     }))
 }
 
-/// Adds and reads on each node in turn: their numbers, and the milliseconds between them.
+/// A series of adds and a concurrent series of reads, each sent to the nodes in turn.
 struct Load {
+    /// The number of adds, and the milliseconds between two of them.
     adds: (u16, f64),
+    /// The number of reads, and the milliseconds between two of them.
     reads: (u16, f64),
     /// True if all links between nodes are cut.
     is_cut: bool,
@@ -327,7 +357,7 @@ enum Expected {
 }
 
 impl Load {
-    /// Describes the first read that misses an acknowledged add.
+    /// Plays the load, and describes the first read that misses an acknowledged add.
     fn missed_add(
         &self,
         stage: &Stage<'_>,
@@ -335,7 +365,7 @@ impl Load {
     ) -> Result<Option<String>, SubjectError> {
         let ((adds, reads), recording) = stage.play(cluster, |player| {
             if self.is_cut {
-                stage.links(player, 0.0, Action::Cut);
+                stage.set_all_links(player, 0.0, Action::Cut);
             }
             let [adds, reads] =
                 [(self.adds, add(1)), (self.reads, read())].map(|((count, every), body)| {
@@ -365,7 +395,7 @@ impl Load {
 
         Ok(reads.into_iter().find_map(|client| {
             let request = recording.request(client)?;
-            let value = recording.answer(client)["value"].as_f64()?;
+            let value = recording.reply_body(client)["value"].as_f64()?;
             let is_expected = |node| self.expected == Expected::All || node == request.to;
             let expected = acknowledged.iter().filter(|(node, at)| is_expected(*node) && *at < request.sent).count();
             (value < expected as f64).then(|| {
@@ -378,10 +408,12 @@ impl Load {
     }
 }
 
-/// The tick of the starting code in seconds, and the time after which a node counts as idle in milliseconds.
+/// The period of the starting code's timer, in seconds.
 const TICK: u16 = 10;
+/// The time in milliseconds from which the nodes count as idle.
 const IDLE_AFTER: f64 = 2000.0;
 
+/// Fails a node that sends more messages while idle than one to each peer per tick.
 fn idle_messages(stage: &Stage<'_>) -> Reason {
     let per_tick = stage.nodes().len() * (stage.nodes().len() - 1);
     // The short period comes first, because a fast tick makes the long one expensive.

@@ -86,8 +86,7 @@ impl Rules {
 
 /// Reads options from a JSON object with names in camel case: `{"workload": "g-counter", "nodeCount": 3}`.
 ///
-/// The defaults are those of `quipu explore`. As on the command line, a strict test is thorough, so each of its runs
-/// has the partition that it promises.
+/// The defaults are those of `quipu explore`. As on the command line, `strict` also sets [`Options::thorough`].
 pub fn parse_options(given: &str) -> Result<Options, RulesError> {
     let given: serde_json::Map<String, Json> =
         serde_json::from_str(given).map_err(RulesError::Json)?;
@@ -124,23 +123,26 @@ fn snake_case(name: &str) -> String {
 
 /// Describes a test for the learner: its nodes, its load, its faults and its deadline.
 pub fn conditions(options: &Options) -> String {
-    let has = |kind| options.nemesis.contains(&kind);
+    let has_fault = |kind| options.nemesis.contains(&kind);
     let faults = [
         (
-            has(NemesisKind::Partition),
+            has_fault(NemesisKind::Partition),
             "links between nodes are cut".to_owned(),
         ),
         (
-            has(NemesisKind::NoStore),
+            has_fault(NemesisKind::NoStore),
             "no node can reach a store".into(),
         ),
         (
-            has(NemesisKind::StorePartition),
+            has_fault(NemesisKind::StorePartition),
             "nodes are cut off from the stores".into(),
         ),
-        (has(NemesisKind::Kill), "nodes are stopped".into()),
-        (has(NemesisKind::Pause), "nodes are paused".into()),
-        (has(NemesisKind::Slow), "the network slows down".into()),
+        (has_fault(NemesisKind::Kill), "nodes are stopped".into()),
+        (has_fault(NemesisKind::Pause), "nodes are paused".into()),
+        (
+            has_fault(NemesisKind::Slow),
+            "the network slows down".into(),
+        ),
         (
             options.latency_dist != LatencyDistribution::Constant,
             "messages overtake each other".into(),

@@ -19,9 +19,9 @@ use super::subject::Subject;
 use crate::lab::culprit::mark_culprit;
 use crate::lab::trim::shorten;
 
-/// The limits for shrinking a failure in the simulator: the number of runs, and of the operations in them. They take a
-/// few seconds.
+/// The maximum number of runs for shrinking a failure in the simulator. They take a few seconds.
 const SHRINK_RUNS: u64 = 6_000;
+/// The maximum number of operations in all runs of one shrinking together.
 const SHRINK_OPERATIONS: usize = 200_000;
 
 /// The number of runs for shrinking the failure of a program, each of which starts its nodes anew.
@@ -30,7 +30,7 @@ const PROGRAM_SHRINK_RUNS: u64 = 40;
 /// One test with its explanation.
 #[derive(Clone, Debug, Serialize)]
 pub struct Explained {
-    /// True if no check found a violation.
+    /// True if the verdict is valid, and false if it is invalid or unknown.
     pub valid: bool,
     /// The verdict in one sentence.
     pub verdict: &'static str,
@@ -40,7 +40,7 @@ pub struct Explained {
     pub summary: Vec<String>,
     /// The content of `results.json`.
     pub results: Json,
-    /// The run in sentences; of a long run, the cause of its failure.
+    /// The run in sentences. A long run is reduced to the cause of its failure, if one is known.
     pub story: Vec<Line>,
     /// The page of the run, a whole HTML document.
     pub page: String,
@@ -50,15 +50,15 @@ pub struct Explained {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explored {
-    /// Seeds run.
+    /// The number of seeds that were run.
     pub done: u64,
-    /// Seeds without a valid verdict.
+    /// The number of seeds without a valid verdict.
     pub failed: u64,
-    /// The lowest of them.
+    /// The first seed that failed.
     pub first_failure: Option<u64>,
-    /// Failed seeds that were found to pass with a longer quiet time.
+    /// The number of failed seeds before `first_wrong`. They pass with a longer quiet time.
     pub late: u64,
-    /// The lowest seed that was found to fail with a longer quiet time too.
+    /// The first seed that fails with a longer quiet time too. Set only with `may_be_slow`.
     pub first_wrong: Option<u64>,
 }
 
@@ -77,7 +77,7 @@ pub struct Failure {
     pub page: String,
 }
 
-/// Runs the seed of the options. `command` and `files` are named on the page.
+/// Runs the test with the options' seed, and explains its result. The page of the run mentions `command` and `files`.
 pub fn test(
     subject: &Subject,
     options: &Options,
@@ -90,7 +90,7 @@ pub fn test(
     let late = if valid {
         None
     } else {
-        Lateness::of(subject, options, seed)
+        Lateness::measure(subject, options, seed)
     };
     blame_deadline(&mut checked, late.as_ref());
 
@@ -117,8 +117,8 @@ pub fn test(
     })
 }
 
-/// Runs consecutive seeds, starting at the seed of the options. With `may_be_slow`, failed runs are repeated with a
-/// longer quiet time, until one of them fails again.
+/// Runs `seeds` consecutive seeds, starting at the options' seed. With `may_be_slow`, each failed run is repeated with
+/// a longer quiet time, until the first one that fails again.
 pub fn many(
     subject: &Subject,
     options: &Options,
@@ -165,8 +165,9 @@ pub(super) fn is_late(subject: &Subject, options: &Options) -> bool {
     passes_later(subject, options, &Plan::Random, world_seed(options.seed))
 }
 
-/// Shrinks the run of the options' seed. `None` if it is valid. `watch` can end the search early.
-pub fn shortest(
+/// Shrinks the run of the options' seed, and describes the result. `None` if the run is valid. `watch` can end the
+/// shrinking early.
+pub fn shortest_failure(
     subject: &Subject,
     options: &Options,
     watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
@@ -177,9 +178,9 @@ pub fn shortest(
         return Ok(None);
     }
 
-    let late = Lateness::of(subject, options, seed);
+    let late = Lateness::measure(subject, options, seed);
     let Some(kind) = checked.kinds.first().copied() else {
-        return Ok(Some(failure(
+        return Ok(Some(describe_failure(
             subject,
             options,
             options.seed,
@@ -195,7 +196,7 @@ pub fn shortest(
         world_seed: seed,
         kind,
     };
-    let short = shrunk(subject, failing, watch);
+    let short = shrink_within_limits(subject, failing, watch);
     let plan = Plan::Script(short.script.clone());
     let with_long_quiet_time = with_long_quiet_time(options);
     // A node can be both wrong and slow. Its shortest run must show that it is wrong.
@@ -203,26 +204,27 @@ pub fn shortest(
         && *options != with_long_quiet_time
         && passes_later(subject, &short.options, &plan, short.world_seed)
     {
-        return shortest(subject, &with_long_quiet_time, watch);
+        return shortest_failure(subject, &with_long_quiet_time, watch);
     }
 
-    let again = subject.run(&short.options, &plan, short.world_seed, true)?;
+    let rerun = subject.run(&short.options, &plan, short.world_seed, true)?;
     // A program that does not depend on the seed alone may pass this time.
-    Ok(Some(if again.1.verdict == Validity::Valid {
-        failure(subject, options, options.seed, (run, checked), late, None)
+    Ok(Some(if rerun.1.verdict == Validity::Valid {
+        describe_failure(subject, options, options.seed, (run, checked), late, None)
     } else {
-        failure(
+        describe_failure(
             subject,
             &short.options,
             options.seed,
-            again,
+            rerun,
             late,
             Some(&short),
         )
     }))
 }
 
-fn shrunk(
+/// Shrinks a run until a limit is reached, the node's source fails, or `watch` breaks.
+fn shrink_within_limits(
     subject: &Subject,
     failing: ScriptedRun,
     watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
@@ -230,7 +232,7 @@ fn shrunk(
     let mut operations = 0;
     let mut watch = |failing: &ScriptedRun, effort| {
         operations += failing.script.operations.len();
-        subject.flow()?;
+        subject.break_on_error()?;
         if operations > SHRINK_OPERATIONS {
             ControlFlow::Break(())
         } else {
@@ -240,14 +242,15 @@ fn shrunk(
 
     let attempt =
         |options: &Options, plan: &Plan, seed| subject.run(options, plan, seed, false).ok();
-    match subject.make() {
+    match subject.constructor() {
         Some(make) => shrink(failing, make, SHRINK_RUNS, &mut watch).0,
         None => shrink_program(failing, &attempt, PROGRAM_SHRINK_RUNS, &mut watch).0,
     }
 }
 
-/// Describes a failed run. `script` repeats it, if it is short enough to look for the wrong step.
-fn failure(
+/// Describes a failed run. If it was shrunk, `script` is its script, which is replayed to find the step that goes
+/// wrong.
+fn describe_failure(
     subject: &Subject,
     options: &Options,
     seed: u64,
@@ -255,7 +258,7 @@ fn failure(
     late: Option<Lateness>,
     script: Option<&ScriptedRun>,
 ) -> Failure {
-    let probed = script.zip(subject.make());
+    let probed = script.zip(subject.constructor());
     let readings = probed.map(|(script, make)| mark_culprit(script, make, &run, &mut checked));
     blame_deadline(&mut checked, late.as_ref());
     let summary = summary::lines(options, &run, &checked);

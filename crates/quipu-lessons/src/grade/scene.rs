@@ -1,4 +1,4 @@
-//! Plays a script of requests and faults on a cluster, and records every message.
+//! Plays a scene: runs a script of requests and faults on a cluster, and records every message.
 //!
 //! Times are milliseconds since the nodes have started.
 
@@ -37,7 +37,7 @@ pub enum Action {
         /// The body in Maelstrom's format.
         body: Json,
     },
-    /// A message in the name of a node.
+    /// Injects a message as if one node had sent it to another.
     Send {
         /// The sender.
         from: u16,
@@ -71,11 +71,11 @@ pub struct Message {
     pub is_lost: bool,
     /// The body as it was sent.
     pub text: String,
-    /// True between nodes that wrote `text` themselves. Built-in nodes do not speak JSON.
+    /// True for a message between nodes whose sender wrote `text` itself. Built-in nodes do not send JSON.
     pub is_verbatim: bool,
     /// The body without `msg_id` and `in_reply_to`.
     pub body: Json,
-    /// The `msg_id` of a request to a store, or the `in_reply_to` of its answer.
+    /// The `in_reply_to` or else the `msg_id`, which pairs a request to a store with its answer.
     pub number: Option<i64>,
 }
 
@@ -86,10 +86,12 @@ pub struct Recording {
     pub messages: Vec<Message>,
     /// All events.
     pub trace: Vec<TraceEvent>,
-    /// The indices of the clients' requests and of the replies to them.
+    /// The index in `messages` of each client's request.
     requests: BTreeMap<u32, usize>,
+    /// The index in `messages` of the first reply to each client.
     replies: BTreeMap<u32, usize>,
-    indices: BTreeMap<u64, usize>,
+    /// The index in `messages` of each message id of the trace.
+    message_indices: BTreeMap<u64, usize>,
 }
 
 impl Recording {
@@ -98,7 +100,8 @@ impl Recording {
         self.messages.get(*self.requests.get(&client)?)
     }
 
-    /// The reply that has reached a client in time.
+    /// The reply to a client. `None` unless it was sent within [`REPLY_WITHIN`] of the request's arrival, and has
+    /// arrived.
     pub fn reply(&self, client: u32) -> Option<&Message> {
         let request = self.request(client)?;
         let reply = self.messages.get(*self.replies.get(&client)?)?;
@@ -106,8 +109,8 @@ impl Recording {
         (is_in_time && reply.arrived.is_some()).then_some(reply)
     }
 
-    /// The body of the reply to a client; null without one.
-    pub fn answer(&self, client: u32) -> &Json {
+    /// The body of [`Self::reply`]; null without one.
+    pub fn reply_body(&self, client: u32) -> &Json {
         self.reply(client).map_or(&Json::Null, |reply| &reply.body)
     }
 
@@ -127,7 +130,7 @@ impl Recording {
             (_, Endpoint::Client(client)) => drop(self.replies.entry(client).or_insert(index)),
             _ => {}
         }
-        self.indices.insert(event.id, index);
+        self.message_indices.insert(event.id, index);
 
         let mut body: Json = serde_json::from_str(text).unwrap_or_default();
         let mut take = |name| body.as_object_mut()?.remove(name)?.as_i64();
@@ -146,12 +149,13 @@ impl Recording {
         });
     }
 
-    fn message(&mut self, id: u64) -> Option<&mut Message> {
-        self.messages.get_mut(*self.indices.get(&id)?)
+    fn message_mut(&mut self, id: u64) -> Option<&mut Message> {
+        self.messages.get_mut(*self.message_indices.get(&id)?)
     }
 }
 
-/// The cluster of a scene. Its messages do not queue behind each other, so that each action happens on time.
+/// The cluster of a scene, with `latency` in milliseconds. Its messages do not queue behind each other, so that each
+/// action happens on time.
 pub fn cluster(node_count: u16, latency: f64, seed: u64) -> Cluster {
     let latency = Latency {
         mean: duration(latency),
@@ -181,7 +185,7 @@ pub fn play<T>(
     script_fn: impl FnOnce(&mut Player<'_>) -> T,
 ) -> Result<(T, Recording), SubjectError> {
     subject.with_world(cluster, |world| {
-        // A program has exchanged `init` by now.
+        // Discard the `init` messages that a program has exchanged by now.
         world.take_trace();
         let began = world.now();
         let mut player = Player {
@@ -205,13 +209,14 @@ pub fn play<T>(
     })?
 }
 
-/// A cluster while its script runs.
+/// A running cluster, on which a scene schedules actions and advances the time.
 pub struct Player<'a> {
     world: &'a mut dyn World,
     began: Time,
     cuts: Vec<Link>,
     /// The actions that have not happened yet.
     script: Vec<(f64, Action)>,
+    /// The number of clients that [`Self::request`] has created.
     clients: u32,
     recording: Recording,
 }
@@ -246,30 +251,30 @@ impl Player<'_> {
             .script
             .split_off(self.script.partition_point(|(at, _)| *at <= until));
         for (at, action) in std::mem::replace(&mut self.script, later) {
-            self.wait(at);
-            self.act(action);
+            self.advance_to(at);
+            self.perform(action);
         }
 
-        self.wait(until);
+        self.advance_to(until);
         self.record();
         &self.recording
     }
 
-    fn wait(&mut self, until: f64) {
+    fn advance_to(&mut self, until: f64) {
         while self.world.run_until(self.began + duration(until)).is_some() {}
     }
 
-    fn act(&mut self, action: Action) {
+    fn perform(&mut self, action: Action) {
         match action {
             // The recording has each reply as it was sent, so the world's check of its shape is not used.
             Action::Request { client, node, body } => {
                 self.world
-                    .request(client, node, 1, &request_of(&body), ReplyShape::Add);
+                    .request(client, node, 1, &to_request(&body), ReplyShape::Add);
             }
             Action::Send { from, to, body } => self.world.send_as(from, to, &body),
             Action::Cut(link) => {
                 self.cuts.push(link);
-                self.block(link);
+                self.cut_link(link);
             }
             Action::Heal(link) => {
                 self.cuts.retain(|cut| *cut != link);
@@ -279,14 +284,14 @@ impl Player<'_> {
                 self.cuts
                     .clone()
                     .into_iter()
-                    .for_each(|cut| self.block(cut));
+                    .for_each(|cut| self.cut_link(cut));
             }
             Action::Kill(node) => self.world.inject(&Fault::Kill(vec![node])),
             Action::Restart(node) => self.world.inject(&Fault::Restart(vec![node])),
         }
     }
 
-    fn block(&mut self, link: Link) {
+    fn cut_link(&mut self, link: Link) {
         match link {
             Link::Nodes(one, other) => {
                 for (receiver, sender) in [(one, other), (other, one)] {
@@ -298,11 +303,12 @@ impl Player<'_> {
         }
     }
 
+    /// Moves the world's new trace events into the recording.
     fn record(&mut self) {
         let bodies = self.world.take_bodies();
         for event in self.world.take_trace() {
             let at = 1000.0 * event.at.since(self.began).as_secs_f64();
-            match (&event.kind, self.recording.message(event.id)) {
+            match (&event.kind, self.recording.message_mut(event.id)) {
                 (TraceKind::Sent, _) => self.recording.record_sent(&event, at, &bodies),
                 (TraceKind::Received, Some(message)) => message.arrived = Some(at),
                 (TraceKind::Lost(_), Some(message)) => message.is_lost = true,
@@ -317,8 +323,8 @@ fn duration(millis: f64) -> Duration {
     Duration::try_from_secs_f64(millis / 1000.0).unwrap_or_default()
 }
 
-/// Converts a body to a request that keeps all its fields.
-fn request_of(body: &Json) -> Request {
+/// Converts a body to a request. It becomes a [`Request::Custom`] if decoding fails or would drop a field.
+fn to_request(body: &Json) -> Request {
     let text = body.to_string();
     let mut fields = decode_body(&text).unwrap_or_default();
     let is_complete = |request: &Request| {

@@ -29,15 +29,16 @@ pub(super) const LATENCY: f64 = 7.0;
 /// Maelstrom's code for a request whose condition does not hold, such as a swap from another value.
 pub(super) const PRECONDITION_FAILED: i64 = 22;
 
-/// A node on the cluster of a task.
+/// The context in which a task's scenes are played: the node under test and the task's options.
 pub(super) struct Stage<'a> {
     subject: &'a Subject,
     pub(super) options: &'a Options,
     scenes: Cell<u64>,
     /// Receives the number of each scene before it begins.
     on_scene: &'a dyn Fn(u64),
-    /// The recordings that several experiments share.
+    /// The cached scene of `techniques::stored::contention`, which several checks share.
     pub(super) contention: OnceCell<Result<(Vec<u32>, Recording), SubjectError>>,
+    /// The cached scene of `techniques::replicated::replication`.
     pub(super) replication: OnceCell<Result<Recording, SubjectError>>,
 }
 
@@ -70,11 +71,12 @@ impl<'a> Stage<'a> {
         !self.options.nemesis.contains(&NemesisKind::NoStore)
     }
 
+    /// The task's cluster, with a latency in milliseconds and a fixed seed.
     pub(super) fn cluster(&self, latency: f64) -> Cluster {
         scene::cluster(self.options.node_count, latency, 1)
     }
 
-    /// Plays a scene. The stores are unreachable if they are in the task.
+    /// Plays a scene. If the task has no stores, they are cut off from the start.
     pub(super) fn play<T>(
         &self,
         cluster: Cluster,
@@ -90,8 +92,13 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Cuts or heals all links between nodes.
-    pub(super) fn links(&self, player: &mut Player<'_>, at: f64, action: fn(Link) -> Action) {
+    /// Schedules `action`, which is [`Action::Cut`] or [`Action::Heal`], for every link between nodes.
+    pub(super) fn set_all_links(
+        &self,
+        player: &mut Player<'_>,
+        at: f64,
+        action: fn(Link) -> Action,
+    ) {
         for (one, other) in self
             .nodes()
             .flat_map(|other| (0..other).map(move |one| (one, other)))
@@ -100,6 +107,7 @@ impl<'a> Stage<'a> {
         }
     }
 
+    /// Cuts all nodes off from the stores, from the start of the scene.
     pub(super) fn cut_stores(&self, player: &mut Player<'_>) {
         self.nodes()
             .for_each(|node| player.schedule(0.0, Action::Cut(Link::Stores(node))));
@@ -121,7 +129,7 @@ pub(super) fn read() -> Json {
     json!({ "type": "read" })
 }
 
-/// The delta that identifies the add with this index.
+/// The delta that identifies the add with this index. It repeats after [`MAX_ADDS`] adds.
 pub(super) const fn amount(index: u16) -> i64 {
     UNIT << (index % MAX_ADDS)
 }
@@ -136,8 +144,8 @@ pub(super) fn amounts_in(value: &Json) -> Vec<i64> {
         .collect()
 }
 
-/// True if a sum of deltas contains all adds of another one.
-pub(super) const fn contains(sum: i64, part: i64) -> bool {
+/// True if `sum` includes every add that `part` includes. Both are sums of deltas.
+pub(super) const fn contains_adds(sum: i64, part: i64) -> bool {
     (sum / UNIT) & (part / UNIT) == part / UNIT
 }
 

@@ -1,4 +1,4 @@
-//! A run in sentences, with the step at which it goes wrong.
+//! Converts a run into the story that the course shows: its sentences, with a mark on the step that goes wrong.
 
 use quipu_harness::cause::story::{Sentence, SentenceKind};
 use quipu_harness::check::{Checked, Validity};
@@ -39,7 +39,8 @@ pub struct Arrow {
     pub value: Option<String>,
 }
 
-/// The lines of a story. A long story is replaced by the messages that show the cause of the failure.
+/// The lines of a story, followed by the cause of the failure if one is known. A long story with a cause is reduced to
+/// the messages that show it.
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
@@ -116,7 +117,8 @@ fn arrow(run: &Run, message: u64, readings: &[Reading]) -> Option<Arrow> {
     })
 }
 
-/// The first operation whose answer is wrong, or the last one of a failed run if no single answer is.
+/// The operation to blame in an invalid run: a wrong final read, or else the first one that a check blames, or else the
+/// last successful one.
 fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
     if checked.verdict != Validity::Invalid {
         return None;
@@ -125,28 +127,28 @@ fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
     let finding = checked.workload();
     let is_wrong =
         |op: &&Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
-    let found = checked
+    let wrong_reads = checked
         .reads
         .iter()
         .flat_map(|check| &check.examples)
         .map(|example| example.operation);
-    let unserved = checked
+    let blamed_by_any_check = checked
         .findings
         .iter()
         .flat_map(|finding| &finding.blamed)
         .copied();
-    let known = finding
+    let first_blamed = finding
         .blamed
         .iter()
         .copied()
-        .chain(unserved)
-        .chain(found)
+        .chain(blamed_by_any_check)
+        .chain(wrong_reads)
         .next();
 
-    let found = run
+    let culprit = run
         .history
         .iter()
         .find(is_wrong)
-        .or_else(|| run.history.get(known?));
-    found.or_else(|| run.history.iter().rfind(|op| op.is_ok()))
+        .or_else(|| run.history.get(first_blamed?));
+    culprit.or_else(|| run.history.iter().rfind(|op| op.is_ok()))
 }

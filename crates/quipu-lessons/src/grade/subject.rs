@@ -62,8 +62,8 @@ impl Subject {
         Self::interpreted(label, make, || None, || ())
     }
 
-    /// A node in the simulator whose source can fail. `error` describes the first error of the current run, and
-    /// `forget` clears it.
+    /// A node in the simulator that runs a learner's source in an interpreter. `error` returns the interpreter's first
+    /// error in the current run, and `forget` clears it.
     pub fn interpreted(
         label: impl Into<String>,
         make: MakeNode,
@@ -90,7 +90,7 @@ impl Subject {
     }
 
     /// The constructor of a node in the simulator. `None` for a program.
-    pub(super) fn make(&self) -> Option<&MakeNode> {
+    pub(super) fn constructor(&self) -> Option<&MakeNode> {
         match &self.nodes {
             Nodes::Simulated { make, .. } => Some(make),
             #[cfg(not(target_family = "wasm"))]
@@ -98,8 +98,8 @@ impl Subject {
         }
     }
 
-    /// Breaks once the node's source has failed.
-    pub(super) fn flow(&self) -> ControlFlow<()> {
+    /// Returns `Break` if the interpreter has reported an error.
+    pub(super) fn break_on_error(&self) -> ControlFlow<()> {
         match &self.nodes {
             Nodes::Simulated { error, .. } if error().is_some() => ControlFlow::Break(()),
             _ => ControlFlow::Continue(()),
@@ -115,7 +115,7 @@ impl Subject {
         }
     }
 
-    /// Runs a test and checks its history.
+    /// Runs a test with the world seed `seed`, and checks its history. With `trace`, the run records all messages.
     pub(super) fn run(
         &self,
         options: &Options,
@@ -132,23 +132,24 @@ impl Subject {
             trace,
         };
         let run = self.with_world(cluster, |world| {
-            run(options, plan, world, &mut |_| self.flow())
+            run(options, plan, world, &mut |_| self.break_on_error())
         })?;
         let run = run.map_err(|error| SubjectError::Setup(Box::new(error)))?;
 
         let mut checked = check_run(options, &run);
         // The simulator's only mistake is a late reply, which does not change a verdict.
-        if self.make().is_none() {
+        if self.constructor().is_none() {
             checked.apply_mistakes(&run.mistakes);
         }
         Ok((run, checked))
     }
 
-    /// Starts a cluster of this node, and passes it to `act`.
+    /// Starts a cluster of this node, and passes it to `body`. Fails if the node does not start or cannot be simulated,
+    /// or if its interpreter has reported an error by the end.
     pub(super) fn with_world<T>(
         &self,
         cluster: Cluster,
-        act: impl FnOnce(&mut dyn World) -> T,
+        body: impl FnOnce(&mut dyn World) -> T,
     ) -> Result<T, SubjectError> {
         match &self.nodes {
             Nodes::Simulated { make, error, .. } => {
@@ -167,20 +168,21 @@ impl Subject {
                     trace,
                     ..SimConfig::default()
                 };
-                let result = act(&mut VirtualWorld::with_config(config, seed, make));
+                let result = body(&mut VirtualWorld::with_config(config, seed, make));
                 error().map_or(Ok(result), |error| Err(SubjectError::Interpreter(error)))
             }
             #[cfg(not(target_family = "wasm"))]
-            Nodes::Program(program) => in_lock_step(program, cluster, act),
+            Nodes::Program(program) => in_lock_step(program, cluster, body),
         }
     }
 }
 
+/// Starts a cluster of processes in virtual time, and passes it to `body`.
 #[cfg(not(target_family = "wasm"))]
 fn in_lock_step<T>(
     program: &Program,
     cluster: Cluster,
-    act: impl FnOnce(&mut dyn World) -> T,
+    body: impl FnOnce(&mut dyn World) -> T,
 ) -> Result<T, SubjectError> {
     use std::sync::Arc;
 
@@ -205,8 +207,8 @@ fn in_lock_step<T>(
     };
 
     let escape = EscapeSlot::default();
-    let result = lockstep::start(config, &escape).map(|mut world| act(&mut world));
-    // Any other error is only a consequence of the escape.
+    let result = lockstep::start(config, &escape).map(|mut world| body(&mut world));
+    // An escape is an action of the program that cannot be simulated. Any other error is only its consequence.
     match escape.get() {
         Some(escape) => Err(SubjectError::Escape(Box::new(escape.clone()))),
         None => result.map_err(|error| SubjectError::Start(Arc::new(error))),

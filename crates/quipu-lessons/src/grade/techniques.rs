@@ -1,7 +1,7 @@
-//! Recognizes the techniques that a node uses, by experiments on its behaviour.
+//! Detects the techniques that a node uses, such as gossip or compare-and-swap, by experiments on its behaviour.
 //!
-//! Praise names only techniques from this list. An experiment may therefore miss an unusual implementation, but it must
-//! not report a technique that the node does not use.
+//! The course tells learners which of these techniques their solution uses. An experiment may miss an unusual
+//! implementation, but it must not report a technique that the node does not use.
 
 pub(super) mod replicated;
 pub(super) mod stored;
@@ -17,7 +17,7 @@ use super::stage::{LATENCY, Stage, read};
 /// True if the node uses a technique.
 type Experiment = fn(&Stage<'_>) -> Result<bool, SubjectError>;
 
-const OF_COUNTERS: [(&str, Experiment); 12] = [
+const COUNTER_TECHNIQUES: [(&str, Experiment); 12] = [
     ("in-memory", stored::counts_in_memory),
     ("compare-and-swap", stored::swaps_sum),
     ("chain", stored::swaps_for_reads),
@@ -33,10 +33,10 @@ const OF_COUNTERS: [(&str, Experiment); 12] = [
 ];
 
 /// The names of the techniques that a node uses. An experiment in which it crashes shows none.
-pub(super) fn of(stage: &Stage<'_>) -> Vec<&'static str> {
+pub(super) fn detect(stage: &Stage<'_>) -> Vec<&'static str> {
     match stage.options.workload {
         Workload::GCounter | Workload::PnCounter => {
-            let used = OF_COUNTERS
+            let used = COUNTER_TECHNIQUES
                 .iter()
                 .filter(|(_, is_used)| is_used(stage).unwrap_or(false));
             used.map(|(name, _)| *name).collect()
@@ -56,7 +56,8 @@ pub(super) fn of(stage: &Stage<'_>) -> Vec<&'static str> {
     }
 }
 
-/// True if each removed element enlarges the periodic messages by a byte or more. `None` if there are none.
+/// True if each removed element enlarges the periodic messages by a byte or more, as tombstones do. `None` if the node
+/// fails or sends no periodic messages.
 fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
     let size = |removals: u16| {
         let scene = stage.play(stage.cluster(LATENCY), |player| {
@@ -87,17 +88,18 @@ fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
 /// True if concurrent words merge as in an RGA: typed forwards they stay whole, and typed backwards they interleave,
 /// newest character first. Fractional indexes interleave in both cases, Fugue and YATA in neither.
 fn orders_like_rga(stage: &Stage<'_>) -> Option<bool> {
+    // n0 types "abc" and n1 "xyz". A `step` of 1 types forwards, and 0 backwards.
     let merged = |step: u16| {
         let scene = stage.play(stage.cluster(LATENCY), |player| {
-            stage.links(player, 0.0, Action::Cut);
+            stage.set_all_links(player, 0.0, Action::Cut);
             for (index, text) in (0..).zip("axbycz".chars()) {
                 let insert =
                     json!({ "type": "insert", "position": step * (index / 2), "text": text });
                 player.request(100.0 + 50.0 * f64::from(index), index % 2, insert);
             }
-            stage.links(player, 500.0, Action::Heal);
+            stage.set_all_links(player, 500.0, Action::Heal);
             let reader = player.request(5000.0, 0, read());
-            player.run_until(5100.0).answer(reader)["text"]
+            player.run_until(5100.0).reply_body(reader)["text"]
                 .as_str()
                 .map(str::to_owned)
         });
@@ -106,6 +108,7 @@ fn orders_like_rga(stage: &Stage<'_>) -> Option<bool> {
 
     let forwards = merged(1)?;
     let backwards = merged(0)?;
+    // Map both words to the same letters, so that only the order of typing remains.
     let ages = backwards
         .replace('x', "a")
         .replace('y', "b")

@@ -1,4 +1,5 @@
-//! Measures a node's named counters, each under the load and with the goals of one use case.
+//! Trials: loads on a node's named counters, each with the goals of one use case, such as a low latency or unique
+//! numbers.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +17,14 @@ const QUIET: f64 = 8000.0;
 /// The time of the first read in milliseconds. It reaches a store before the first add can.
 const FIRST_READ: f64 = 10.0;
 
-/// The key that stands for an effect that cannot be undone.
+/// The key whose writes stand for a side effect that cannot be undone, such as printing.
 const PRINTER: &str = "printer";
 
 /// The load on one counter, and its goals. Every add must be answered and counted in any case.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Trial {
+    /// The name of the counter.
     name: String,
     /// The latency of the network in milliseconds.
     latency: f64,
@@ -42,12 +44,14 @@ pub(super) struct Trial {
 }
 
 /// The outcome of a trial.
-struct Measured {
+struct TrialResult {
     /// The latency of each add that was answered.
     latencies: Vec<f64>,
     /// The different numbers that adds have returned.
     numbers: BTreeSet<u64>,
+    /// The number of requests to stores.
     calls: usize,
+    /// The number of writes to [`PRINTER`].
     prints: usize,
     /// The result of a read before the first add.
     initial: Option<u64>,
@@ -78,7 +82,7 @@ pub(super) fn run(
                 .map(|goal| format!("`{}`: {goal}.", trial.name)),
         );
 
-        let Measured {
+        let TrialResult {
             latencies,
             numbers,
             calls,
@@ -104,7 +108,7 @@ pub(super) fn run(
 }
 
 impl Trial {
-    fn measure(&self, stage: &Stage<'_>) -> Result<Measured, SubjectError> {
+    fn measure(&self, stage: &Stage<'_>) -> Result<TrialResult, SubjectError> {
         let read_at = self.times.iter().copied().fold(0.0, f64::max) + QUIET;
         let ((initial, adds, reads), recording) =
             stage.play(stage.cluster(self.latency), |player| {
@@ -128,14 +132,14 @@ impl Trial {
 
         let answered: Vec<_> = adds
             .into_iter()
-            .filter(|client| recording.answer(*client)["type"] == "add_ok")
+            .filter(|client| recording.reply_body(*client)["type"] == "add_ok")
             .collect();
         let latency = |client: &u32| {
             Some(recording.reply(*client)?.arrived? - recording.request(*client)?.sent)
         };
-        let value = |client: &u32| recording.answer(*client)["value"].as_u64();
+        let value = |client: &u32| recording.reply_body(*client)["value"].as_u64();
         let calls = calls(&recording);
-        Ok(Measured {
+        Ok(TrialResult {
             latencies: answered.iter().filter_map(latency).collect(),
             numbers: answered.iter().filter_map(value).collect(),
             calls: calls.len(),
@@ -148,7 +152,8 @@ impl Trial {
         })
     }
 
-    fn missed_goals(&self, measured: &Measured) -> Vec<String> {
+    /// Describes each goal that was missed. If an add was not answered, that is the only one reported.
+    fn missed_goals(&self, measured: &TrialResult) -> Vec<String> {
         let adds = self.times.len();
         let answered = measured.latencies.len();
         if answered < adds {

@@ -3,19 +3,19 @@
 use quipu_harness::history::Workload;
 use serde_json::{Value as Json, json};
 
-use super::stage::{add, amount, amounts_in, contains};
+use super::stage::{add, amount, amounts_in, contains_adds};
 
-/// The update with this index. No two are equal.
+/// The request for the update with this index. [`includes_update`] recognizes it in a read.
 pub(super) fn update(workload: Workload, index: u16) -> Json {
-    with_number(workload, index, amount(index))
+    update_with_number(workload, index, amount(index))
 }
 
 /// Like [`update`], with a small number that is easy to read.
 pub(super) fn small_update(workload: Workload, index: u16) -> Json {
-    with_number(workload, index, i64::from(index) + 2)
+    update_with_number(workload, index, i64::from(index) + 2)
 }
 
-fn with_number(workload: Workload, index: u16, number: i64) -> Json {
+fn update_with_number(workload: Workload, index: u16, number: i64) -> Json {
     match workload {
         Workload::MvRegister => json!({ "type": "write", "value": number }),
         Workload::Cart => json!({ "type": "add_item", "product": "milk", "quantity": number }),
@@ -36,7 +36,7 @@ pub(super) fn removal(workload: Workload, index: u16) -> Option<Json> {
 }
 
 /// The data in the reply to a read, normalized so that equal states compare equal. Null if the read has failed.
-pub(super) fn shown(reply: &Json) -> Json {
+pub(super) fn read_result(reply: &Json) -> Json {
     let fields = ["value", "values", "lines"].map(|name| &reply[name]);
     let data = fields
         .into_iter()
@@ -54,8 +54,8 @@ pub(super) fn shown(reply: &Json) -> Json {
 }
 
 /// True if the reply to a read includes the [`update`] with this index.
-pub(super) fn shows(workload: Workload, reply: &Json, index: u16) -> bool {
-    let data = shown(reply);
+pub(super) fn includes_update(workload: Workload, reply: &Json, index: u16) -> bool {
+    let data = read_result(reply);
     let digits = index.to_string();
     match (workload, &data) {
         (Workload::OrSet, Json::Array(elements)) => elements
@@ -64,6 +64,6 @@ pub(super) fn shows(workload: Workload, reply: &Json, index: u16) -> bool {
         (Workload::Text, Json::String(text)) => text.contains(&digits),
         _ => amounts_in(&data)
             .into_iter()
-            .any(|sum| contains(sum, amount(index))),
+            .any(|sum| contains_adds(sum, amount(index))),
     }
 }

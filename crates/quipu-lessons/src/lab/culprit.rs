@@ -2,8 +2,8 @@
 //!
 //! The harness finds mistakes that are visible in messages, such as an overwritten key. A wrong merge is invisible
 //! there. To find it, every node is read after each delivery ([`super::probe`]), and the workload's checker tests that
-//! value against the node's *causal past*: the operations that a sequence of messages can have carried to it. The culprit
-//! is the earliest delivery from which on a node stays wrong. An error that a later message repairs is ignored.
+//! value against the node's *causal past*: the operations that a sequence of messages can have carried to it. The
+//! culprit is the earliest delivery after which a node stays wrong. An error that a later message repairs is ignored.
 
 use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Validity};
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
@@ -27,8 +27,11 @@ pub struct Reading {
     pub value: String,
 }
 
-/// Makes the first cause in `checked` name the message at which the run goes wrong, if there is such a message. `run`
-/// is the complete, traced run of `failing`. Returns the values of the nodes, as far as they can be probed.
+/// Finds the message at which a run goes wrong, and makes the first cause in `checked` point to it. A cause that
+/// already explains a message stays as it is. `run` is the complete, traced run of `failing`.
+///
+/// Returns the value of the receiver after each delivery, where it can be probed. Does nothing for a run of more than
+/// 128 operations.
 pub fn mark_culprit(
     failing: &ScriptedRun,
     make: &MakeNode,
@@ -66,14 +69,14 @@ pub fn mark_culprit(
     let reading = |(event, value): (&TraceEvent, Option<Reply>)| {
         Some(Reading {
             message: event.id,
-            value: shown(&value?),
+            value: value_text(&value?),
         })
     };
     run.trace.iter().zip(values).filter_map(reading).collect()
 }
 
 /// The value in the reply to a read.
-fn shown(reply: &Reply) -> String {
+fn value_text(reply: &Reply) -> String {
     reply.to_string().trim_start_matches("read_ok ").to_owned()
 }
 
@@ -98,6 +101,7 @@ struct Replica<'a> {
 }
 
 impl<'a> Walk<'a> {
+    /// Walks through the whole trace. `values` has the probed value, if any, for each of its events.
     fn through(options: &'a Options, run: &'a Run, values: &'a [Option<Reply>]) -> Self {
         let nodes = vec![Replica::default(); options.node_count.into()];
         let mut walk = Self {
@@ -109,9 +113,9 @@ impl<'a> Walk<'a> {
         };
         for (index, (event, value)) in run.trace.iter().zip(values).enumerate() {
             match (&event.kind, event.to) {
-                (TraceKind::Sent, _) => walk.send(event),
+                (TraceKind::Sent, _) => walk.on_send(event),
                 (TraceKind::Received | TraceKind::Duplicated, Endpoint::Node(node)) => {
-                    walk.deliver(index, node, value.as_ref());
+                    walk.on_delivery(index, node, value.as_ref());
                 }
                 _ => {}
             }
@@ -119,7 +123,7 @@ impl<'a> Walk<'a> {
         walk
     }
 
-    fn send(&mut self, event: &TraceEvent) {
+    fn on_send(&mut self, event: &TraceEvent) {
         // Requests are sent in the order of the history.
         let next = self.requests.len();
         let begins = |op: &Operation| op.invoked == event.at && event.to == Endpoint::Node(op.node);
@@ -136,13 +140,14 @@ impl<'a> Walk<'a> {
         self.messages.push((event.id, past));
     }
 
-    fn deliver(&mut self, index: usize, node: u16, value: Option<&'a Reply>) {
-        let carried = self.past_of(self.run.trace[index].id);
+    /// Extends a node's causal past by the message at `index` of the trace, and checks the node's new value.
+    fn on_delivery(&mut self, index: usize, node: u16, value: Option<&'a Reply>) {
+        let message_past = self.past_of(self.run.trace[index].id);
         let replica = &mut self.nodes[usize::from(node)];
-        replica.past |= carried;
+        replica.past |= message_past;
         replica.value = value;
 
-        let error = value.and_then(|value| self.error(node, value));
+        let error = value.and_then(|value| self.describe_error(node, value));
         let wrong_since = &mut self.nodes[usize::from(node)].wrong_since;
         *wrong_since = error.map(|error| wrong_since.take().unwrap_or((index, error)));
     }
@@ -164,7 +169,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The operations of a set that are not reads.
-    fn changes(&self, past: Past) -> Past {
+    fn without_reads(&self, past: Past) -> Past {
         let changes = self
             .operations(past)
             .filter(|(_, op)| op.action != Action::Read);
@@ -172,10 +177,10 @@ impl<'a> Walk<'a> {
     }
 
     /// Describes why `value` is wrong for the node's causal past. `None` if it is right.
-    fn error(&self, node: u16, value: &Reply) -> Option<String> {
+    fn describe_error(&self, node: u16, value: &Reply) -> Option<String> {
         let past = self.nodes[usize::from(node)].past;
-        let known = self.operations(past).filter(|(_, op)| !op.is_final);
-        let mut history: Vec<Operation> = known.map(|(_, op)| op.clone()).collect();
+        let causal_past = self.operations(past).filter(|(_, op)| !op.is_final);
+        let mut history: Vec<Operation> = causal_past.map(|(_, op)| op.clone()).collect();
         history.push(Operation {
             worker: u32::MAX,
             process: u32::MAX,
@@ -190,7 +195,7 @@ impl<'a> Walk<'a> {
 
         let checked = check(self.options, &history, &[]);
         let finding = checked.workload();
-        let shows = format!("n{node} shows {}", shown(value));
+        let shows = format!("n{node} shows {}", value_text(value));
         let error = match (finding.validity, &finding.acceptable) {
             (Validity::Invalid, Some(sums)) => {
                 format!("{shows}, but the sum of the adds it could have heard about is {sums}")
@@ -216,12 +221,16 @@ impl<'a> Walk<'a> {
         self.nodes.iter().enumerate().find_map(|(node, other)| {
             let theirs = other.value?;
             let differs = matches!(theirs, Reply::Text(_)) && theirs != value;
-            (differs && self.changes(other.past) == self.changes(past))
-                .then(|| format!("n{node} shows {} after the same changes", shown(theirs)))
+            (differs && self.without_reads(other.past) == self.without_reads(past)).then(|| {
+                format!(
+                    "n{node} shows {} after the same changes",
+                    value_text(theirs)
+                )
+            })
         })
     }
 
-    /// The earliest delivery from which on a node stays wrong.
+    /// The cause that marks the earliest delivery after which a node stays wrong.
     fn wrong_step(&self) -> Option<Cause> {
         let wrong = self
             .nodes
@@ -245,7 +254,7 @@ impl<'a> Walk<'a> {
             .iter()
             .filter(|op| op.is_final && op.is_ok());
         let (reader, (index, change)) = readers.find_map(|read| {
-            let missed = self.changes(!self.nodes[usize::from(read.node)].past);
+            let missed = self.without_reads(!self.nodes[usize::from(read.node)].past);
             Some((
                 read.node,
                 self.operations(missed).find(|(_, op)| op.is_ok())?,
@@ -317,7 +326,7 @@ mod tests {
     use crate::test_node::TestNode;
     use crate::toys::{Gossiping, LastWriter, OneNumber, ROUND};
 
-    /// The sending of the marked message in the shortest failing run of `seed`, and the cause.
+    /// Shrinks the run of `seed`. Returns the trace event that sends the marked message, and the cause's sentence.
     fn culprit(node: &TestNode, workload: Workload, seed: u64) -> (TraceEvent, String) {
         let options = Options {
             workload,

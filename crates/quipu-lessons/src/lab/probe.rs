@@ -36,6 +36,8 @@ pub(super) fn values(failing: &ScriptedRun, make: &MakeNode, run: &Run) -> Vec<O
     run.trace.iter().map(value).collect()
 }
 
+/// Repeats the run with [`Probed`] nodes. `None` if the nodes use a service, or if the trace differs from that of
+/// `run`.
 fn probes(failing: &ScriptedRun, make: &MakeNode, run: &Run) -> Option<Vec<Probe>> {
     if run
         .trace

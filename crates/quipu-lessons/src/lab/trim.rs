@@ -1,4 +1,4 @@
-//! Removes messages from a story that carry no information.
+//! Removes uninformative messages from the trace of a run, so that its story is short.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +9,11 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 /// The maximum number of messages in a story that still includes repeated ones.
 const MAX_MESSAGES: usize = 40;
 
-/// Removes the messages between nodes that were sent before the first request. With `repeats`, also removes messages
-/// that repeat the same node's last message to the same receiver, if that one arrived. Returns the number of removed
-/// messages.
-pub fn trim(run: &mut Run, repeats: bool) -> usize {
-    remove(run, repeats, None)
+/// Removes the messages between nodes that were sent before the first request. With `remove_repeats`, also removes
+/// messages that repeat the same node's last message to the same receiver, if that one arrived. Returns the number of
+/// removed messages.
+pub fn trim(run: &mut Run, remove_repeats: bool) -> usize {
+    remove(run, remove_repeats, None)
 }
 
 /// Trims a run for a story: always the messages before the first request, and repeated ones if the run is long. The
@@ -21,13 +21,15 @@ pub fn trim(run: &mut Run, repeats: bool) -> usize {
 pub fn shorten(run: &mut Run, checked: &Checked) {
     let keep = checked.causes.first().and_then(|cause| cause.message);
     remove(run, false, keep);
+    // A message has two events: its sending, and its arrival or loss.
     if run.trace.len() > 2 * MAX_MESSAGES {
         remove(run, true, keep);
     }
 }
 
-fn remove(run: &mut Run, repeats: bool, keep: Option<u64>) -> usize {
-    let first = run
+/// Like [`trim`], but never removes the message with the id `keep`.
+fn remove(run: &mut Run, remove_repeats: bool, keep: Option<u64>) -> usize {
+    let first_request = run
         .history
         .first()
         .map_or(run.began, |operation| operation.invoked);
@@ -38,8 +40,8 @@ fn remove(run: &mut Run, repeats: bool, keep: Option<u64>) -> usize {
         let link = (event.from, event.to);
         match event.kind {
             TraceKind::Sent => {
-                let is_repeat = repeats && last_delivered.get(&link) == Some(&event.label);
-                if (event.at < first || is_repeat) && keep != Some(event.id) {
+                let is_repeat = remove_repeats && last_delivered.get(&link) == Some(&event.label);
+                if (event.at < first_request || is_repeat) && keep != Some(event.id) {
                     removed.insert(event.id);
                 }
             }

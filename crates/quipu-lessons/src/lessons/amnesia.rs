@@ -25,15 +25,15 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     });
     let set = TestNode::plain(NodeKind::OrSet);
     let comparison = Comparison::run(lab, &forgetful, &set, &options, lab.seeds(80))?;
-    let (old_name, lost) = restored(false)?;
-    let (new_name, kept) = restored(true)?;
+    let (old_id_story, is_lost_with_old_id) = restore_from_backup(false)?;
+    let (new_id_story, is_lost_with_new_id) = restore_from_backup(true)?;
 
     let mut failure = vec![
         Block::text(
             "The data type without a network: a node is restored from a backup and keeps its old \
             replica id.",
         ),
-        Block::Story(old_name),
+        Block::Story(old_id_story),
         Block::text(format!(
             "Nodes in a test: they are killed at random, lose what was not yet durable, and restart with \
              their old id. {} % of the messages between nodes are lost. Test: {}.",
@@ -43,13 +43,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ];
     failure.extend(comparison.failure_blocks());
 
-    let mut fix = vec![Block::Story(new_name)];
+    let mut fix = vec![Block::Story(new_id_story)];
     fix.extend(comparison.fix_blocks());
 
     let mut claims = comparison.claims();
     claims.push(Claim::new(
         "an add is lost under the old id, and none under a new id",
-        lost && !kept,
+        is_lost_with_old_id && !is_lost_with_new_id,
     ));
 
     Ok(Report {
@@ -102,48 +102,48 @@ fn extension() -> Extension {
     }
 }
 
-/// n0 adds `a`, sends it to n1, is restored to its initial state, adds `b`, and sends it to n1. True if n1 never sees
-/// `b`.
-fn restored(new_name: bool) -> Result<(Story, bool), LessonError> {
+/// n0 adds `a`, sends it to n1, is restored to its initial state, adds `b`, and sends it to n1. Returns the story, and
+/// true if n1 does not show `b`.
+fn restore_from_backup(has_new_id: bool) -> Result<(Story, bool), LessonError> {
     let id = |incarnation| ReplicaId::new(NodeName::new("n0"), incarnation);
     let mut diagram = Diagram::new();
     let mut at_0 = Causal::<OrSet<&str>>::default();
     let mut at_1 = Causal::<OrSet<&str>>::default();
 
     let first = at_0.add(id(1), "a")?;
-    diagram.request(0, "add a", &format!("ok: {}", names(&first)));
+    diagram.request(0, "add a", &format!("ok: {}", dots_text(&first)));
     at_1.join(&first);
-    diagram.send(0, 1, &names(&first), &shown(&at_1));
+    diagram.send(0, 1, &dots_text(&first), &elements_text(&at_1));
 
     at_0 = Causal::default();
     diagram.restart(0, "is restored to its initial state");
-    let second = at_0.add(id(if new_name { 2 } else { 1 }), "b")?;
-    diagram.request(0, "add b", &format!("ok: {}", names(&second)));
+    let second = at_0.add(id(if has_new_id { 2 } else { 1 }), "b")?;
+    diagram.request(0, "add b", &format!("ok: {}", dots_text(&second)));
     at_1.join(&second);
-    diagram.send(0, 1, &names(&second), &shown(&at_1));
+    diagram.send(0, 1, &dots_text(&second), &elements_text(&at_1));
 
-    let lost = !at_1.contains(&"b");
-    if lost {
+    let is_lost = !at_1.contains(&"b");
+    if is_lost {
         diagram.wrong_request(
             1,
             "read",
-            &shown(&at_1),
+            &elements_text(&at_1),
             "b was acknowledged and n1 has received it, but n1 does not show it",
         );
     } else {
-        diagram.request(1, "read", &shown(&at_1));
+        diagram.request(1, "read", &elements_text(&at_1));
         diagram.conclude("nothing is lost.");
     }
 
-    let title = if new_name {
+    let title = if has_new_id {
         "The same schedule with a new id after the loss"
     } else {
         "Restored with the old id"
     };
-    Ok((diagram.story(title), lost))
+    Ok((diagram.into_story(title), is_lost))
 }
 
-fn names(delta: &Causal<OrSet<&str>>) -> String {
+fn dots_text(delta: &Causal<OrSet<&str>>) -> String {
     delta
         .store()
         .dots()
@@ -153,7 +153,7 @@ fn names(delta: &Causal<OrSet<&str>>) -> String {
         .join(", ")
 }
 
-fn shown(set: &Causal<OrSet<&str>>) -> String {
+fn elements_text(set: &Causal<OrSet<&str>>) -> String {
     let elements: Vec<&str> = set.iter().copied().collect();
     format!("{{{}}}", elements.join(", "))
 }

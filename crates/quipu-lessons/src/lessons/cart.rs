@@ -27,14 +27,14 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         nemesis_interval: 2.0,
         ..challenge_options()
     };
-    let toy = |label: &str, carts| {
+    let toy = |label: &str, merge_rule| {
         TestNode::gossiping(label, move || {
-            Gossiping::at_once(ToyCart::new(carts), ROUND)
+            Gossiping::at_once(ToyCart::new(merge_rule), ROUND)
         })
     };
     let carts = [
-        toy("newer cart wins", CartMerge::Replaced),
-        toy("union of both carts", CartMerge::United),
+        toy("newer cart wins", CartMerge::NewerWins),
+        toy("union of both carts", CartMerge::Union),
         TestNode::plain(NodeKind::Cart),
     ];
 
@@ -44,7 +44,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut measured = Vec::new();
     let mut verdicts = Vec::new();
     for cart in &carts {
-        measured.push(Measured::of(lab, cart, &options, seeds)?);
+        measured.push(Measured::explore(lab, cart, &options, seeds)?);
         let (story, checked) = replay(
             cart,
             &schedule,
@@ -54,19 +54,23 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Some(kind) => format!("wrong: {kind}"),
             None => "right".into(),
         };
-        table.row([cart.label.clone(), finals(cart, &schedule)?, verdict]);
+        table.row([
+            cart.label.clone(),
+            final_reads_text(cart, &schedule)?,
+            verdict,
+        ]);
         stories.push(story);
         verdicts.push(checked);
     }
 
-    let [replaced, united, right] = &measured[..] else {
+    let [replaced, united, correct] = &measured[..] else {
         unreachable!("three carts are measured");
     };
     let fails_as = |index: usize, kind| verdicts[index].kinds.contains(&kind);
     let claims = vec![
         Claim::happens(&replaced.rate),
         Claim::happens(&united.rate),
-        Claim::never(&right.rate),
+        Claim::never(&correct.rate),
         Claim::new(
             "on this schedule, `newer cart wins` loses an addition",
             fails_as(0, CART_ADDITION_LOST),
@@ -92,7 +96,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         failure.push(Block::Story(story));
     }
 
-    let mut fix = right.blocks();
+    let mut fix = correct.blocks();
     fix.extend(last.map(Block::Story));
     fix.push(Block::text("All three carts on the same schedule:"));
     fix.push(Block::Table(table));
@@ -103,12 +107,12 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         idea: idea(),
         fix,
         extension: None,
-        questions: questions([replaced, united, right]),
+        questions: questions([replaced, united, correct]),
         claims,
     })
 }
 
-fn questions([replaced, united, right]: [&Measured; 3]) -> Vec<Question> {
+fn questions([replaced, united, correct]: [&Measured; 3]) -> Vec<Question> {
     vec![Question::new(
         "Deleted items reappear in the cart. Which merge causes this?",
         format!(
@@ -116,8 +120,8 @@ fn questions([replaced, united, right]: [&Measured; 3]) -> Vec<Question> {
              {} of the tests failed. With unique tags and a causal context, {} of {} failed.",
             united.rate.percent(),
             replaced.rate.percent(),
-            right.rate.hits,
-            right.rate.trials
+            correct.rate.hits,
+            correct.rate.trials
         ),
     )]
 }
@@ -191,7 +195,8 @@ fn two_phones() -> ScriptedRun {
     }
 }
 
-fn finals(node: &TestNode, schedule: &ScriptedRun) -> Result<String, LessonError> {
+/// Runs the schedule, and returns the results of the final reads as text. Equal results appear once.
+fn final_reads_text(node: &TestNode, schedule: &ScriptedRun) -> Result<String, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
     let (run, _) = simulate(
         &schedule.options,
@@ -200,8 +205,8 @@ fn finals(node: &TestNode, schedule: &ScriptedRun) -> Result<String, LessonError
         &node.make,
         false,
     )?;
-    let finals = run.history.iter().filter(|op| op.is_final);
-    let mut shown: Vec<String> = finals.map(|op| op.outcome.to_string()).collect();
+    let final_reads = run.history.iter().filter(|op| op.is_final);
+    let mut shown: Vec<String> = final_reads.map(|op| op.outcome.to_string()).collect();
     shown.dedup();
     Ok(shown.join(" / "))
 }

@@ -29,7 +29,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             strict: true,
             ..options.clone()
         };
-        let measured = Measured::of(lab, &chain, &options, seeds)?;
+        let measured = Measured::explore(lab, &chain, &options, seeds)?;
         let each = format!("{:.1}", measured.exploration.messages_per_operation());
         table.row([store.to_string(), measured.rate.stats(), each]);
         claims.push(Claim::never(&measured.rate));

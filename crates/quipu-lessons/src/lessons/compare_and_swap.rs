@@ -20,9 +20,9 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let lossy = fenced(NodeKind::Lossy);
     let cas = fenced(NodeKind::Cas);
     let comparison = Comparison::run(lab, &lossy, &cas, &options, seeds)?;
-    let bare = Measured::of(lab, &TestNode::plain(NodeKind::Cas), &options, seeds)?;
+    let unfenced = Measured::explore(lab, &TestNode::plain(NodeKind::Cas), &options, seeds)?;
 
-    let lost = |measured: &Measured| {
+    let lost_update_count = |measured: &Measured| {
         measured
             .exploration
             .kinds
@@ -42,7 +42,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             "read, add, write; fresh value before reads",
             &comparison.failing,
         ),
-        ("compare-and-swap, plain reads", &bare),
+        ("compare-and-swap, plain reads", &unfenced),
         (
             "compare-and-swap, fresh value before reads",
             &comparison.correct,
@@ -51,7 +51,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         table.row([
             name.into(),
             measured.rate.stats(),
-            lost(measured).to_string(),
+            lost_update_count(measured).to_string(),
             format!("{:.1}", measured.exploration.messages_per_operation()),
         ]);
     }
@@ -69,7 +69,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut claims = comparison.claims();
     claims.push(Claim::new(
         "with plain reads, tests fail although no update is lost",
-        bare.rate.hits > 0 && lost(&bare) == 0,
+        unfenced.rate.hits > 0 && lost_update_count(&unfenced) == 0,
     ));
 
     Ok(Report {
@@ -78,12 +78,12 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         idea: idea(),
         fix,
         extension: None,
-        questions: questions(&comparison, &bare, options.node_count),
+        questions: questions(&comparison, &unfenced, options.node_count),
         claims,
     })
 }
 
-fn questions(comparison: &Comparison, bare: &Measured, node_count: u16) -> Vec<Question> {
+fn questions(comparison: &Comparison, unfenced: &Measured, node_count: u16) -> Vec<Question> {
     vec![
         Question::new(
             "What does optimistic concurrency cost?",
@@ -100,8 +100,8 @@ fn questions(comparison: &Comparison, bare: &Measured, node_count: u16) -> Vec<Q
             format!(
                 "Its adds are correct: no update was lost in {} tests. Its plain reads are not: {} of the \
                  tests ended with a stale read.",
-                bare.rate.trials,
-                bare.rate.percent()
+                unfenced.rate.trials,
+                unfenced.rate.percent()
             ),
         ),
     ]

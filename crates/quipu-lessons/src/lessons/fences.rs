@@ -33,8 +33,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         &fresh,
         &chain,
     ] {
-        let on_maelstrom = Measured::of(lab, node, &usual, seeds)?.rate;
-        let on_adversary = Measured::of(lab, node, &adversarial, seeds)?.rate;
+        let on_maelstrom = Measured::explore(lab, node, &usual, seeds)?.rate;
+        let on_adversary = Measured::explore(lab, node, &adversarial, seeds)?.rate;
         table.row([
             node.label.clone(),
             on_maelstrom.stats(),

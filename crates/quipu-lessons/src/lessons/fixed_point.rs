@@ -16,11 +16,11 @@ impl Unit for Eur {
 }
 
 const REPLICAS: usize = 3;
-const AMOUNTS: u16 = 20;
+const PAYMENTS: u16 = 20;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(1000);
-    let differ = lab.count(
+    let differ = lab.measure_rate(
         "float sums: runs with replicas that differ",
         seeds,
         |seed| {
@@ -29,7 +29,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             sums.iter().any(|sum| sum.to_bits() != sums[0].to_bits())
         },
     );
-    let wrong = lab.count(
+    let wrong = lab.measure_rate(
         "float sums: runs with a replica that differs from the exact sum",
         seeds,
         |seed| {
@@ -42,13 +42,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     );
 
     let mut overflow = None;
-    let fixed = lab.count(
+    let fixed = lab.measure_rate(
         "fixed point: runs with a replica that differs from the exact sum",
         seeds,
         |seed| {
             let orders = orders(seed);
             let exact = exact_sum(&orders[0]);
-            orders.iter().any(|order| match joined(order) {
+            orders.iter().any(|order| match fixed_point_sum(order) {
                 Ok(sum) => sum.minor() != i128::from(exact),
                 Err(error) => {
                     overflow = Some(LessonError::from(error));
@@ -61,8 +61,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         return Err(error);
     }
 
-    let smallest = smallest();
-    let (picture, fixed_picture) = stories(smallest)?;
+    let smallest_example = smallest_example();
+    let (float_story, fixed_story) = stories(smallest_example)?;
     Ok(Report {
         problem: problem(),
         failure: vec![
@@ -72,20 +72,20 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::text(
                 "The smallest example, found by trying all triples of multiples of 0.1 below 1:",
             ),
-            Block::Story(picture),
+            Block::Story(float_story),
         ],
         idea: idea(),
         fix: vec![
             Block::text("The same payments in the same orders, as an `AmountCounter` in cents:"),
             Block::Rate(fixed.clone()),
-            Block::Story(fixed_picture),
+            Block::Story(fixed_story),
         ],
         extension: None,
         questions: vec![
             Question::new(
                 "Two replicas of a float sum have received the same updates. Are they equal?",
                 format!(
-                    "Not always. With {AMOUNTS} payments in different orders, {} of the runs ended with \
+                    "Not always. With {PAYMENTS} payments in different orders, {} of the runs ended with \
                      replicas that differ; with cents, {} of {} did.",
                     differ.percent(),
                     fixed.hits,
@@ -111,7 +111,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
 fn problem() -> Vec<String> {
     vec![format!(
-        "{AMOUNTS} payments of up to 100 euros reach {REPLICAS} replicas, each in a different order. Every \
+        "{PAYMENTS} payments of up to 100 euros reach {REPLICAS} replicas, each in a different order. Every \
          replica adds them up. Do all replicas show the same sum?"
     )]
 }
@@ -136,7 +136,7 @@ type Payment = (u16, i64);
 /// The payments in the order in which each replica receives them.
 fn orders(seed: u64) -> [Vec<Payment>; REPLICAS] {
     let mut rng = Rng::new(seed);
-    let mut payments: Vec<Payment> = (0..AMOUNTS)
+    let mut payments: Vec<Payment> = (0..PAYMENTS)
         .map(|payer| (payer, cents(1 + rng.below(10_000))))
         .collect();
     std::array::from_fn(|_| {
@@ -160,7 +160,7 @@ fn float_sum(payments: &[Payment]) -> f64 {
 }
 
 /// The sum of a replica that receives the payments in this order, each as the delta of its payer.
-fn joined(payments: &[Payment]) -> Result<Amount<Eur>, Overflow> {
+fn fixed_point_sum(payments: &[Payment]) -> Result<Amount<Eur>, Overflow> {
     let mut sum = AmountCounter::<Eur>::default();
     for (payer, cents) in payments {
         let payer = ReplicaId::new(NodeName::new(&format!("payer{payer}")), 1);
@@ -171,19 +171,20 @@ fn joined(payments: &[Payment]) -> Result<Amount<Eur>, Overflow> {
 }
 
 /// The first triple of multiples of 0.1, in lexicographic order, whose float sum depends on the order of addition.
-fn smallest() -> [Payment; 3] {
+fn smallest_example() -> [Payment; 3] {
     let tenths = || (1..10).map(|tenth| 10 * tenth);
     let triples = tenths()
         .flat_map(|a| tenths().flat_map(move |b| tenths().map(move |c| [(0, a), (1, b), (2, c)])));
-    let depends = |[a, b, c]: &[Payment; 3]| {
+    let depends_on_order = |[a, b, c]: &[Payment; 3]| {
         float_sum(&[*a, *b, *c]).to_bits() != float_sum(&[*c, *b, *a]).to_bits()
     };
     triples
         .into_iter()
-        .find(depends)
+        .find(depends_on_order)
         .unwrap_or([(0, 10), (1, 20), (2, 30)])
 }
 
+/// The story of three payments in two opposite orders: first with floats, then in cents.
 fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
     let orders = [[a, b, c], [c, b, a]];
     let mut diagram = Diagram::new();
@@ -200,7 +201,7 @@ fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
         sums[0], sums[1]
     );
     diagram.wrong_request(1, "read", &sums[1].to_string(), &why);
-    let wrong = diagram.story("The same payments in two orders, as floats");
+    let wrong = diagram.into_story("The same payments in two orders, as floats");
 
     let mut diagram = Diagram::new();
     for (node, order) in (0_u16..).zip(orders) {
@@ -211,12 +212,12 @@ fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
                 "ok",
             );
         }
-        let sum = joined(&order)?;
+        let sum = fixed_point_sum(&order)?;
         diagram.request(node, "read", &sum.to_string());
     }
     diagram.conclude("the sum of integers does not depend on their order.");
     Ok((
         wrong,
-        diagram.story("The same payments in the same orders, in cents"),
+        diagram.into_story("The same payments in the same orders, in cents"),
     ))
 }

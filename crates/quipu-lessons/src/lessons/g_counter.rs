@@ -15,7 +15,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         quiet_time: 1.0,
         ..challenge_options()
     };
-    let deltas = TestNode::own("each add sent once", DeltasOnce::default);
+    let deltas = TestNode::custom("each add sent once", DeltasOnce::default);
     let counter = TestNode::gossiping("state sent each round", || {
         Gossiping::in_rounds(PerNode::default(), ROUND)
     });

@@ -12,9 +12,10 @@ use crate::stats::{Rate, Table};
 use crate::test_node::TestNode;
 use crate::toys::{Gossiping, PerNode};
 
+/// The time between two rounds of gossip.
 const TICK: Duration = Duration::from_millis(500);
 /// The time of the add, in milliseconds.
-const BEGIN: u64 = 600;
+const ADD_AT_MS: u64 = 600;
 /// The time from the add to the read in the story, in milliseconds.
 const STORY_DELAY_MS: u64 = 50;
 
@@ -176,15 +177,15 @@ fn idea() -> Vec<String> {
 }
 
 /// An add on n0, and a read on n1 after a delay.
-fn schedule(seed: u64, loss: f64, after: u64) -> ScriptedRun {
+fn schedule(seed: u64, loss: f64, delay_ms: u64) -> ScriptedRun {
     let at = |worker, millis, action| ScriptedOperation {
         at: Duration::from_millis(millis),
         worker,
         action,
     };
     let operations = vec![
-        at(0, BEGIN, Action::Add(1)),
-        at(1, BEGIN + after, Action::Read),
+        at(0, ADD_AT_MS, Action::Add(1)),
+        at(1, ADD_AT_MS + delay_ms, Action::Read),
     ];
     ScriptedRun {
         options: Options {
@@ -206,7 +207,8 @@ fn schedule(seed: u64, loss: f64, after: u64) -> ScriptedRun {
     }
 }
 
-fn misses(node: &TestNode, schedule: &ScriptedRun) -> Result<bool, LessonError> {
+/// Runs a [`schedule`], and returns true if its read does not include its add.
+fn read_misses_add(node: &TestNode, schedule: &ScriptedRun) -> Result<bool, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
     let (run, _) = simulate(
         &schedule.options,
@@ -221,18 +223,21 @@ fn misses(node: &TestNode, schedule: &ScriptedRun) -> Result<bool, LessonError> 
         .any(|op| op.action == Action::Read && op.counter() == Some(0)))
 }
 
-/// The rate of reads that miss an add made `after` milliseconds earlier.
+/// The rate of reads that miss an add made `delay_ms` milliseconds earlier.
 fn stale_rate(
     lab: &Lab<'_>,
     node: &TestNode,
     loss: f64,
-    after: u64,
+    delay_ms: u64,
     seeds: u64,
 ) -> Result<Rate, LessonError> {
     let mut failure = None;
-    let what = format!("{}: reads that miss the add after {after} ms", node.label);
-    let rate = lab.count(what, seeds, |seed| {
-        match misses(node, &schedule(seed, loss, after)) {
+    let what = format!(
+        "{}: reads that miss the add after {delay_ms} ms",
+        node.label
+    );
+    let rate = lab.measure_rate(what, seeds, |seed| {
+        match read_misses_add(node, &schedule(seed, loss, delay_ms)) {
             Ok(missed) => missed,
             Err(error) => {
                 failure = Some(error);
@@ -247,7 +252,7 @@ fn stale_rate(
 fn first_stale_schedule(node: &TestNode, seeds: u64) -> Result<Option<ScriptedRun>, LessonError> {
     for seed in 0..seeds {
         let schedule = schedule(seed, 0.0, STORY_DELAY_MS);
-        if misses(node, &schedule)? {
+        if read_misses_add(node, &schedule)? {
             return Ok(Some(schedule));
         }
     }

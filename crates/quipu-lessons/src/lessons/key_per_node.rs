@@ -14,7 +14,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let keys = TestNode::plain(NodeKind::Keys);
     let slots = TestNode::plain(NodeKind::Slots);
     let comparison = Comparison::run(lab, &keys, &slots, &options, seeds)?;
-    let cas = Measured::of(lab, &TestNode::plain(NodeKind::Cas), &options, seeds)?;
+    let cas = Measured::explore(lab, &TestNode::plain(NodeKind::Cas), &options, seeds)?;
 
     let mut failure = vec![Block::text(format!(
         "In the node `keys`, each node writes only its own key, and a read sums all keys. Test: {}.",

@@ -166,13 +166,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         }));
     }
 
-    let (adding, wrong) = send_twice(
+    let (adding, is_sum_correct) = send_twice(
         Adding::new(replica(0)),
         Adding::new(replica(1)),
         "Merge by sum, with the \
         state sent twice",
     );
-    let (counting, right) = send_twice(
+    let (counting, is_g_counter_correct) = send_twice(
         Counting::new(replica(0)),
         Counting::new(replica(1)),
         "The same schedule with a G-Counter",
@@ -196,7 +196,12 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         fix,
         extension: None,
         questions: questions(&rates, found.as_ref()),
-        claims: claims(&rates, found.is_some(), report.is_ok(), [wrong, right]),
+        claims: claims(
+            &rates,
+            found.is_some(),
+            report.is_ok(),
+            [is_sum_correct, is_g_counter_correct],
+        ),
     })
 }
 
@@ -257,26 +262,29 @@ fn idea() -> Vec<String> {
 
 fn claims(
     rates: &[Vec<Rate>],
-    found: bool,
-    lawful: bool,
+    is_bug_found: bool,
+    is_g_counter_lawful: bool,
     correct_after_duplicate: [bool; 2],
 ) -> Vec<Claim> {
-    let only = |join: usize, law: usize| {
+    let breaks_only = |join: usize, law: usize| {
         rates[join]
             .iter()
             .enumerate()
             .all(|(index, rate)| (rate.hits > 0) == (index == law))
     };
     vec![
-        Claim::new("own value breaks only commutativity", only(0, 0)),
-        Claim::new("mean breaks only associativity", only(1, 1)),
-        Claim::new("sum breaks only idempotence", only(2, 2)),
+        Claim::new("own value breaks only commutativity", breaks_only(0, 0)),
+        Claim::new("mean breaks only associativity", breaks_only(1, 1)),
+        Claim::new("sum breaks only idempotence", breaks_only(2, 2)),
         Claim::new(
             "maximum breaks no law",
             rates[3].iter().all(|rate| rate.hits == 0),
         ),
-        Claim::new("the executions find the bug in the sum", found),
-        Claim::new("the executions find no bug in a G-Counter", lawful),
+        Claim::new("the executions find the bug in the sum", is_bug_found),
+        Claim::new(
+            "the executions find no bug in a G-Counter",
+            is_g_counter_lawful,
+        ),
         Claim::new(
             "if the state is sent twice, the sum counts twice and the G-Counter does not",
             correct_after_duplicate == [false, true],
@@ -284,7 +292,7 @@ fn claims(
     ]
 }
 
-/// The rates at which each merge breaks each law.
+/// The rates at which each merge breaks each law: as a table, and indexed by [`JOINS`] and then by [`LAWS`].
 fn violation_rates(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
     let mut table = Table::new([
         "merge",
@@ -297,7 +305,7 @@ fn violation_rates(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
         let rates: Vec<Rate> = LAWS
             .iter()
             .map(|(law, holds)| {
-                lab.count(format!("{name}: not {law}"), seeds, |seed| {
+                lab.measure_rate(format!("{name}: not {law}"), seeds, |seed| {
                     let mut rng = Rng::new(seed);
                     let mut number = || (1 + rng.below(9)) as f64;
                     !holds(join, [number(), number(), number()])
@@ -322,7 +330,8 @@ const fn replica(node: u8) -> Replica {
     }
 }
 
-/// One replica adds and sends the change twice to another. True if the other then shows the correct sum.
+/// One replica adds 1 and sends its state to another twice. Returns the story, and true if the other then shows the
+/// correct sum.
 fn send_twice<S: Subject<Operation = ()>>(mut one: S, mut other: S, title: &str) -> (Story, bool)
 where
     S::View: std::fmt::Debug,
@@ -353,5 +362,5 @@ where
             &format!("it shows {shown}; {added} was added"),
         );
     }
-    (diagram.story(title), shown == added)
+    (diagram.into_story(title), shown == added)
 }

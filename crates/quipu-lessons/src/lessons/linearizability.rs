@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge_options, load};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_load};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Extension, Question, Report};
 use crate::test_node::TestNode;
@@ -28,14 +28,14 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         node_count: 1,
         ..options.clone()
     };
-    let mut alone = Measured::of(lab, &stale, &one_server, seeds)?;
+    let mut alone = Measured::explore(lab, &stale, &one_server, seeds)?;
     alone.rate.what = format!("{} with one server: failed tests", stale.label);
 
     let mut failure = vec![Block::text(format!(
         "The node `stale-kv` keeps the registers in a store that is only sequentially consistent. Clients \
          read, write and compare-and-swap. Test: {}. A test fails if no order of the operations on a single \
          register explains the replies.",
-        load(&options)
+        describe_load(&options)
     ))];
     failure.extend(comparison.failure_blocks());
     failure.push(Block::text(
@@ -104,7 +104,7 @@ fn questions(comparison: &Comparison, alone: &Measured) -> Vec<Question> {
                  time. Here the weaker store failed {} of the tests, and the shortest failing run has {} \
                  operations.",
                 comparison.failing.rate.percent(),
-                comparison.operations()
+                comparison.shortest_length()
             ),
         ),
         Question::new(

@@ -19,7 +19,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let lossy = TestNode::plain(NodeKind::LossyKafka);
     let swapping = TestNode::plain(NodeKind::Kafka);
     let comparison = Comparison::run(lab, &lossy, &swapping, &options, seeds)?;
-    let owned = Measured::of(lab, &TestNode::plain(NodeKind::OwnedKafka), &options, seeds)?;
+    let owned = Measured::explore(lab, &TestNode::plain(NodeKind::OwnedKafka), &options, seeds)?;
 
     let mut failure = vec![Block::text(format!(
         "The node `lossy-kafka` keeps each log in a shared store. To append a message, it reads the log and \
@@ -104,7 +104,7 @@ fn questions(comparison: &Comparison, owned: &Measured) -> Vec<Question> {
                 "Yes, if two servers append to one log without coordination: {} of the tests lost a \
                  message. The shortest failing run found has {} operations.",
                 comparison.failing.rate.percent(),
-                comparison.operations()
+                comparison.shortest_length()
             ),
         ),
         Question::new(

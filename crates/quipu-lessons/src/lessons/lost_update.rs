@@ -14,7 +14,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         settings.fence = Fence::Fresh;
     });
     let chain = TestNode::plain(NodeKind::Chain);
-    let plain = Measured::of(
+    let plain = Measured::explore(
         lab,
         &TestNode::plain(NodeKind::Lossy),
         &options,
@@ -23,7 +23,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let comparison = Comparison::run(lab, &lossy, &chain, &options, lab.seeds(60))?;
 
     let wrong = comparison.failing.wrong_finals();
-    let adds =
+    let operations =
         comparison.failing.exploration.operations / comparison.failing.exploration.seeds.max(1);
     let mut failure = vec![Block::text(format!(
         "The node `lossy` does this. Test: {}. A test fails if a final read returns a sum that no order of \
@@ -62,7 +62,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "How likely is a lost update if it requires two requests within a few milliseconds?",
                 format!(
                     "It is unlikely for one pair of requests, but likely in a whole test. With about \
-                     {adds} operations per test, {} of the tests failed, and {} of all final reads were \
+                     {operations} operations per test, {} of the tests failed, and {} of all final reads were \
                      wrong.",
                     comparison.failing.rate.percent(),
                     wrong.percent()
@@ -72,7 +72,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 "How short is the shortest run that loses an update?",
                 format!(
                     "The shortest run found here has {} operations, including reads.",
-                    comparison.operations()
+                    comparison.shortest_length()
                 ),
             ),
         ],

@@ -47,7 +47,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 comparison.correct.rate.hits,
                 comparison.correct.rate.trials,
                 comparison.failing.rate.percent(),
-                comparison.operations()
+                comparison.shortest_length()
             ),
         )],
         claims: comparison.claims(),

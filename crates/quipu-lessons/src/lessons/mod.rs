@@ -1,4 +1,7 @@
 //! The lessons, one file each.
+//!
+//! Each has a function `run`, which makes the lesson's measurements and returns its [`crate::Report`]. Functions named
+//! `problem`, `idea`, `questions`, `claims` and `extension` build the parts of the report with those names.
 
 pub(crate) mod amnesia;
 pub(crate) mod cart;

@@ -21,7 +21,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let register = TestNode::plain(NodeKind::MvRegister);
     let comparison = Comparison::run(lab, &last, &register, &options, lab.seeds(80))?;
 
-    let writes =
+    let operations =
         comparison.failing.exploration.operations / comparison.failing.exploration.seeds.max(1);
     let mut failure = vec![Block::text(format!(
         "This register keeps the write with the highest number, and sends it to the others at once. The \
@@ -44,13 +44,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         questions: vec![Question::new(
             "How often does last-writer-wins lose data?",
             format!(
-                "Whenever two writes are concurrent. Here, {} of the tests with {writes} operations \
+                "Whenever two writes are concurrent. Here, {} of the tests with {operations} operations \
                      lost an acknowledged write that no later writer had read. With a multi-value \
                      register, {} of {} did. The shortest failing run has {} operations.",
                 comparison.failing.rate.percent(),
                 comparison.correct.rate.hits,
                 comparison.correct.rate.trials,
-                comparison.operations()
+                comparison.shortest_length()
             ),
         )],
         claims: comparison.claims(),

@@ -24,8 +24,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let keys = TestNode::plain(NodeKind::Keys);
 
     let comparison = Comparison::run(lab, &keys, &gossip, &options, few)?;
-    let rare = Measured::of(lab, &random, &options, few)?;
-    let all = Measured::of(
+    let rare = Measured::explore(lab, &random, &options, few)?;
+    let all = Measured::explore(
         lab,
         &gossip,
         &Options {

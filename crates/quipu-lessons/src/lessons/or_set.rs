@@ -45,7 +45,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                      tests, and the shortest failing run has {} operations. With a causal context, {} of \
                      {} tests failed.",
                     comparison.failing.rate.percent(),
-                    comparison.operations(),
+                    comparison.shortest_length(),
                     comparison.correct.rate.hits,
                     comparison.correct.rate.trials
                 ),

@@ -27,8 +27,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let single = TestNode::gossiping("one number per node, also decreased", || {
         Gossiping::at_once(PerNode::default(), ROUND)
     });
-    let single = Measured::of(lab, &single, &options, seeds)?;
-    let built_in = Measured::of(lab, &TestNode::plain(NodeKind::Gossip), &options, seeds)?;
+    let single = Measured::explore(lab, &single, &options, seeds)?;
+    let built_in = Measured::explore(lab, &TestNode::plain(NodeKind::Gossip), &options, seeds)?;
 
     let mut failure = vec![
         Block::text(format!(
@@ -82,7 +82,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     "One with several replicas: {} of the tests here failed, and the shortest failing run \
                      has {} operations.",
                     comparison.failing.rate.percent(),
-                    comparison.operations()
+                    comparison.shortest_length()
                 ),
             ),
         ],

@@ -10,9 +10,13 @@ use session::{LATENCY, Method, OPERATIONS, Session, add_then_read};
 /// All sessions that use one method.
 struct Sessions {
     method: Method,
+    /// The share of sessions in which a read missed one of the session's adds.
     violations: Rate,
+    /// The share of requests that succeeded.
     answered: Rate,
+    /// The median latency of a write.
     write_millis: f64,
+    /// The median latency of a read.
     read_millis: f64,
 }
 
@@ -22,6 +26,7 @@ struct Sessions {
 )]
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
+    // Both lists are in the order of `Method::ALL`: any node, sticky, token, synchronous, linearizable.
     let mut healthy = Vec::new();
     let mut partitioned = Vec::new();
     for method in Method::ALL {
@@ -53,7 +58,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Method::AnyNode,
         "An add at n1, and after its reply a read at n2",
     );
-    let mut shown = vec![first];
+    let mut read_values = vec![first];
     let mut right = Vec::new();
     for method in [Method::Token, Method::Synchronous, Method::Linearizable] {
         let (story, read) = add_then_read(
@@ -61,7 +66,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             &format!("The same requests with: {}", method.name()),
         );
         right.push(Block::Story(story));
-        shown.push(read);
+        read_values.push(read);
     }
 
     Ok(Report {
@@ -84,7 +89,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         .collect(),
         extension: None,
         questions: questions(&healthy, &partitioned),
-        claims: claims(&healthy, &partitioned, &shown),
+        claims: claims(&healthy, &partitioned, &read_values),
     })
 }
 
@@ -146,14 +151,18 @@ fn idea() -> Vec<String> {
     ]
 }
 
-fn claims(healthy: &[Sessions], partitioned: &[Sessions], shown: &[Option<i128>]) -> Vec<Claim> {
+fn claims(
+    healthy: &[Sessions],
+    partitioned: &[Sessions],
+    read_values: &[Option<i128>],
+) -> Vec<Claim> {
     let mut claims = vec![Claim::happens(&healthy[0].violations)];
     for sessions in healthy[1..].iter().chain(&partitioned[1..]) {
         claims.push(Claim::never(&sessions.violations));
     }
     claims.push(Claim::new(
         "in a read at another node right after the add, the gossiped counter shows 0 and the others 1",
-        shown == [Some(0), Some(1), Some(1), Some(1)],
+        read_values == [Some(0), Some(1), Some(1), Some(1)],
     ));
     claims.push(Claim::new(
         "with sticky sessions, every request succeeds while a node is cut off",
@@ -170,8 +179,9 @@ fn claims(healthy: &[Sessions], partitioned: &[Sessions], shown: &[Option<i128>]
     claims
 }
 
+/// Runs one session per seed. With `cut_off`, one node is isolated from the others.
 fn sessions(lab: &Lab<'_>, method: Method, cut_off: bool, seeds: u64) -> Sessions {
-    let mut asked = 0;
+    let mut requests = 0;
     let mut answered = 0;
     let mut writes = Vec::new();
     let mut reads = Vec::new();
@@ -182,9 +192,9 @@ fn sessions(lab: &Lab<'_>, method: Method, cut_off: bool, seeds: u64) -> Session
         ""
     };
     let what = format!("{}{when}: sessions with a missing write", method.name());
-    let violations = lab.count(what, seeds, |seed| {
+    let violations = lab.measure_rate(what, seeds, |seed| {
         let session = Session::run(method, cut_off, seed);
-        asked += session.asked;
+        requests += session.requests;
         answered += session.answered;
         writes.extend(session.write_millis);
         reads.extend(session.read_millis);
@@ -194,7 +204,7 @@ fn sessions(lab: &Lab<'_>, method: Method, cut_off: bool, seeds: u64) -> Session
     Sessions {
         method,
         violations,
-        answered: Rate::new("answered", answered, asked),
+        answered: Rate::new("answered", answered, requests),
         write_millis: median(writes),
         read_millis: median(reads),
     }

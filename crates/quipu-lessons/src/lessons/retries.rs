@@ -18,17 +18,17 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         loss,
         ..challenge_options()
     };
-    let eager = |settings: &mut Settings| {
+    let retry_blindly = |settings: &mut Settings| {
         settings.fence = Fence::Fresh;
         settings.blind_retry = true;
         settings.question_timeout = Duration::from_millis(300);
     };
     let flags = "--fence fresh --blind-retry --question-timeout 300";
-    let blind = TestNode::built_in(NodeKind::Cas, flags, eager);
+    let blind = TestNode::built_in(NodeKind::Cas, flags, retry_blindly);
     let chain = TestNode::plain(NodeKind::Chain);
     let comparison = Comparison::run(lab, &blind, &chain, &options, seeds)?;
 
-    let honest = TestNode::built_in(NodeKind::Cas, "--fence fresh", |settings| {
+    let reporting_unknown = TestNode::built_in(NodeKind::Cas, "--fence fresh", |settings| {
         settings.fence = Fence::Fresh;
     });
     let mut table = Table::new([
@@ -38,35 +38,35 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "checked, then retried",
     ]);
     let mut claims = comparison.claims();
-    let mut rarely = String::new();
+    let mut rate_at_low_loss = String::new();
     for loss in [0.0, 0.001, 0.01] {
         let options = Options {
             loss,
             ..options.clone()
         };
-        let rate = |node: &TestNode, does: &str| -> Result<Rate, LessonError> {
-            let rate = Measured::of(lab, node, &options, seeds)?.rate;
+        let rate = |node: &TestNode, behaviour: &str| -> Result<Rate, LessonError> {
+            let rate = Measured::explore(lab, node, &options, seeds)?.rate;
             Ok(Rate {
-                what: format!("{does}, {} % lost: failed tests", 100.0 * loss),
+                what: format!("{behaviour}, {} % lost: failed tests", 100.0 * loss),
                 ..rate
             })
         };
         let blind = rate(&blind, "retried")?;
-        let honest = rate(&honest, "reported as unknown")?;
+        let reporting_unknown = rate(&reporting_unknown, "reported as unknown")?;
         let settled = rate(&chain, "checked, then retried")?;
 
         table.row([
             format!("{} %", 100.0 * loss),
             blind.stats(),
-            honest.stats(),
+            reporting_unknown.stats(),
             settled.stats(),
         ]);
-        claims.extend([Claim::never(&honest), Claim::never(&settled)]);
+        claims.extend([Claim::never(&reporting_unknown), Claim::never(&settled)]);
         if loss == 0.0 {
             claims.push(Claim::never(&blind));
         } else if loss < 0.005 {
             claims.push(Claim::happens(&blind));
-            rarely = blind.percent();
+            rate_at_low_loss = blind.percent();
         }
     }
 
@@ -87,19 +87,19 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         idea: idea(),
         fix,
         extension: None,
-        questions: questions(&comparison, &rarely, loss),
+        questions: questions(&comparison, &rate_at_low_loss, loss),
         claims,
     })
 }
 
-fn questions(comparison: &Comparison, rarely: &str, loss: f64) -> Vec<Question> {
+fn questions(comparison: &Comparison, rate_at_low_loss: &str, loss: f64) -> Vec<Question> {
     let available =
         |measured: &Measured| crate::stats::percent(measured.exploration.availability());
     vec![
         Question::new(
             "One message in a thousand is lost, and the client retries. Does it matter?",
             format!(
-                "Yes. At 0.1 % loss, {rarely} of the tests with {} operations counted an add twice. At {} \
+                "Yes. At 0.1 % loss, {rate_at_low_loss} of the tests with {} operations counted an add twice. At {} \
                  % loss, {} did.",
                 comparison.failing.exploration.operations
                     / comparison.failing.exploration.seeds.max(1),

@@ -20,7 +20,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         quiet_time: 1000.0,
         ..options.clone()
     };
-    let long_quiet = Measured::of(lab, &cas, &long_quiet, seeds)?;
+    let long_quiet = Measured::explore(lab, &cas, &long_quiet, seeds)?;
     let (by_nodes, few, many) = by_nodes(lab, &cas, &options, seeds)?;
 
     let mut failure = vec![Block::text(format!(
@@ -102,7 +102,7 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The failure rates with few and with many nodes, and the table of all.
+/// Measures the failure rate with 2, 5 and 10 nodes. Returns the table, the rate with 2 nodes, and the rate with 10.
 fn by_nodes(
     lab: &Lab<'_>,
     node: &TestNode,
@@ -117,7 +117,7 @@ fn by_nodes(
             concurrency: u32::from(count),
             ..options.clone()
         };
-        let rate = Measured::of(lab, node, &options, seeds)?.rate;
+        let rate = Measured::explore(lab, node, &options, seeds)?.rate;
         table.row([count.to_string(), rate.stats()]);
         rates.push(rate);
     }

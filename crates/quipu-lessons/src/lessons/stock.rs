@@ -57,7 +57,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             ),
             Question::new(
                 "How short is the shortest run that oversells?",
-                format!("The shortest failing run found has {} operations.", comparison.operations()),
+                format!("The shortest failing run found has {} operations.", comparison.shortest_length()),
             ),
         ],
         claims: comparison.claims(),

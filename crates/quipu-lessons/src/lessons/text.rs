@@ -12,7 +12,7 @@ use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
 use crate::stats::{Rate, Table};
 use crate::test_node::TestNode;
-use orders::{ORDERS, Typing, runs, story, typed};
+use orders::{ALGORITHMS, Typing, merged_text, run_count, story};
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
@@ -26,7 +26,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let text = TestNode::plain(NodeKind::Text);
     let mut comparison = Comparison::run(lab, &by_index, &text, &options, lab.seeds(40))?;
     if let Some(shortest) = &mut comparison.shortest {
-        in_latin([&mut shortest.failing, &mut shortest.correct]);
+        rename_to_latin([&mut shortest.failing, &mut shortest.correct]);
     }
     let (table, rates) = interleaving(lab, lab.seeds(300));
 
@@ -52,7 +52,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut fix = comparison.fix_blocks();
     fix.push(Block::Story(story(2, Typing::Backward)));
 
-    let interleaved = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
+    let interleaved = |algorithm: usize| rates[algorithm].iter().map(|rate| rate.hits).sum::<u64>();
     let mut claims = comparison.claims();
     claims.extend([
         Claim::happens(&rates[0][0]),
@@ -76,12 +76,12 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 }
 
 fn questions(comparison: &Comparison, rates: &[Vec<Rate>]) -> Vec<Question> {
-    let interleaved = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
-    let tried = |order: usize| rates[order].iter().map(|rate| rate.trials).sum::<u64>();
-    let example = |order: usize, typing: Typing| {
+    let interleaved = |algorithm: usize| rates[algorithm].iter().map(|rate| rate.hits).sum::<u64>();
+    let tried = |algorithm: usize| rates[algorithm].iter().map(|rate| rate.trials).sum::<u64>();
+    let example = |algorithm: usize, typing: Typing| {
         (0..100)
-            .map(|seed| typed(order, typing, seed))
-            .find(|text| runs(text) > 2)
+            .map(|seed| merged_text(algorithm, typing, seed))
+            .find(|text| run_count(text) > 2)
             .unwrap_or_default()
     };
 
@@ -137,7 +137,7 @@ fn idea() -> Vec<String> {
 
 /// The harness types a different character for each insertion, from a large alphabet. This renames them to A, B, C,
 /// ... in order of appearance, the same in both stories.
-fn in_latin(stories: [&mut Story; 2]) {
+fn rename_to_latin(stories: [&mut Story; 2]) {
     let mut names: BTreeMap<char, char> = BTreeMap::new();
     let mut rename = |text: &str| -> String {
         let mut ch = |ch: char| {
@@ -157,7 +157,8 @@ fn in_latin(stories: [&mut Story; 2]) {
     }
 }
 
-/// The rate at which words typed at the same place are mixed, by algorithm and way of typing.
+/// The rates at which words typed at the same place are interleaved: as a table, and indexed by [`ALGORITHMS`] and then
+/// by [`Typing::ALL`].
 fn interleaving(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
     let mut table = Table::new([
         "algorithm",
@@ -166,12 +167,14 @@ fn interleaving(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
         "backwards in two halves",
     ]);
     let mut all = Vec::new();
-    for (order, name) in ORDERS.into_iter().enumerate() {
+    for (algorithm, name) in ALGORITHMS.into_iter().enumerate() {
         let rates: Vec<Rate> = Typing::ALL
             .iter()
             .map(|typing| {
                 let what = format!("{name}: words mixed");
-                lab.count(what, seeds, |seed| runs(&typed(order, *typing, seed)) > 2)
+                lab.measure_rate(what, seeds, |seed| {
+                    run_count(&merged_text(algorithm, *typing, seed)) > 2
+                })
             })
             .collect();
         table.row([

@@ -10,9 +10,11 @@ use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report, Story};
 use crate::stats::{Rate, Table, percent};
 
-/// Buckets of 10 s, windows of 6 of them, and events up to one bucket late.
+/// The width of a bucket in seconds.
 const WIDTH: u64 = 10;
+/// The number of buckets in a window.
 const WINDOW: u64 = 6;
+/// The number of buckets by which an event may be late.
 const LATENESS: u64 = 1;
 type Windowed = WindowedCounter<WIDTH, WINDOW, LATENESS>;
 
@@ -21,7 +23,7 @@ const EVENTS: u64 = 600;
 /// The seconds over which the events happen.
 const SPAN: u64 = 120;
 
-/// A view: the node that reports it, its number there, the time of the event, and the time of arrival.
+/// The report of a view: the node that receives it, the view's unique number, and the seconds of event and arrival.
 struct View {
     node: u16,
     number: u64,
@@ -29,14 +31,19 @@ struct View {
     arrives: u64,
 }
 
-/// The result of a stream of views in its last window.
+/// The number of views in the last window, by each method of counting.
 struct Outcome {
-    truth: u128,
+    /// The correct number.
+    actual: u128,
+    /// The reports that arrived during the window.
     by_arrival: u128,
+    /// The reports of views in the window, including repeated ones.
     retried: u128,
+    /// The value of the windowed counter, which leaves out late views.
     windowed: u128,
-    /// Views that were too late for any window: all of them, and those of this window.
+    /// The views that the windowed counter counted as late, in all windows.
     late: u128,
+    /// The late views that happened in this window.
     late_in_window: u128,
 }
 
@@ -45,7 +52,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut failure = None;
 
     let mut rate = |what: &str, wrong: fn(&Outcome) -> bool| -> Rate {
-        lab.count(what, seeds, |seed| match stream(seed) {
+        lab.measure_rate(what, seeds, |seed| match count_views(seed) {
             Ok(outcome) => wrong(&outcome),
             Err(error) => {
                 failure = Some(error);
@@ -54,15 +61,15 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         })
     };
     let arrival = rate("counted on arrival: wrong windows", |it| {
-        it.by_arrival != it.truth
+        it.by_arrival != it.actual
     });
     let retried = rate(
         "counted by event time, repeated reports too: wrong windows",
-        |it| it.retried != it.truth,
+        |it| it.retried != it.actual,
     );
     let windowed = rate(
         "counted once by event time, late views separately: wrong windows",
-        |it| it.windowed + it.late_in_window != it.truth,
+        |it| it.windowed + it.late_in_window != it.actual,
     );
     if let Some(error) = failure {
         return Err(error);
@@ -73,11 +80,11 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut late_share = 0.0;
     let mut windowed_error = 0.0;
     for seed in 0..seeds {
-        let outcome = stream(seed)?;
-        arrival_error += relative_error(outcome.by_arrival, outcome.truth);
-        retried_error += relative_error(outcome.retried, outcome.truth);
+        let outcome = count_views(seed)?;
+        arrival_error += relative_error(outcome.by_arrival, outcome.actual);
+        retried_error += relative_error(outcome.retried, outcome.actual);
         late_share += outcome.late as f64 / EVENTS as f64;
-        windowed_error += relative_error(outcome.windowed + outcome.late_in_window, outcome.truth);
+        windowed_error += relative_error(outcome.windowed + outcome.late_in_window, outcome.actual);
     }
     let means =
         [arrival_error, retried_error, late_share].map(|sum| percent(sum / seeds.max(1) as f64));
@@ -180,7 +187,7 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// Views with their delays; some reports are sent twice.
+/// Random reports in the order of arrival. Each is up to 30 s late, and 5 % are sent twice.
 fn views(seed: u64) -> Vec<View> {
     let mut rng = Rng::new(seed);
     let mut views = Vec::new();
@@ -209,13 +216,13 @@ fn views(seed: u64) -> Vec<View> {
 
 /// Each node counts the views reported to it. At the end all nodes are joined, and the window that ends with the last
 /// bucket is read.
-fn stream(seed: u64) -> Result<Outcome, LessonError> {
+fn count_views(seed: u64) -> Result<Outcome, LessonError> {
     let end = SPAN - 1;
     let from = SPAN - WINDOW * WIDTH;
     let mut nodes: Vec<Windowed> = vec![Windowed::default(); NODES.into()];
-    let mut known: BTreeSet<u64> = BTreeSet::new();
+    let mut seen_numbers: BTreeSet<u64> = BTreeSet::new();
     let mut outcome = Outcome {
-        truth: 0,
+        actual: 0,
         by_arrival: 0,
         retried: 0,
         windowed: 0,
@@ -227,8 +234,8 @@ fn stream(seed: u64) -> Result<Outcome, LessonError> {
         let in_window = u128::from(view.happened >= from);
         outcome.by_arrival += u128::from((from..SPAN).contains(&view.arrives));
         outcome.retried += in_window;
-        if known.insert(view.number) {
-            outcome.truth += in_window;
+        if seen_numbers.insert(view.number) {
+            outcome.actual += in_window;
             let id = ReplicaId::new(NodeName::new(&format!("n{}", view.node)), 1);
             let added = nodes[usize::from(view.node)].add(id, view.happened, 1, view.arrives);
             if let Added::Late(_) = added? {
@@ -244,8 +251,8 @@ fn stream(seed: u64) -> Result<Outcome, LessonError> {
 }
 
 /// The relative error of a count.
-fn relative_error(shown: u128, truth: u128) -> f64 {
-    shown.abs_diff(truth) as f64 / truth.max(1) as f64
+fn relative_error(shown: u128, actual: u128) -> f64 {
+    shown.abs_diff(actual) as f64 / actual.max(1) as f64
 }
 
 /// One view that is reported late and twice.
@@ -288,7 +295,7 @@ fn stories() -> Result<(Story, Story), LessonError> {
     right.request(1, "read", &joined.to_string());
     right.conclude("a repeated report and a repeated join count once.");
     Ok((
-        wrong.story("A report that is sent twice"),
-        right.story("The same reports with numbers"),
+        wrong.into_story("A report that is sent twice"),
+        right.into_story("The same reports with numbers"),
     ))
 }

@@ -3,7 +3,7 @@
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge_options, load};
+use crate::comparison::{Comparison, Measured, challenge_options, describe_load};
 use crate::lab::{Lab, LessonError};
 use crate::report::{Block, Claim, Question, Report};
 use crate::stats::{Rate, Table};
@@ -21,7 +21,7 @@ const NODES: [NodeKind; 4] = [
 ];
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = of_model("serializable");
+    let options = options_for_model("serializable");
     let local = TestNode::plain(NodeKind::Txn);
     let central = TestNode::plain(NodeKind::LinTxn);
     let comparison = Comparison::run(lab, &local, &central, &options, lab.seeds(30))?;
@@ -32,7 +32,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
          transaction has up to {} reads and writes. Test: {}. A test fails if the transactions could not \
          have run one after the other.",
         options.max_txn_length,
-        load(&options)
+        describe_load(&options)
     ))];
     failure.extend(comparison.failure_blocks());
 
@@ -62,7 +62,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     })
 }
 
-fn of_model(model: &str) -> Options {
+fn options_for_model(model: &str) -> Options {
     let consistency_models = model.parse().unwrap_or_default();
     Options {
         workload: Workload::TxnRwRegister,
@@ -72,12 +72,15 @@ fn of_model(model: &str) -> Options {
     }
 }
 
-/// The failed tests of each node under each model.
+/// The rates of failed tests, indexed by [`NODES`] and then by [`MODELS`].
 fn rates(lab: &Lab<'_>, seeds: u64) -> Result<Vec<[Rate; 3]>, LessonError> {
     let of_node = |kind| {
         let node = TestNode::plain(kind);
-        let rate =
-            |model| Ok::<_, LessonError>(Measured::of(lab, &node, &of_model(model), seeds)?.rate);
+        let rate = |model| {
+            Ok::<_, LessonError>(
+                Measured::explore(lab, &node, &options_for_model(model), seeds)?.rate,
+            )
+        };
         let [strict, serializable, committed] = MODELS;
         Ok([rate(strict)?, rate(serializable)?, rate(committed)?])
     };

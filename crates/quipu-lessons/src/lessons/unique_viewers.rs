@@ -13,11 +13,13 @@ type Sketched = HyperLogLog<11>;
 const NODES: usize = 3;
 const VIEWERS: u64 = 20_000;
 /// The tolerated relative error of an estimate: three standard errors.
-const TOLERATED: f64 = 3.0 * Sketched::STANDARD_ERROR;
+const TOLERANCE: f64 = 3.0 * Sketched::STANDARD_ERROR;
 
 /// The result of one day.
 struct Day {
+    /// The sum of the nodes' exact counts of distinct viewers.
     summed: f64,
+    /// The estimate of the merged sketches.
     joined: f64,
     /// True if joining twice and in another order gave the same state.
     is_order_independent: bool,
@@ -31,20 +33,20 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(200);
     let mut errors: Vec<f64> = Vec::new();
     let mut is_order_independent = true;
-    let joined = lab.count(
+    let joined = lab.measure_rate(
         "sketches merged: error above three standard errors",
         seeds,
         |seed| {
-            let day = day(seed, VIEWERS);
-            errors.push(error(day.joined, VIEWERS));
+            let day = simulate_day(seed, VIEWERS);
+            errors.push(relative_error(day.joined, VIEWERS));
             is_order_independent &= day.is_order_independent;
-            error(day.joined, VIEWERS).abs() > TOLERATED
+            relative_error(day.joined, VIEWERS).abs() > TOLERANCE
         },
     );
-    let summed = lab.count(
+    let summed = lab.measure_rate(
         "counts added: error above three standard errors",
         seeds,
-        |seed| error(day(seed, VIEWERS).summed, VIEWERS).abs() > TOLERATED,
+        |seed| relative_error(simulate_day(seed, VIEWERS).summed, VIEWERS).abs() > TOLERANCE,
     );
 
     let spread =
@@ -52,7 +54,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let worst = errors
         .iter()
         .fold(0.0_f64, |worst, error| worst.max(error.abs()));
-    let (table, within) = by_size((seeds / 4).max(5));
+    let (table, is_close_to_prediction) = by_size((seeds / 4).max(5));
     let (wrong_story, right_story) = stories();
 
     Ok(Report {
@@ -61,7 +63,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::text(format!(
                 "The counts of all nodes are added, for {VIEWERS} viewers who each visit one to {NODES} \
                  nodes. A result counts as wrong if its error is above {:.1} %.",
-                100.0 * TOLERATED
+                100.0 * TOLERANCE
             )),
             Block::Rate(summed.clone()),
             Block::Story(wrong_story),
@@ -90,7 +92,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 format!(
                     "A person who visits two servers is counted twice. On the first day, the sum was {} of \
                      the correct value.",
-                    percent(day(0, VIEWERS).summed / VIEWERS as f64)
+                    percent(simulate_day(0, VIEWERS).summed / VIEWERS as f64)
                 ),
             ),
         ],
@@ -107,31 +109,32 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
             ),
             Claim::new(
                 "every measured deviation is below twice the predicted one",
-                within,
+                is_close_to_prediction,
             ),
         ],
     })
 }
 
-/// The errors by number of viewers, and whether each deviation is close to the predicted one.
-fn by_size(few: u64) -> (Table, bool) {
+/// Measures the error over `days` days for several numbers of viewers. Returns the table, and true if every standard
+/// deviation is below twice the predicted one.
+fn by_size(days: u64) -> (Table, bool) {
     let mut table = Table::new([
         "viewers",
         "standard deviation of the error",
         "largest error",
         "predicted",
     ]);
-    let mut within = true;
+    let mut is_close_to_prediction = true;
     for viewers in [10, 100, 1_000, 10_000, 100_000] {
-        let errors: Vec<f64> = (0..few)
-            .map(|seed| error(day(seed, viewers).joined, viewers))
+        let errors: Vec<f64> = (0..days)
+            .map(|seed| relative_error(simulate_day(seed, viewers).joined, viewers))
             .collect();
         let deviation =
             (errors.iter().map(|error| error * error).sum::<f64>() / errors.len() as f64).sqrt();
         let worst = errors
             .iter()
             .fold(0.0_f64, |worst, error| worst.max(error.abs()));
-        within &= deviation < 2.0 * Sketched::STANDARD_ERROR;
+        is_close_to_prediction &= deviation < 2.0 * Sketched::STANDARD_ERROR;
         table.row([
             viewers.to_string(),
             format!("{:.2} %", 100.0 * deviation),
@@ -139,7 +142,7 @@ fn by_size(few: u64) -> (Table, bool) {
             format!("{:.2} %", 100.0 * Sketched::STANDARD_ERROR),
         ]);
     }
-    (table, within)
+    (table, is_close_to_prediction)
 }
 
 fn problem() -> Vec<String> {
@@ -174,8 +177,8 @@ fn extension() -> Extension {
     }
 }
 
-/// Viewers with random numbers, each of whom visits one or more nodes.
-fn day(seed: u64, viewers: u64) -> Day {
+/// Counts `viewers` viewers with random ids, each of whom visits one or more nodes.
+fn simulate_day(seed: u64, viewers: u64) -> Day {
     let mut rng = Rng::new(seed);
     let mut sketches: [Sketched; NODES] = std::array::from_fn(|_| Sketched::default());
     let mut exact = [0_u64; NODES];
@@ -202,7 +205,7 @@ fn day(seed: u64, viewers: u64) -> Day {
     }
 }
 
-fn error(estimate: f64, viewers: u64) -> f64 {
+fn relative_error(estimate: f64, viewers: u64) -> f64 {
     estimate / viewers as f64 - 1.0
 }
 
@@ -224,7 +227,7 @@ fn stories() -> (crate::report::Story, crate::report::Story) {
             diagram.send(0, 1, "registers", &joined.to_string());
             diagram.request(1, "read", &joined.to_string());
             diagram.conclude("a viewer who comes twice counts once.");
-            diagram.story("The same visits with merged sketches")
+            diagram.into_story("The same visits with merged sketches")
         } else {
             diagram.send(0, 1, &counts[0].to_string(), &summed.to_string());
             diagram.wrong_request(
@@ -233,7 +236,7 @@ fn stories() -> (crate::report::Story, crate::report::Story) {
                 &summed.to_string(),
                 &format!("{joined} people came, but the sum is {summed}"),
             );
-            diagram.story("Counts added")
+            diagram.into_story("Counts added")
         }
     };
     (story_for(false), story_for(true))

@@ -1,4 +1,4 @@
-//! Tasks and challenges under one name.
+//! [`Exercise`], the common interface of the course's tasks and the Gossip Glomers challenges.
 
 use quipu_harness::history::Challenge;
 
@@ -90,7 +90,7 @@ impl Exercise {
         }
     }
 
-    /// True if both are parts of one challenge, so that a learner continues with the same program.
+    /// True if this and `earlier` are parts of the same challenge, so that a learner continues with the same program.
     pub fn continues(self, earlier: Self) -> bool {
         matches!((self, earlier), (Self::Challenge(one), Self::Challenge(other))
             if challenge::family(one) == challenge::family(other))

@@ -60,7 +60,8 @@ impl Language {
 
     /// Returns the other files of a project, as paths and contents: the runtime and the manifest.
     ///
-    /// A path loses the suffix `.in`. Cargo does not package a directory that has a `Cargo.toml`.
+    /// The suffix `.in` is removed from paths. A manifest is stored with it, because Cargo would not package a
+    /// directory that contains a `Cargo.toml`.
     pub fn runtime(self) -> Vec<(&'static str, &'static str)> {
         files::sources_in(&format!("runtimes/{}", self.name()))
             .filter(|(path, _)| *path != REFERENCE)

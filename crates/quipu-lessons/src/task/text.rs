@@ -48,6 +48,7 @@ impl Text {
     }
 }
 
+/// Drops the paragraphs for the browser, and removes the marker from those for the terminal.
 fn for_terminal(text: &str) -> String {
     let paragraphs = text
         .trim()
@@ -58,6 +59,7 @@ fn for_terminal(text: &str) -> String {
     paragraphs.collect::<Vec<_>>().join("\n\n")
 }
 
+/// Joins a hint's common text and its continuation for `language`. `None` if it is empty or only for the browser.
 fn hint(item: &str, language: Language) -> Option<String> {
     let mut parts = item.split("\n  - ");
     let common = parts

@@ -11,24 +11,26 @@ use super::Replica;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CartMerge {
     /// The cart that was changed last replaces the other.
-    Replaced,
+    NewerWins,
     /// All lines of both.
-    United,
+    Union,
 }
 
-/// Additions by name: product and quantity.
+/// A cart without a causal context, which therefore cannot merge removals and concurrent additions correctly.
 pub(crate) struct ToyCart {
-    joined: CartMerge,
+    merge_rule: CartMerge,
     me: Arc<str>,
     next_id: u64,
+    /// The Lamport timestamp and the author of the last change.
     version: (i128, Arc<str>),
+    /// The product and the quantity of each addition, by its unique id.
     lines: BTreeMap<Arc<str>, (Arc<str>, u64)>,
 }
 
 impl ToyCart {
-    pub(crate) fn new(joined: CartMerge) -> Self {
+    pub(crate) fn new(merge_rule: CartMerge) -> Self {
         Self {
-            joined,
+            merge_rule,
             me: "".into(),
             next_id: 0,
             version: (0, "".into()),
@@ -36,31 +38,33 @@ impl ToyCart {
         }
     }
 
+    /// Adds a line, and returns its id.
     fn add(&mut self, product: Arc<str>, quantity: u64) -> Arc<str> {
         self.next_id += 1;
-        let name: Arc<str> = format!("{}-{}", self.me, self.next_id).into();
-        self.lines.insert(Arc::clone(&name), (product, quantity));
-        name
+        let id: Arc<str> = format!("{}-{}", self.me, self.next_id).into();
+        self.lines.insert(Arc::clone(&id), (product, quantity));
+        id
     }
 
+    /// Removes the lines of a product, or all lines with `None`. Returns their ids.
     fn remove(&mut self, product: Option<&str>) -> Vec<Arc<str>> {
         let matches = |line: &str| product.is_none_or(|product| product == line);
-        let gone: Vec<_> = self
+        let removed_ids: Vec<_> = self
             .lines
             .iter()
             .filter(|(_, (line, _))| matches(line))
-            .map(|(name, _)| Arc::clone(name))
+            .map(|(id, _)| Arc::clone(id))
             .collect();
-        self.lines.retain(|name, _| !gone.contains(name));
-        gone
+        self.lines.retain(|id, _| !removed_ids.contains(id));
+        removed_ids
     }
 
     fn read(&self) -> Reply {
-        let mut shown: BTreeMap<Arc<str>, u64> = BTreeMap::new();
+        let mut quantities: BTreeMap<Arc<str>, u64> = BTreeMap::new();
         for (product, quantity) in self.lines.values() {
-            *shown.entry(Arc::clone(product)).or_default() += quantity;
+            *quantities.entry(Arc::clone(product)).or_default() += quantity;
         }
-        Reply::Lines(Arc::new(shown))
+        Reply::Lines(Arc::new(quantities))
     }
 }
 
@@ -101,9 +105,9 @@ impl Replica for ToyCart {
     }
 
     fn state(&self) -> Value {
-        let line = |(name, (product, quantity)): (&Arc<str>, &(Arc<str>, u64))| {
+        let line = |(id, (product, quantity)): (&Arc<str>, &(Arc<str>, u64))| {
             let line = [Value::text(Arc::clone(product)), Value::from(*quantity)];
-            (Arc::clone(name), Value::List(line.into()))
+            (Arc::clone(id), Value::List(line.into()))
         };
         let version = [
             Value::Int(self.version.0),
@@ -126,7 +130,7 @@ impl Replica for ToyCart {
         };
 
         let version = (*number, Arc::clone(author));
-        if self.joined == CartMerge::Replaced {
+        if self.merge_rule == CartMerge::NewerWins {
             if version <= self.version {
                 return;
             }
@@ -134,17 +138,15 @@ impl Replica for ToyCart {
         }
         self.version = self.version.clone().max(version);
 
-        for (name, line) in lines.iter() {
+        for (id, line) in lines.iter() {
             if let Value::List(line) = line
                 && let [Value::Text(product), quantity] = &**line
             {
                 let quantity = quantity
                     .as_int()
                     .and_then(|quantity| u64::try_from(quantity).ok());
-                self.lines.insert(
-                    Arc::clone(name),
-                    (Arc::clone(product), quantity.unwrap_or(0)),
-                );
+                self.lines
+                    .insert(Arc::clone(id), (Arc::clone(product), quantity.unwrap_or(0)));
             }
         }
     }

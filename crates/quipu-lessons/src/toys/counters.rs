@@ -34,7 +34,8 @@ impl Replica for OneNumber {
     }
 }
 
-/// One number per node, merged by maximum. Only the node itself increases its number, so the larger value is the later one.
+/// One number per node, merged by maximum. Only the node itself increases its number, so the larger value is the later
+/// one.
 #[derive(Default)]
 pub(crate) struct PerNode {
     me: Arc<str>,
@@ -42,15 +43,17 @@ pub(crate) struct PerNode {
 }
 
 impl PerNode {
-    /// True if everything in `state` is known here.
-    pub(crate) fn knows(&self, state: &Value) -> bool {
+    /// True if this counter has every add in `state`, so that merging it would change nothing.
+    pub(crate) fn includes(&self, state: &Value) -> bool {
         let Value::Map(state) = state else {
             return false;
         };
-        let known = |node| self.counts.get(node).copied().unwrap_or(0);
-        state
-            .iter()
-            .all(|(node, count)| count.as_int().is_some_and(|count| count <= known(node)))
+        let local_count = |node| self.counts.get(node).copied().unwrap_or(0);
+        state.iter().all(|(node, count)| {
+            count
+                .as_int()
+                .is_some_and(|count| count <= local_count(node))
+        })
     }
 }
 
@@ -84,11 +87,11 @@ impl Replica for PerNode {
     }
 }
 
-/// Increments and decrements, each with one number per node.
+/// A PN-Counter: increments and decrements, each with one number per node.
 pub(crate) struct Halves {
     up: PerNode,
     down: PerNode,
-    joins_down: bool,
+    merges_decrements: bool,
 }
 
 impl Halves {
@@ -97,14 +100,14 @@ impl Halves {
         Self {
             up: PerNode::default(),
             down: PerNode::default(),
-            joins_down: true,
+            merges_decrements: true,
         }
     }
 
     /// A wrong counter, which ignores the decrements of other nodes.
     pub(crate) fn merging_increments_only() -> Self {
         Self {
-            joins_down: false,
+            merges_decrements: false,
             ..Self::merging_both()
         }
     }
@@ -136,7 +139,7 @@ impl Replica for Halves {
         if let Some(up) = state.get("up") {
             self.up.merge(up);
         }
-        if self.joins_down
+        if self.merges_decrements
             && let Some(down) = state.get("down")
         {
             self.down.merge(down);

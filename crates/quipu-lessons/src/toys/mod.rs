@@ -1,8 +1,8 @@
-//! Small nodes on a minimal gossip: some have one deliberate error, the others are the simplest correct version.
+//! Small nodes for the lessons. Some have one deliberate bug, and the others are the simplest correct version.
 //!
-//! A [`Replica`] is a state, its answers to clients, and its merge with another state. [`Gossiping`] sends the whole state to
-//! all peers, in each round and optionally after each change. There are no acknowledgements, and every message is
-//! complete. This costs bytes but needs no protocol.
+//! A [`Replica`] holds a state, answers clients, and merges the states of peers. [`Gossiping`] makes a node of it,
+//! which sends the whole state to all peers in each round, and optionally after each change. There are no deltas and no
+//! acknowledgements, which costs bytes but needs no protocol.
 
 mod cart;
 mod counters;
@@ -18,7 +18,7 @@ pub(crate) use cart::{CartMerge, ToyCart};
 pub(crate) use counters::{Halves, OneNumber, PerNode};
 pub(crate) use deltas::DeltasOnce;
 pub(crate) use register::LastWriter;
-pub(crate) use session::{READ_AFTER, Synchronous, Waiting};
+pub(crate) use session::{READ_AFTER, Synchronous, TokenCounter};
 
 /// The default time between two rounds.
 pub(crate) const ROUND: Duration = Duration::from_millis(200);
@@ -40,32 +40,32 @@ pub(crate) trait Replica: Send {
 
 /// A node that sends its state to all peers.
 pub(crate) struct Gossiping<R> {
-    rule: R,
+    replica: R,
     round: Duration,
-    at_once: bool,
+    sends_on_change: bool,
 }
 
 impl<R: Replica> Gossiping<R> {
     /// Creates a node that sends in rounds only.
-    pub(crate) fn in_rounds(rule: R, round: Duration) -> Self {
+    pub(crate) fn in_rounds(replica: R, round: Duration) -> Self {
         Self {
-            rule,
+            replica,
             round,
-            at_once: false,
+            sends_on_change: false,
         }
     }
 
     /// Creates a node that sends in rounds, and also at once after each change.
-    pub(crate) fn at_once(rule: R, round: Duration) -> Self {
+    pub(crate) fn at_once(replica: R, round: Duration) -> Self {
         Self {
-            rule,
+            replica,
             round,
-            at_once: true,
+            sends_on_change: true,
         }
     }
 
     fn broadcast(&self, cx: &mut Cx<'_>) {
-        let content = self.rule.state();
+        let content = self.replica.state();
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
             cx.send(
                 &peer,
@@ -81,7 +81,7 @@ impl<R: Replica> Node for Gossiping<R> {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { .. } => {
-                self.rule.start(cx.me().as_str());
+                self.replica.start(cx.me().as_str());
                 // The rounds of different nodes must not coincide.
                 let first = self.round.mul_f64(cx.rng().fraction());
                 cx.set_timer(first, Timer::Round(0));
@@ -91,17 +91,17 @@ impl<R: Replica> Node for Gossiping<R> {
                 cx.set_timer(self.round, timer);
             }
             Event::Request { from, request } => {
-                let changes = request != Request::Read;
-                let reply = self.rule.request(request);
+                let is_write = request != Request::Read;
+                let reply = self.replica.request(request);
                 cx.reply(from, reply);
-                if self.at_once && changes {
+                if self.sends_on_change && is_write {
                     self.broadcast(cx);
                 }
             }
             Event::Peer {
                 message: PeerMessage::Custom { content },
                 ..
-            } => self.rule.merge(&content),
+            } => self.replica.merge(&content),
             Event::Peer { .. } | Event::Answer { .. } | Event::Durable { .. } => {}
         }
     }

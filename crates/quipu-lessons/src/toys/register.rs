@@ -1,4 +1,5 @@
-//! A last-writer-wins register: the write with the highest number wins. If two numbers are equal, the node name decides.
+//! A last-writer-wins register: the write with the highest number wins. If two numbers are equal, the node name
+//! decides.
 
 use std::sync::Arc;
 
@@ -16,7 +17,8 @@ pub(crate) struct LastWriter {
 }
 
 impl LastWriter {
-    fn name(&self) -> Arc<str> {
+    /// The unique id of the write that the register holds.
+    fn write_id(&self) -> Arc<str> {
         format!("{}-{}", self.author, self.number).into()
     }
 }
@@ -29,13 +31,13 @@ impl Replica for LastWriter {
     fn request(&mut self, request: Request) -> Reply {
         match request {
             Request::Write { value, .. } => {
-                let removed = self.value.iter().map(|_| self.name()).collect();
+                let removed = self.value.iter().map(|_| self.write_id()).collect();
                 self.number += 1;
                 self.author = Arc::clone(&self.me);
                 self.value = Some(value);
                 Reply::Changed(Change {
                     kind: ChangeKind::Write,
-                    added: [self.name()].into(),
+                    added: [self.write_id()].into(),
                     removed,
                 })
             }

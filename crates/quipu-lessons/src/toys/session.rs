@@ -19,12 +19,13 @@ pub(crate) const READ_AFTER: &str = "read_after";
 /// Answers an add with a token, which is the node's state. A read with a token waits until this node has at least that
 /// state.
 #[derive(Default)]
-pub(crate) struct Waiting {
+pub(crate) struct TokenCounter {
     counts: PerNode,
-    waiting: Vec<(ReplyTo, Value, Time)>,
+    /// The client, the token and the deadline of each delayed read.
+    waiting_reads: Vec<(ReplyTo, Value, Time)>,
 }
 
-impl Waiting {
+impl TokenCounter {
     fn broadcast(&self, cx: &mut Cx<'_>) {
         let content = self.counts.state();
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
@@ -52,7 +53,7 @@ impl Waiting {
                 self.broadcast(cx);
             }
             Request::Custom { kind, fields } if &*kind == READ_AFTER => {
-                self.waiting.push((from, fields, cx.now() + TIMEOUT));
+                self.waiting_reads.push((from, fields, cx.now() + TIMEOUT));
                 cx.set_timer(TIMEOUT, Timer::Deadline(0));
             }
             other => {
@@ -63,22 +64,22 @@ impl Waiting {
     }
 
     /// Answers the reads whose writes are known here, and refuses those that have waited too long.
-    fn serve(&mut self, cx: &mut Cx<'_>) {
-        for (from, token, deadline) in std::mem::take(&mut self.waiting) {
-            if self.counts.knows(&token) {
+    fn serve_waiting_reads(&mut self, cx: &mut Cx<'_>) {
+        for (from, token, deadline) in std::mem::take(&mut self.waiting_reads) {
+            if self.counts.includes(&token) {
                 let reply = self.counts.request(Request::Read);
                 cx.reply(from, reply);
             } else if cx.now() >= deadline {
                 let text = "this node has not received your last write yet";
                 cx.reply(from, Reply::error(ErrorKind::TemporarilyUnavailable, text));
             } else {
-                self.waiting.push((from, token, deadline));
+                self.waiting_reads.push((from, token, deadline));
             }
         }
     }
 }
 
-impl Node for Waiting {
+impl Node for TokenCounter {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { .. } => {
@@ -96,7 +97,7 @@ impl Node for Waiting {
             } => self.counts.merge(&content),
             _ => {}
         }
-        self.serve(cx);
+        self.serve_waiting_reads(cx);
     }
 }
 
@@ -104,12 +105,14 @@ impl Node for Waiting {
 #[derive(Default)]
 pub(crate) struct Synchronous {
     counts: PerNode,
+    /// The number of the latest add, counted from 1.
     number: u64,
     /// Open adds by number: the client, and the nodes that have not acknowledged.
     pending: BTreeMap<u64, (ReplyTo, BTreeSet<NodeId>)>,
 }
 
 impl Synchronous {
+    /// Sends the state to all peers, which acknowledge the add `number`. A periodic round passes 0 and gets no answer.
     fn broadcast(&self, cx: &mut Cx<'_>, number: u64) {
         let content = Value::map([
             ("counts", self.counts.state()),
@@ -134,6 +137,7 @@ impl Synchronous {
         cx.set_timer(TIMEOUT, Timer::Deadline(self.number));
     }
 
+    /// Handles a peer's state (`counts` and `number`) or its acknowledgement of an add (`has`).
     fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
         if let Some(counts) = content.get("counts") {
             self.counts.merge(counts);

@@ -117,8 +117,8 @@ impl Times {
     /// The mean time of a hop to a node at which `rate` messages per second arrive.
     ///
     /// A hop is uniformly distributed between 0.5 and 1.5 times `self.hop`, but no message overtakes an earlier one. A
-    /// message therefore arrives within a time x if its own hop is shorter than x, and no earlier message of the Poisson
-    /// stream is still in flight. This function integrates that probability numerically.
+    /// message therefore arrives within a time x if its own hop is shorter than x, and no earlier message of the
+    /// Poisson stream is still in flight. This function integrates that probability numerically.
     fn ordered_hop(&self, rate: f64) -> f64 {
         const STEPS: u32 = 200;
 

@@ -61,7 +61,8 @@ pub(super) fn page(report: &Report) -> String {
     html
 }
 
-/// Appends a collapsed section. Its id is inside the `<details>`, so that a browser expands it when a link points there.
+/// Appends a collapsed section. Its id is inside the `<details>`, so that a browser expands it when a link points
+/// there.
 fn add_folded(html: &mut String, section: &Section) {
     let title = escaped(section.title);
     let id = section.id;

@@ -169,8 +169,8 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     }
 }
 
-/// Measures a G-Counter, a PN-Counter and a shared register side by side. The register is a number at the home, which is
-/// updated either by a read and a plain write, or by compare-and-swap.
+/// Measures a G-Counter, a PN-Counter and a shared register side by side. The register is a number at the home, which
+/// is updated either by a read and a plain write, or by compare-and-swap.
 fn counters_and_register(sweep: &mut Sweep<'_>) -> Table {
     let mut table = Table::new(
         "counters-and-register",

@@ -95,8 +95,8 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
         id: "convergence",
         title: "Convergence and staleness",
         text: vec![
-            "Full states go to `fanout` random peers, in rounds at random times. Deltas are pushed through the home and \
-             take about one round trip at any interval. A lost delta waits for a retry, which the cost model does \
+            "Full states go to `fanout` random peers, in rounds at random times. Deltas are pushed through the home \
+             and take about one round trip at any interval. A lost delta waits for a retry, which the cost model does \
              not cover."
                 .into(),
             "The **age** of a read is that of the oldest acknowledged add that it lacks, or zero if it is fresh, as in \

@@ -36,8 +36,8 @@ const fn totals(node: u16) -> (i64, i64) {
     (up[0] + up[1], down[0] + down[1])
 }
 
-/// Adds on two nodes, far enough apart that no batch combines them, followed by an idle period.
-fn replicate(stage: &Stage<'_>, seed: u64) -> Result<Recording, SubjectError> {
+/// Plays a scene with adds on two nodes, far enough apart that no batch combines them, followed by an idle period.
+fn play_replication(stage: &Stage<'_>, seed: u64) -> Result<Recording, SubjectError> {
     let scene = stage.play(
         Cluster {
             seed,
@@ -67,10 +67,11 @@ fn replicate(stage: &Stage<'_>, seed: u64) -> Result<Recording, SubjectError> {
     Ok(scene?.1)
 }
 
+/// The recording of [`play_replication`] with seed 1. The scene is played only once per stage.
 fn replication<'a>(stage: &'a Stage<'_>) -> Result<&'a Recording, SubjectError> {
     stage
         .replication
-        .get_or_init(|| replicate(stage, 1))
+        .get_or_init(|| play_replication(stage, 1))
         .as_ref()
         .map_err(Clone::clone)
 }
@@ -87,13 +88,14 @@ fn amounts_sent_by(recording: &Recording, node: u16) -> BTreeSet<i64> {
         .collect()
 }
 
+/// True if a message between nodes contains a sum of deltas as an integer.
 pub(super) fn sends_integers(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(replication(stage)?
         .between_nodes()
         .any(|message| !amounts_in(&message.body).is_empty()))
 }
 
-/// True if each node sends the total of its own adds.
+/// True if each writer sends the total of its own increments.
 pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let recording = replication(stage)?;
     Ok(WRITERS
@@ -101,7 +103,7 @@ pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, SubjectE
         .all(|node| amounts_sent_by(recording, node).contains(&totals(node).0)))
 }
 
-/// True if each node sends at least two of these growing totals: its increments, its decrements, and their sum.
+/// True if each writer sends at least two of these growing totals: its increments, its decrements, and their sum.
 pub(in crate::grade) fn sends_halves(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let recording = replication(stage)?;
     Ok(WRITERS.into_iter().all(|node| {
@@ -165,7 +167,7 @@ fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, SubjectError>
         Some(
             reads
                 .into_iter()
-                .any(|client| recording.answer(client)["value"] == sign * forged),
+                .any(|client| recording.reply_body(client)["value"] == sign * forged),
         )
     })?;
     Ok(keeps_forged == Some(true))
@@ -185,10 +187,12 @@ fn last_relay(stage: &Stage<'_>) -> Result<Option<f64>, SubjectError> {
         .map(|message| message.sent))
 }
 
+/// True if nodes still pass on each other's totals long after the last add, as in anti-entropy.
 pub(super) fn relays_when_idle(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(last_relay(stage)?.is_some_and(|sent| sent > TWO_TICKS / 2.0))
 }
 
+/// True if nodes pass on each other's totals, to one random peer at a time.
 pub(super) fn gossips(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(last_relay(stage)?.is_some() && fan_out(stage)? == 1 && chooses_at_random(stage)?)
 }
@@ -234,29 +238,33 @@ pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, SubjectError
             .filter_map(|message| Some((message.arrived?, message.from)))
             .collect();
         arrivals.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-        let causes = |message: &Message| {
+        // The messages that arrived at the moment at which `message` was sent.
+        let triggers = |message: &Message| {
             let before = |time: f64| arrivals.partition_point(|(at, _)| *at < time);
             &arrivals[before(message.sent - MOMENT)..before(message.sent + MOMENT)]
         };
 
-        let is_answer =
-            |message: &Message| causes(message).iter().any(|(_, from)| *from == message.to);
-        let own: Vec<_> = sent_by(recording, node)
+        let is_answer = |message: &Message| {
+            triggers(message)
+                .iter()
+                .any(|(_, from)| *from == message.to)
+        };
+        let unprompted: Vec<_> = sent_by(recording, node)
             .filter(|message| !is_answer(message))
             .collect();
 
-        for (index, first) in own.iter().enumerate() {
+        for (index, first) in unprompted.iter().enumerate() {
             let span = if first.sent > TWO_TICKS / 2.0 {
                 ROUND
             } else {
                 MOMENT
             };
-            let round = own[index..]
+            let round = unprompted[index..]
                 .iter()
                 .take(stage.nodes().len())
                 .filter(|later| later.sent - first.sent < span);
             let peers: BTreeSet<_> = round.map(|message| message.to).collect();
-            max_peers = max_peers.max(peers.len().div_ceil(causes(first).len().max(1)));
+            max_peers = max_peers.max(peers.len().div_ceil(triggers(first).len().max(1)));
         }
     }
     Ok(max_peers)
@@ -265,7 +273,7 @@ pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, SubjectError
 /// True if each node sends to several peers, in an order that depends on the seed.
 pub(in crate::grade) fn chooses_at_random(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let one = replication(stage)?;
-    let other = replicate(stage, 2)?;
+    let other = play_replication(stage, 2)?;
     Ok(stage.nodes().all(|node| {
         let peers: BTreeSet<_> = sent_by(one, node).map(|message| message.to).collect();
         peers.len() > 1

@@ -7,14 +7,16 @@ use quipu_node::Service;
 use crate::grade::SubjectError;
 use crate::grade::scene::Recording;
 use crate::grade::stage::{
-    Call, PRECONDITION_FAILED, Stage, add, amount, amounts_in, calls, contains, read,
+    Call, PRECONDITION_FAILED, Stage, add, amount, amounts_in, calls, contains_adds, read,
 };
 
-/// The time at which the reads of [`contention`] begin, and the time between them.
+/// The time in milliseconds at which the reads of [`contention`] begin.
 const READS_FROM: f64 = 3000.0;
+/// The milliseconds between two of those reads.
 const READ_EVERY: f64 = 500.0;
 
-/// Four simultaneous adds on each of up to three nodes. Later, one read on each node, whose clients are returned.
+/// Plays four simultaneous adds on each of up to three nodes, and later one read on each. Returns the clients of the
+/// reads, and the recording. The scene is played only once per stage.
 fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), SubjectError> {
     let play = || {
         stage.play(stage.cluster(5.0), |player| {
@@ -37,19 +39,19 @@ fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), Sub
 }
 
 impl Call<'_> {
-    fn is(&self, kind: &str) -> bool {
+    fn has_type(&self, kind: &str) -> bool {
         self.body["type"] == kind
     }
 
     /// The sums of deltas that the call stores.
-    fn stored(&self) -> Vec<i64> {
-        amounts_in(&self.body[if self.is("cas") { "to" } else { "value" }])
+    fn stored_sums(&self) -> Vec<i64> {
+        amounts_in(&self.body[if self.has_type("cas") { "to" } else { "value" }])
     }
 
     /// True for a write or a swap that tries to add to a sum.
     fn changes_sum(&self) -> bool {
         let before = amounts_in(&self.body["from"]);
-        self.stored().iter().any(|sum| !before.contains(sum))
+        self.stored_sums().iter().any(|sum| !before.contains(sum))
     }
 
     fn is_rejected(&self) -> bool {
@@ -63,7 +65,7 @@ impl Call<'_> {
     }
 }
 
-fn writers(calls: &[Call<'_>]) -> usize {
+fn writer_count(calls: &[Call<'_>]) -> usize {
     calls
         .iter()
         .map(|call| call.node)
@@ -85,6 +87,7 @@ fn changes_by_key<'a>(stage: &'a Stage<'_>) -> Result<Vec<Vec<Call<'a>>>, Subjec
     Ok(keys.into_values().collect())
 }
 
+/// True if the task has a single node, which never calls a store.
 pub(super) fn counts_in_memory(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(stage.nodes().len() == 1 && calls(&contention(stage)?.1).is_empty())
 }
@@ -93,7 +96,7 @@ pub(super) fn counts_in_memory(stage: &Stage<'_>) -> Result<bool, SubjectError> 
 pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let keys = changes_by_key(stage)?;
     Ok(keys.iter().any(|calls| {
-        calls.iter().any(Call::is_rejected) && calls.iter().all(|call| call.is("cas"))
+        calls.iter().any(Call::is_rejected) && calls.iter().all(|call| call.has_type("cas"))
     }))
 }
 
@@ -104,27 +107,31 @@ pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, SubjectErro
     let coordinates = recording.between_nodes().next().is_some()
         || calls(recording)
             .iter()
-            .any(|call| !call.is("read") && !call.changes_sum());
+            .any(|call| !call.has_type("read") && !call.changes_sum());
     let takes_turns = |changes: &Vec<Call<'_>>| {
         let sums: Vec<_> = changes
             .iter()
-            .filter_map(|call| call.stored().into_iter().max())
+            .filter_map(|call| call.stored_sums().into_iter().max())
             .collect();
-        let is_serial = sums.is_sorted_by(|earlier, later| contains(*later, *earlier));
-        writers(changes) > 1 && is_serial && !changes.iter().any(Call::is_rejected)
+        let is_serial = sums.is_sorted_by(|earlier, later| contains_adds(*later, *earlier));
+        writer_count(changes) > 1 && is_serial && !changes.iter().any(Call::is_rejected)
     };
     Ok(coordinates && changes_by_key(stage)?.iter().any(takes_turns))
 }
 
+/// True if there are as many keys with sums as nodes, and each key has a single writer.
 pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let keys = changes_by_key(stage)?;
     Ok(keys.len() > 1
         && keys.len() == stage.nodes().len()
-        && keys.iter().all(|calls| writers(calls) == 1))
+        && keys.iter().all(|calls| writer_count(calls) == 1))
 }
 
-/// True if, for each read, `holds` accepts the successful `seq-kv` calls that its node made during the read.
-fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool, SubjectError> {
+/// True if, for each read, `predicate` accepts the successful `seq-kv` calls that its node made during the read.
+fn every_read(
+    stage: &Stage<'_>,
+    predicate: fn(&[&Call<'_>]) -> bool,
+) -> Result<bool, SubjectError> {
     let (reads, recording) = contention(stage)?;
     let calls = calls(recording);
     Ok(stage.nodes().zip(reads).all(|(node, client)| {
@@ -136,7 +143,7 @@ fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool
         let during = calls
             .iter()
             .filter(|call| call.node == node && (request.sent..reply.sent).contains(&call.at));
-        holds(
+        predicate(
             &during
                 .filter(|call| call.service == Service::SeqKv && call.succeeded())
                 .collect::<Vec<_>>(),
@@ -144,13 +151,13 @@ fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool
     }))
 }
 
-/// True if each read changes the store before it reads from it.
+/// True if each read writes to the store and then reads from it.
 pub(super) fn fences_reads(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     every_read(stage, |calls| {
         calls
             .iter()
-            .skip_while(|call| call.is("read"))
-            .any(|call| call.is("read"))
+            .skip_while(|call| call.has_type("read"))
+            .any(|call| call.has_type("read"))
     })
 }
 
@@ -159,7 +166,7 @@ pub(super) fn swaps_for_reads(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let ends_with_change = |calls: &[&Call<'_>]| {
         calls
             .last()
-            .is_some_and(|call| call.is("cas") && call.body["from"] != call.body["to"])
+            .is_some_and(|call| call.has_type("cas") && call.body["from"] != call.body["to"])
     };
     Ok(swaps_sum(stage)? && every_read(stage, ends_with_change)?)
 }

@@ -13,7 +13,7 @@ use quipu_sim::{
 
 use crate::lab::story_of;
 use crate::report::Story;
-use crate::toys::{READ_AFTER, Synchronous, Waiting};
+use crate::toys::{READ_AFTER, Synchronous, TokenCounter};
 
 /// The latency between nodes, and between node and store.
 pub(super) const LATENCY: Duration = Duration::from_millis(20);
@@ -24,10 +24,15 @@ const NODES: u16 = 3;
 /// The method by which a session reads its own writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
+    /// No guarantee: each request goes to a random node.
     AnyNode,
+    /// All requests go to the same node.
     Sticky,
+    /// A read carries a causal token, and waits until its node has the writes in it.
     Token,
+    /// A write waits until all nodes have it.
     Synchronous,
+    /// Every operation goes through the store.
     Linearizable,
 }
 
@@ -53,7 +58,7 @@ impl Method {
     fn node(self) -> Box<dyn Node> {
         match self {
             Self::AnyNode | Self::Sticky => NodeKind::Gossip.build(&Settings::default()),
-            Self::Token => Box::new(Waiting::default()),
+            Self::Token => Box::new(TokenCounter::default()),
             Self::Synchronous => Box::new(Synchronous::default()),
             Self::Linearizable => NodeKind::Chain.build(&Settings::default()),
         }
@@ -63,8 +68,9 @@ impl Method {
 /// The result of one session.
 #[derive(Default)]
 pub(super) struct Session {
-    pub(super) asked: u64,
+    pub(super) requests: u64,
     pub(super) answered: u64,
+    /// The number of reads that missed an acknowledged add of this session.
     pub(super) violations: u64,
     pub(super) write_millis: Vec<f64>,
     pub(super) read_millis: Vec<f64>,
@@ -93,12 +99,12 @@ impl Session {
         }
 
         let mut session = Self::default();
-        let home = rng.below(NODES.into());
+        let sticky_node = rng.below(NODES.into());
         let mut own_adds = 0;
         let mut token = None;
         for number in 0..2 * OPERATIONS {
             let node = if method == Method::Sticky {
-                home
+                sticky_node
             } else {
                 rng.below(NODES.into())
             };
@@ -111,13 +117,13 @@ impl Session {
                 _ => Request::Read,
             };
 
-            session.asked += 1;
+            session.requests += 1;
             let (reply, millis) = request_and_wait(&mut sim, node, number, request);
             match reply {
                 Some(Reply::AddOk) => own_adds += 1,
                 Some(Reply::Custom { fields, .. }) => {
                     own_adds += 1;
-                    token = Some(joined(token.as_ref(), &fields));
+                    token = Some(merge_tokens(token.as_ref(), &fields));
                 }
                 Some(Reply::Counter(shown)) => {
                     session.violations += u64::from(shown < own_adds);
@@ -135,7 +141,7 @@ impl Session {
 }
 
 /// Merges two tokens. A node may not know the writes that another node has acknowledged.
-fn joined(one: Option<&Value>, other: &Value) -> Value {
+fn merge_tokens(one: Option<&Value>, other: &Value) -> Value {
     let entries = |token: &Value| match token {
         Value::Map(entries) => (**entries).clone(),
         _ => BTreeMap::new(),
@@ -148,8 +154,8 @@ fn joined(one: Option<&Value>, other: &Value) -> Value {
     Value::map(all)
 }
 
-/// One add at n1 and, after its acknowledgement, a read at n2, as a story. Changes spread through n0, so n2
-/// receives them last.
+/// Adds at n1 and, after the acknowledgement, reads at n2. Returns the story and the value that was read. Changes
+/// spread through n0, so n2 receives them last.
 pub(super) fn add_then_read(method: Method, title: &str) -> (Story, Option<i128>) {
     let options = Options {
         node_count: NODES,
@@ -258,6 +264,7 @@ fn request_and_wait(
     request_as(sim, 0, node, number, request)
 }
 
+/// Like [`request_and_wait`], from the given client. `number` is the request's `msg_id`.
 fn request_as(
     sim: &mut Sim,
     client: u32,

@@ -11,7 +11,7 @@ use crate::diagram::Diagram;
 use crate::report::Story;
 
 /// The names of the algorithms. An algorithm is selected by its index in this list.
-pub(super) const ORDERS: [&str; 3] = ["fractional positions", "RGA", "Fugue"];
+pub(super) const ALGORITHMS: [&str; 3] = ["fractional positions", "RGA", "Fugue"];
 
 const WORD_LEN: usize = 6;
 
@@ -20,13 +20,14 @@ const WORD_LEN: usize = 6;
 pub(super) enum Typing {
     Forward,
     Backward,
+    /// The second half forwards, and then the first half backwards in front of it.
     Halves,
 }
 
 impl Typing {
     pub(super) const ALL: [Self; 3] = [Self::Forward, Self::Backward, Self::Halves];
 
-    /// The position of each next character, as a number of characters of the same word before it.
+    /// The index within the word at which each character is inserted, in the order of typing.
     fn positions(self) -> [usize; WORD_LEN] {
         match self {
             Self::Forward => [0, 1, 2, 3, 4, 5],
@@ -36,10 +37,10 @@ impl Typing {
     }
 }
 
-/// The merged text of both words.
-pub(super) fn typed(order: usize, typing: Typing, seed: u64) -> String {
+/// Types both words concurrently, and returns the text that the algorithm merges them into.
+pub(super) fn merged_text(algorithm: usize, typing: Typing, seed: u64) -> String {
     let mut rng = Rng::new(seed);
-    match order {
+    match algorithm {
         0 => fractions(typing, &mut rng),
         1 => rga(typing, &mut rng),
         _ => fugue(typing, &mut rng),
@@ -47,16 +48,16 @@ pub(super) fn typed(order: usize, typing: Typing, seed: u64) -> String {
 }
 
 /// The number of runs of equal characters: two if no characters are mixed.
-pub(super) fn runs(text: &str) -> usize {
+pub(super) fn run_count(text: &str) -> usize {
     let chars: Vec<char> = text.chars().collect();
     chars.chunk_by(|one, next| one == next).count()
 }
 
 /// The story and the picture of two words typed at the same time.
-pub(super) fn story(order: usize, typing: Typing) -> Story {
-    let mixed = |seed: &u64| runs(&typed(order, typing, *seed)) > 2;
-    let seed = (0..100).find(mixed).unwrap_or(0);
-    let text = typed(order, typing, seed);
+pub(super) fn story(algorithm: usize, typing: Typing) -> Story {
+    let is_interleaved = |seed: &u64| run_count(&merged_text(algorithm, typing, *seed)) > 2;
+    let seed = (0..100).find(is_interleaved).unwrap_or(0);
+    let text = merged_text(algorithm, typing, seed);
     let way = if typing == Typing::Forward {
         "forwards"
     } else {
@@ -70,19 +71,19 @@ pub(super) fn story(order: usize, typing: Typing) -> Story {
     diagram.request(1, &format!("type {other}"), way);
     diagram.exchange((0, &one), (1, &other));
 
-    if runs(&text) > 2 {
+    if run_count(&text) > 2 {
         diagram.wrong_request(1, "read", &text, "the letters of two words are interleaved");
     } else {
         diagram.request(1, "read", &text);
         diagram.conclude("both words stay together.");
     }
-    diagram.story(&format!(
+    diagram.into_story(&format!(
         "Two words typed {way} at the same place: {}",
-        ORDERS[order]
+        ALGORITHMS[algorithm]
     ))
 }
 
-/// Each character gets a number between those of its neighbours; the numbers are the order.
+/// Fractional indexing: each character gets a random number between those of its neighbours, and is sorted by it.
 fn fractions(typing: Typing, rng: &mut Rng) -> String {
     let mut all: Vec<(f64, char)> = Vec::new();
     for ch in ['a', 'b'] {
@@ -101,34 +102,34 @@ fn fractions(typing: Typing, rng: &mut Rng) -> String {
     all.into_iter().map(|(_, ch)| ch).collect()
 }
 
-/// A character's name: its author, and a number higher than all numbers that the author knew.
-type Name = (u32, u64);
+/// The id of a character in RGA: a Lamport timestamp, and its author.
+type CharId = (u32, u64);
 
-/// Each character names the character before it. Of several characters after the same one, the newest comes first.
+/// RGA: each character refers to its left neighbour. Of several characters after the same one, the newest comes first.
 fn rga(typing: Typing, rng: &mut Rng) -> String {
     let authors = [rng.next_u64(), rng.next_u64()];
-    let mut merged: Vec<(Name, char)> = Vec::new();
+    let mut merged: Vec<(CharId, char)> = Vec::new();
     for (author, ch) in authors.into_iter().zip(['a', 'b']) {
-        let mut own: Vec<Name> = Vec::new();
+        let mut own: Vec<CharId> = Vec::new();
         for (number, position) in (1..).zip(typing.positions()) {
-            let name: Name = (number, author);
+            let id: CharId = (number, author);
             let origin = position.checked_sub(1).map(|before| own[before]);
-            own.insert(position, name);
+            own.insert(position, id);
 
-            let behind = |merged: &[(Name, char)]| {
+            let index_after = |merged: &[(CharId, char)]| {
                 origin.map_or(0, |origin| {
                     merged
                         .iter()
-                        .position(|(known, _)| *known == origin)
+                        .position(|(other_id, _)| *other_id == origin)
                         .map_or(0, |at| at + 1)
                 })
             };
-            let mut at = behind(&merged);
+            let mut at = index_after(&merged);
             // Newer characters come first, together with the characters that follow them.
-            while merged.get(at).is_some_and(|(known, _)| *known > name) {
+            while merged.get(at).is_some_and(|(other_id, _)| *other_id > id) {
                 at += 1;
             }
-            merged.insert(at, (name, ch));
+            merged.insert(at, (id, ch));
         }
     }
     merged.into_iter().map(|(_, ch)| ch).collect()
@@ -156,19 +157,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_order_keeps_every_character() {
-        for order in 0..ORDERS.len() {
+    fn each_algorithm_keeps_every_character() {
+        for algorithm in 0..ALGORITHMS.len() {
             for typing in Typing::ALL {
-                let text = typed(order, typing, 7);
+                let text = merged_text(algorithm, typing, 7);
                 assert_eq!(
                     text.matches('a').count(),
                     WORD_LEN,
-                    "{order} {typing:?} {text}"
+                    "{algorithm} {typing:?} {text}"
                 );
                 assert_eq!(
                     text.matches('b').count(),
                     WORD_LEN,
-                    "{order} {typing:?} {text}"
+                    "{algorithm} {typing:?} {text}"
                 );
             }
         }
@@ -176,6 +177,9 @@ mod tests {
 
     #[test]
     fn a_whole_word_is_one_run() {
-        assert_eq!((runs("aabb"), runs("abab"), runs("")), (2, 4, 0));
+        assert_eq!(
+            (run_count("aabb"), run_count("abab"), run_count("")),
+            (2, 4, 0)
+        );
     }
 }
