@@ -79,9 +79,9 @@ impl<'a> Fields<'a> {
 
     /// Removes a field and returns its value.
     pub(crate) fn take(&mut self, key: &str) -> Option<Value> {
-        // The last of several equal keys counts, as everywhere in JSON.
+        // The last of several equal keys counts, as everywhere in JSON. So the other fields must keep their order.
         let index = self.others.iter().rposition(|(name, _)| name.0 == key)?;
-        Some(self.others.swap_remove(index).1)
+        Some(self.others.remove(index).1)
     }
 
     /// True if there is such a field.

@@ -242,6 +242,17 @@ fn unknown_fields_are_ignored_and_the_last_duplicate_key_counts() {
 }
 
 #[test]
+fn the_last_duplicate_key_counts_after_another_field_was_read() {
+    let incoming =
+        decode_request(r#"{"type":"insert","msg_id":1,"position":0,"text":"first","text":"last"}"#);
+    let expected = Request::Insert {
+        position: 0,
+        text: "last".into(),
+    };
+    assert_eq!(incoming.request, Ok(expected));
+}
+
+#[test]
 fn init_is_written_and_read_as_documented() {
     let init = Init {
         node: NodeId::new("n1"),
