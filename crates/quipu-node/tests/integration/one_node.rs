@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_node::nodes::{NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, LeaderMessage, NodeKind, Safeguard, Settings};
 use quipu_node::{
     Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeHost, NodeId, PendingRpcs,
     REPLY_WITHIN, Reply, ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
@@ -346,4 +346,73 @@ fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
             "without {without:?}"
         );
     }
+}
+
+/// Starts the leader of two nodes, and delivers these messages from the other. Returns its answers.
+fn leader_answers(node: BuiltIn, messages: &[LeaderMessage]) -> Vec<LeaderMessage> {
+    let identity = Identity {
+        me: NodeId::new("n0"),
+        nodes: [NodeId::new("n0"), NodeId::new("n1")].into(),
+        boot: 1,
+    };
+    let mut host = NodeHost::new(node.build(&Settings::default()), identity, Rng::new(1));
+    let mut effects = Vec::new();
+    let start = Event::Start {
+        recovered: Vec::new(),
+    };
+    host.step(Time::ZERO, start, &mut effects);
+    for message in messages {
+        let event = Event::Peer {
+            from: NodeId::new("n1"),
+            message: message.to_message(),
+        };
+        host.step(Time::ZERO, event, &mut effects);
+    }
+
+    let answer = |effect: &Effect| match effect {
+        Effect::Send { message, .. } => LeaderMessage::of_message(message),
+        _ => None,
+    };
+    effects.iter().filter_map(answer).collect()
+}
+
+#[test]
+fn the_leader_neither_refuses_nor_repeats_a_duplicated_swap_or_commit() {
+    let swap = |op, from, to| LeaderMessage::Swap {
+        op,
+        key: 0,
+        from,
+        to,
+    };
+    let done = |op, value| LeaderMessage::Done { op, value };
+
+    // The first duplicate finds another value, and the second one finds the expected value again.
+    let first = swap(1, 0, 5);
+    assert_eq!(
+        leader_answers(BuiltIn::LeaderCas, &[first, first, swap(2, 5, 0), first]),
+        [done(1, 5), done(2, 0)]
+    );
+
+    // A refused operation may try again.
+    assert_eq!(
+        leader_answers(BuiltIn::LeaderCas, &[swap(1, 3, 8), first]),
+        [LeaderMessage::Refused { op: 1 }, done(1, 5)]
+    );
+
+    let lock = LeaderMessage::Lock { op: 1, key: 0 };
+    let granted = LeaderMessage::Granted {
+        op: 1,
+        token: 1,
+        value: 0,
+    };
+    let commit = LeaderMessage::Commit {
+        op: 1,
+        key: 0,
+        token: 1,
+        value: 5,
+    };
+    assert_eq!(
+        leader_answers(BuiltIn::LeaderLock, &[lock, commit, commit]),
+        [granted, done(1, 5)]
+    );
 }

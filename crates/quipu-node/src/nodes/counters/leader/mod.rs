@@ -83,6 +83,9 @@ impl LeaderSettings {
 /// *Restart.* The leader's values are durable. Each node also records every start, and numbers its operations and
 /// tokens above those of its earlier incarnations. A late answer to an earlier incarnation therefore has no effect.
 /// Without a disk, a killed leader loses everything.
+///
+/// *Duplicates.* The leader ignores an add, a swap or a fenced commit whose operation has already taken effect. It
+/// remembers operations only in memory, so a duplicate that arrives after its restart may count twice.
 #[derive(Debug)]
 pub struct Leader {
     settings: LeaderSettings,

@@ -20,6 +20,9 @@ pub(super) struct LeaderStore {
     lease: Duration,
     fencing: bool,
     applied: Deduplicator,
+    /// Each node's last [`WINDOW`] operations whose swap or commit succeeded. `applied` cannot hold them, because it
+    /// would take an operation with many retries for a duplicate once later ones have passed it.
+    written: BTreeMap<NodeId, VecDeque<u64>>,
 }
 
 /// One counter's lock.
@@ -47,6 +50,7 @@ impl LeaderStore {
             lease,
             fencing,
             applied: Deduplicator::default(),
+            written: BTreeMap::new(),
         }
     }
 
@@ -64,14 +68,25 @@ impl LeaderStore {
         message: Message,
     ) -> Vec<Answer> {
         let mut answers = Vec::new();
+        // A refusal would make the sender retry an add that has taken effect.
+        if self.is_written(from, message) {
+            return answers;
+        }
+
         let mut answer = |message| answers.push((from.clone(), message));
         match message {
             Message::Read { op, key } => answer(Message::Value {
                 op,
                 value: self.value(key),
             }),
-            Message::Swap { op, key, from, to } if self.value(key) == from => {
+            Message::Swap {
+                op,
+                key,
+                from: expected,
+                to,
+            } if self.value(key) == expected => {
                 self.put(cx, key, to);
+                self.record_write(from, op);
                 answer(Message::Done { op, value: to });
             }
             Message::Swap { op, .. } => answer(Message::Refused { op }),
@@ -148,8 +163,28 @@ impl LeaderStore {
         }
 
         self.put(cx, key, value);
+        self.record_write(from, op);
         answers.push((from.clone(), Message::Done { op, value }));
         self.grant(cx, key, answers);
+    }
+
+    /// True for a swap or a commit whose operation has already taken effect. Without fencing, every commit is applied.
+    fn is_written(&self, from: &NodeId, message: Message) -> bool {
+        let op = match message {
+            Message::Swap { op, .. } => op,
+            Message::Commit { op, .. } if self.fencing => op,
+            _ => return false,
+        };
+        self.written.get(from).is_some_and(|ops| ops.contains(&op))
+    }
+
+    /// Remembers that the swap or the commit of an operation has succeeded.
+    fn record_write(&mut self, from: &NodeId, op: u64) {
+        let ops = self.written.entry(from.clone()).or_default();
+        if ops.len() == WINDOW {
+            ops.pop_front();
+        }
+        ops.push_back(op);
     }
 
     /// Grants the lock to the node that has waited longest, if it is free, and starts the timer of its lease.
