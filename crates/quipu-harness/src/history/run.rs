@@ -54,6 +54,7 @@ pub struct ScriptedOperation {
 
 /// Everything recorded during a run.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Run {
     /// Every operation, in the order of invocation.
     pub history: Vec<Operation>,
@@ -82,6 +83,8 @@ pub struct Run {
     pub assumes_models: bool,
     /// True if the history has no times, so that only the order of its events counts. Latencies are unknown then.
     pub lacks_times: bool,
+    /// True if only the messages of clients were counted and traced, as in a test of servers.
+    pub lacks_server_messages: bool,
     /// The names of the options that a history from a file reveals. The others have their defaults, which may be wrong.
     /// `None` if all options are known.
     pub known_options: Option<Vec<String>>,
@@ -95,13 +98,18 @@ impl Run {
             .is_none_or(|known| known.iter().any(|known| known == name))
     }
 
-    /// The number of messages among nodes and services per operation. `None` if no message was counted, or if there was
+    /// The number of messages among nodes and services per operation. `None` if they were not counted, or if there was
     /// no operation.
     pub fn messages_per_operation(&self) -> Option<f64> {
-        if self.network.all.send_count == 0 {
+        if !self.knows_server_messages() {
             return None;
         }
         per_operation(self.network.servers.msg_count, self.history.len())
+    }
+
+    /// True if the messages among nodes and services were counted.
+    pub(crate) const fn knows_server_messages(&self) -> bool {
+        !self.lacks_server_messages && self.network.all.send_count > 0
     }
 
     /// Returns a script that repeats this run. It leaves out the events that end faults after the load, which the

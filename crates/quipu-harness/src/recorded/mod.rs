@@ -88,6 +88,8 @@ struct Results {
     options: Json,
     #[serde(default)]
     net: Json,
+    #[serde(rename = "server-messages-unknown?", default)]
+    lacks_server_messages: bool,
     node: String,
     #[serde(rename = "interrupted?", default)]
     interrupted: bool,
@@ -270,6 +272,7 @@ fn from_quipu(
     let mut recorded = Recorded::new(&source.file, options, run);
     if let Some(results) = results {
         recorded.run.network = results.network();
+        recorded.run.lacks_server_messages = results.lacks_server_messages;
         recorded.node = Some(results.node);
         recorded.seed = recorded
             .run

@@ -67,6 +67,9 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     if run.network.all.send_count > 0 {
         results.insert("net".into(), network(run));
     }
+    if run.lacks_server_messages {
+        results.insert("server-messages-unknown?".into(), json!(true));
+    }
     let latencies = if run.lacks_times {
         Json::Null
     } else {

@@ -435,6 +435,7 @@ impl<'a> Runner<'a> {
             interrupted: self.interrupted,
             assumes_models: false,
             lacks_times: false,
+            lacks_server_messages: !self.world.sees_server_messages(),
             known_options: None,
         }
     }

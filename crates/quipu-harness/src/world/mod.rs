@@ -67,6 +67,11 @@ pub trait World {
         false
     }
 
+    /// True if the counts and the trace include the messages between nodes.
+    fn sees_server_messages(&self) -> bool {
+        true
+    }
+
     /// Messages sent and received so far.
     fn network_stats(&self) -> NetworkStats;
 

@@ -112,6 +112,29 @@ fn a_fault_schedule_kills_the_home_for_good_and_only_an_elected_one_is_replaced(
 }
 
 #[test]
+fn messages_between_servers_are_not_reported_as_zero() {
+    let dir = TempDir::new();
+    let outcome = run_test(
+        &dir,
+        "-w g-counter --node-count 1 --quiet-time 1",
+        "quipu serve",
+    );
+    assert_eq!(
+        outcome.json()["server-messages-unknown?"],
+        true,
+        "{outcome:?}"
+    );
+    assert!(
+        !dir.read("run/index.html")
+            .contains("Messages per operation")
+    );
+
+    let again = dir.quipu("analyze run");
+    assert_eq!(again.code, Some(VALID), "{again:?}");
+    assert!(!again.stdout.contains("per operation"), "{again:?}");
+}
+
+#[test]
 fn a_fault_schedule_needs_servers_that_the_test_starts() {
     let outcome = TempDir::new().quipu("test --faults 1:kill:n0");
     assert_eq!(

@@ -38,7 +38,7 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
     ] {
         let count = run.trace.iter().filter(|event| event.kind == kind).count();
         // The messages of servers and of stored histories are not recorded.
-        let is_known = !run.trace.is_empty() && run.network.all.send_count > 0;
+        let is_known = !run.trace.is_empty() && run.knows_server_messages();
         if count > 0 || (was_cut && is_known && kind == TraceKind::Lost(LossCause::Partition)) {
             parts.push(format!("{} {description}", counted(count, "message")));
         }

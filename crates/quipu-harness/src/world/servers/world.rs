@@ -413,6 +413,10 @@ impl World for ServerWorld {
         }
     }
 
+    fn sees_server_messages(&self) -> bool {
+        false
+    }
+
     /// Counts the messages of clients. Those between servers are unknown.
     fn network_stats(&self) -> NetworkStats {
         let count = self.message_count;
