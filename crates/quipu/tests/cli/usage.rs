@@ -277,6 +277,11 @@ fn invalid_saved_runs_are_refused() {
             r#""node_count": 0"#,
             "--node-count: must be at least 1",
         ),
+        (
+            r#""node_count": 2"#,
+            r#""node_count": 2, "faults": [{"at": {"secs": 1, "nanos": 0}, "fault": {"kill": [7]}}]"#,
+            "a fault names node n7, but the last node is n1",
+        ),
     ] {
         let edited = saved.replacen(from, to, 1);
         assert_ne!(edited, saved, "{from} is not in {saved}");

@@ -24,7 +24,7 @@ enum LoadError {
     Options(#[from] OptionError),
     #[error("the script uses worker {worker}, but the last worker is {last}")]
     NoSuchWorker { worker: u32, last: u32 },
-    #[error("the script uses node n{node}, but the last node is n{last}")]
+    #[error("a fault names node n{node}, but the last node is n{last}")]
     NoSuchNode { node: u16, last: u16 },
     #[error("the script contains `{action}`, which is not an operation of {workload}")]
     ForeignAction { action: Action, workload: Workload },
@@ -59,11 +59,12 @@ impl SavedRun {
 
         saved.options.validate()?;
         saved.check_script()?;
+        saved.check_faults()?;
         Ok(saved)
     }
 
-    /// Checks a script, which may have been edited by hand. Rejects workers and nodes that do not exist, actions of
-    /// another workload, and two final reads by one worker.
+    /// Checks a script, which may have been edited by hand. Rejects workers that do not exist, actions of another
+    /// workload, and two final reads by one worker.
     fn check_script(&self) -> Result<(), LoadError> {
         let Some(script) = &self.script else {
             return Ok(());
@@ -100,10 +101,14 @@ impl SavedRun {
         {
             return Err(LoadError::DuplicateFinalRead(*worker));
         }
+        Ok(())
+    }
 
-        let nodes = script
-            .faults
-            .iter()
+    /// Rejects a fault of the script or of the options that names a node that does not exist.
+    fn check_faults(&self) -> Result<(), LoadError> {
+        let scripted = self.script.iter().flat_map(|script| &script.faults);
+        let nodes = scripted
+            .chain(&self.options.faults)
             .flat_map(|timed| nodes_of(&timed.fault));
         match nodes.max().filter(|node| *node >= self.options.node_count) {
             Some(node) => {
