@@ -391,3 +391,33 @@ fn unsupported_nodes_and_bounds_are_refused() {
     );
     assert_eq!((verdict, stats.states), (Verdict::GivenUp, 1000));
 }
+
+#[test]
+fn a_search_that_gives_up_keeps_the_counterexample_that_it_has_found() {
+    let make = || NodeKind::Cas.build(&settings());
+    let search_seeds = |seeds: &[u64], states| {
+        let searched = Searched {
+            make: &make,
+            rule: Rule::Definition,
+            property: Property::CompleteReads,
+            held: None,
+            seeds,
+        };
+        let bounds = Bounds { states, ..BOUNDS };
+        search(&searched, &bounds, &mut |_| ControlFlow::Continue(()))
+            .expect("the node can be searched")
+    };
+
+    let (Verdict::Wrong(found), stats) = search_seeds(&[1], BOUNDS.states) else {
+        panic!("plain reads may be stale");
+    };
+    assert!(found.is_shortest);
+
+    // The states run out at the start of the second seed.
+    let (verdict, _) = search_seeds(&[1, 2], stats.states + 1);
+    let expected = Counterexample {
+        is_shortest: false,
+        ..found
+    };
+    assert_eq!(verdict, Verdict::Wrong(expected));
+}

@@ -317,9 +317,14 @@ impl SearchCommand {
                 with_commas(stats.executions)
             )),
             Verdict::Wrong(found) => print_line(format!(
-                "wrong        after {}, in {}; nothing shorter is wrong\n\n{found}",
+                "wrong        after {}, in {}; {}\n\n{found}",
                 counted(found.operations, "client operation"),
-                counted(found.steps, "step")
+                counted(found.steps, "step"),
+                if found.is_shortest {
+                    "nothing shorter is wrong"
+                } else {
+                    "the search for fewer steps ended early"
+                }
             )),
             Verdict::GivenUp if interrupt::is_requested() => {
                 print_line("unknown      interrupted; no error in the executions searched so far");

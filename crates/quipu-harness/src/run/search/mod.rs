@@ -122,19 +122,21 @@ pub struct SearchStats {
 pub enum Verdict {
     /// Every execution within the bounds has the property.
     Right,
-    /// An execution violates the property. This is the shortest one.
+    /// An execution violates the property.
     Wrong(Counterexample),
-    /// The limit of states was reached, or the search was stopped.
+    /// The limit of states was reached, or the search was stopped, before it found a violation.
     GivenUp,
 }
 
-/// The shortest execution that violates the property: fewest client operations first, then fewest steps.
+/// The shortest execution found that violates the property: fewest client operations first, then fewest steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
     /// The number of client operations.
     pub operations: usize,
     /// The number of steps.
     pub steps: usize,
+    /// False if the search ended early, so that an execution with fewer steps may be wrong too.
+    pub is_shortest: bool,
     /// The events, one sentence each.
     pub story: Vec<String>,
     /// An order of operations that explains every answer of the store. Empty for Maelstrom's store, where the story
@@ -232,7 +234,15 @@ pub fn search(
                 match levels.run()? {
                     Verdict::Right => {}
                     Verdict::Wrong(found) => shortest = Some(found),
-                    Verdict::GivenUp => return Ok((Verdict::GivenUp, stats)),
+                    Verdict::GivenUp => {
+                        let verdict = shortest.map_or(Verdict::GivenUp, |found| {
+                            Verdict::Wrong(Counterexample {
+                                is_shortest: false,
+                                ..found
+                            })
+                        });
+                        return Ok((verdict, stats));
+                    }
                 }
             }
         }

@@ -60,6 +60,7 @@ pub(super) fn counterexample(
     Ok(Counterexample {
         operations,
         steps: path.len(),
+        is_shortest: true,
         story,
         order,
         violation,
