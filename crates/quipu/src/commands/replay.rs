@@ -116,6 +116,11 @@ impl ReplayCommand {
                     dir.display()
                 )));
             }
+            if self.out.is_some() {
+                eprint_line(
+                    "warning: --out has no effect, because a run in real time is not replayed",
+                );
+            }
             return saved_results::show(dir, self.json);
         }
 

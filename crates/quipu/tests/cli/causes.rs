@@ -24,6 +24,12 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
     let page = dir.read("run/index.html");
     assert!(page.contains("Why it failed") && page.contains("class='message stale decisive'"));
 
+    let elsewhere = dir.quipu("replay run --out elsewhere");
+    assert!(
+        elsewhere.stderr.contains("--out has no effect"),
+        "{elsewhere:?}"
+    );
+
     let again = dir.quipu("replay run --story");
     assert_eq!(again.code, Some(1), "{again:?}");
     assert!(
