@@ -1,6 +1,6 @@
 //! The effect of protocol mistakes on the verdict. Maelstrom ignores a node after such a mistake.
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use super::{Checked, Finding, Validity};
 use crate::history::{Mistake, MistakeKind};
@@ -36,10 +36,7 @@ impl Checked {
         let what = format!("{} {}", nodes.join(", "), first.kind.description());
         let sentence = format!("{what}; Maelstrom ignores all later messages of such a node");
         let details = json!({ "unheard-nodes": nodes });
-        self.findings.insert(
-            0,
-            Finding::new("protocol", validity, details, Some(sentence)),
-        );
+        self.add_protocol_finding(validity, details, sentence);
 
         self.maelstrom = self.maelstrom.max(validity);
         self.verdict = self.verdict.max(validity);
@@ -60,13 +57,34 @@ impl Checked {
 
         let sentence = format!("{} sent messages without end", nodes.join(", "));
         let details = json!({ "flooding-nodes": nodes });
-        self.findings.insert(
-            0,
-            Finding::new("protocol", Validity::Invalid, details, Some(sentence)),
-        );
+        self.add_protocol_finding(Validity::Invalid, details, sentence);
         self.verdict = Validity::Invalid;
         self.maelstrom = Validity::Unknown;
         self.kinds.insert(0, "a node sends messages without end");
+    }
+
+    /// Adds the finding `protocol`, or extends it if it exists, because the results hold one finding per name.
+    fn add_protocol_finding(&mut self, validity: Validity, details: Json, sentence: String) {
+        let new = Finding::new("protocol", validity, details, Some(sentence));
+        let Some(known) = self
+            .findings
+            .iter_mut()
+            .find(|known| known.name == new.name)
+        else {
+            self.findings.insert(0, new);
+            return;
+        };
+
+        known.validity = known.validity.max(new.validity);
+        known.maelstrom = known.maelstrom.max(new.maelstrom);
+        known.details.extend(new.details);
+        let sentences: Vec<_> = known
+            .sentence
+            .take()
+            .into_iter()
+            .chain(new.sentence)
+            .collect();
+        known.sentence = Some(sentences.join("; "));
     }
 
     /// The sentence about the mistakes that [`Checked::apply_mistakes`] found, if any.

@@ -794,3 +794,35 @@ fn a_node_that_exceeds_the_limit_on_messages_fails_the_run() {
         Some("n1 sent messages without end")
     );
 }
+
+#[test]
+fn a_flood_and_another_mistake_share_one_finding() {
+    let history = [as_final(op(0, Action::Read, 8, 9, counter(0)))];
+    let mistake = |node: &str, kind| Mistake {
+        node: node.into(),
+        kind,
+        count: 1,
+        examples: Vec::new(),
+    };
+    let mut checked = check(&options(Workload::GCounter, false), &history, &[]);
+    checked.apply_mistakes(&[
+        mistake("n1", MistakeKind::Flood),
+        mistake("n2", MistakeKind::LateReply),
+    ]);
+
+    let findings = checked
+        .findings
+        .iter()
+        .filter(|finding| finding.name == "protocol");
+    assert_eq!(
+        findings
+            .map(crate::check::Finding::to_json)
+            .collect::<Vec<_>>(),
+        [serde_json::json!({ "valid?": false, "flooding-nodes": ["n1"], "unheard-nodes": ["n2"] })]
+    );
+    let sentence = checked.broken_protocol().unwrap();
+    assert!(
+        sentence.starts_with("n1 sent messages without end; n2 answered"),
+        "{sentence}"
+    );
+}
