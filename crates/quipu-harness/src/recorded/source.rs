@@ -230,10 +230,8 @@ fn choose_history(names: &[String], container: &Path) -> Result<String, SourceEr
     // Skip the per-key histories and the copy in `analysis` if the history of their run is there too.
     let runs: Vec<String> = best.keys().cloned().collect();
     let is_within = |directory: &String, inner: &str| {
-        let run = directory
-            .split_once(inner)
-            .map(|(run, _)| run.trim_end_matches('/'));
-        run.is_some_and(|run| runs.iter().any(|known| known == run))
+        runs.iter()
+            .any(|run| Path::new(directory).starts_with(Path::new(run).join(inner)))
     };
     let mut best: Vec<_> = best.into_iter().collect();
     best.retain(|(directory, _)| {
@@ -294,5 +292,20 @@ mod tests {
             choose_history(&names[1..2], Path::new("store.zip")).unwrap(),
             names[1]
         );
+    }
+
+    #[test]
+    fn only_a_directory_with_the_exact_name_is_part_of_another_run() {
+        let choose =
+            |names: [&str; 2]| choose_history(&names.map(str::to_owned), Path::new("store.zip"));
+
+        let chosen = choose(["run/history.edn", "run/analysis-old/history.edn"]);
+        assert!(
+            matches!(chosen, Err(SourceError::Ambiguous { .. })),
+            "{chosen:?}"
+        );
+
+        let chosen = choose(["analysis/history.edn", "analysis/analysis/history.edn"]);
+        assert_eq!(chosen.unwrap(), "analysis/history.edn");
     }
 }
