@@ -148,15 +148,19 @@ pub(super) fn explain(
     describe: impl Fn(&[AckedChange]) -> String,
 ) -> Option<Cause> {
     let mut groups: BTreeMap<(CauseKind, u16), Vec<AckedChange>> = BTreeMap::new();
+    let reader = timeline.run.history[read].node;
+    let mut pasts: Option<BTreeMap<u16, CausalPast>> = None;
     for change in missing {
-        groups
-            .entry((loss_kind(timeline, change), change.node))
-            .or_default()
-            .push(*change);
+        let reached_only_others = || {
+            let pasts = pasts.get_or_insert_with(|| final_pasts(timeline));
+            let covers = |past: &CausalPast| past.covers(timeline, change.node, change.received);
+            pasts.get(&reader).is_some_and(|past| !covers(past)) && pasts.values().any(covers)
+        };
+        let kind = loss_kind(timeline, change, reader, reached_only_others);
+        groups.entry((kind, change.node)).or_default().push(*change);
     }
 
     let ((kind, source), group) = groups.into_iter().max_by_key(|(_, group)| group.len())?;
-    let reader = timeline.run.history[read].node;
     let changes = describe(&group);
     let last = group.last()?;
     let lost_message = lost_after(timeline, last, reader);
@@ -228,24 +232,49 @@ pub(super) fn explain(
     })
 }
 
+/// For each node that answered a final read, its causal past at the last such reply.
+fn final_pasts(timeline: &Timeline<'_>) -> BTreeMap<u16, CausalPast> {
+    let replies: BTreeMap<u16, usize> = timeline
+        .run
+        .history
+        .iter()
+        .zip(&timeline.operations)
+        .filter(|(op, _)| op.is_final)
+        .filter_map(|(op, op_messages)| Some((op.node, op_messages.reply?.1)))
+        .collect();
+    replies
+        .into_iter()
+        .map(|(node, replied)| (node, CausalPast::back_from(timeline, node, replied)))
+        .collect()
+}
+
 /// Guesses why a change did not spread: its node crashed at any later time, one of the node's later messages to a peer
 /// was lost, or else the node did not send it.
-fn loss_kind(timeline: &Timeline<'_>, change: &AckedChange) -> CauseKind {
-    let crash = timeline
-        .crash_after(change.node, change.received)
-        .unwrap_or(usize::MAX);
-    let from = Endpoint::Node(change.node);
-    let sent = |it: &&Transmission| {
-        it.from == from
-            && matches!(it.to, Endpoint::Node(_))
-            && (change.received..crash).contains(&it.sent)
-    };
+///
+/// A crash is not the reason if a message to `reader` was lost before it, and the change outlived it at other nodes.
+/// `reached_only_others` tests the latter, and is called only if needed because it is expensive.
+fn loss_kind(
+    timeline: &Timeline<'_>,
+    change: &AckedChange,
+    reader: u16,
+    reached_only_others: impl FnOnce() -> bool,
+) -> CauseKind {
+    let crash = timeline.crash_after(change.node, change.received);
+    let until_crash = change.received..crash.unwrap_or(usize::MAX);
+    let mut lost = timeline.transmissions.values().filter(|it| {
+        it.from == Endpoint::Node(change.node)
+            && until_crash.contains(&it.sent)
+            && it.lost.is_some()
+            && it.received.is_empty()
+    });
 
-    if crash < usize::MAX {
-        return CauseKind::Forgotten;
-    }
-    let is_lost = |it: &Transmission| it.lost.is_some() && it.received.is_empty();
-    if timeline.transmissions.values().filter(sent).any(is_lost) {
+    if crash.is_some() {
+        if lost.any(|it| it.to == Endpoint::Node(reader)) && reached_only_others() {
+            CauseKind::MessageLost
+        } else {
+            CauseKind::Forgotten
+        }
+    } else if lost.any(|it| matches!(it.to, Endpoint::Node(_))) {
         CauseKind::MessageLost
     } else {
         CauseKind::NeverSent

@@ -10,7 +10,10 @@ use std::time::Duration;
 
 use quipu_harness::check::Validity;
 use quipu_harness::check::{Cause, CauseKind};
-use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, SeqKv, Workload};
+use quipu_harness::history::{
+    Action, Challenge, NemesisKind, Options, Plan, Script, ScriptedOperation, SeqKv, TimedFault,
+    Workload,
+};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
@@ -18,6 +21,7 @@ use quipu_node::{
     Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId,
     PeerMessage, Reply, ReplyTo, Request, RpcId, Service, Value,
 };
+use quipu_sim::{Fault, Partition};
 
 fn counter_options() -> Options {
     Options {
@@ -296,6 +300,36 @@ fn an_update_that_a_killed_node_had_not_sent_is_named() {
     for checked in runs.filter(|checked| checked.workload().validity == Validity::Invalid) {
         let kind = checked.causes.first().map(|cause| cause.kind);
         assert_eq!(kind, Some(CauseKind::Forgotten), "{:?}", checked.findings);
+    }
+}
+
+#[test]
+fn a_crash_is_not_the_cause_if_the_update_outlived_it_at_another_node() {
+    let make: MakeNode = Arc::new(|| Box::new(Maximum(BTreeMap::new(), |count| *count)));
+    let timed = |seconds, fault| TimedFault {
+        at: Duration::from_secs(seconds),
+        fault,
+    };
+
+    // n0 sends its add once. It reaches n2 unless n0 itself is isolated, and never reaches n1.
+    for (isolated, kind) in [(1, CauseKind::MessageLost), (0, CauseKind::Forgotten)] {
+        let plan = Plan::Script(Script {
+            operations: vec![ScriptedOperation {
+                at: Duration::from_secs(1),
+                worker: 0,
+                action: Action::Add(3),
+            }],
+            faults: vec![
+                timed(0, Fault::Partition(Partition::isolating(&[isolated], 3))),
+                timed(2, Fault::Heal),
+                timed(3, Fault::Kill(vec![0])),
+                timed(4, Fault::Restart(vec![0])),
+            ],
+            final_reads: vec![1, 2],
+        });
+        let (_, checked) = simulate(&counter_options(), &plan, world_seed(0), &make, true).unwrap();
+        let found = checked.causes.first().map(|cause| cause.kind);
+        assert_eq!(found, Some(kind), "{:?}", checked.causes);
     }
 }
 
