@@ -184,6 +184,66 @@ pub(crate) const TEMPLATES: &str = "\
     XAUTOCLAIM S g d 0 N COUNT 1|XINFO GROUPS S|XINFO STREAM S|XGROUP DELCONSUMER S g c|XGROUP DESTROY S g|COPY S K|EXPIRE S 5000|RENAME S S|DEL S|\
     RENAME K K|RENAMENX K K|COPY K K|COPY K K REPLACE|KEYS *|SCAN 0 COUNT 100|DBSIZE|TOUCH K K|MULTI|EXEC|EXEC|DISCARD|WATCH K";
 
+/// The commands of [`TEMPLATES`] for which Redis does not specify the order of the reply.
+const UNORDERED: [&str; 14] = [
+    "HGETALL",
+    "HKEYS",
+    "HSCAN",
+    "HVALS",
+    "KEYS",
+    "SCAN",
+    "SDIFF",
+    "SINTER",
+    "SMEMBERS",
+    "SPOP",
+    "SSCAN",
+    "SUNION",
+    "ZRANDMEMBER",
+    "ZSCAN",
+];
+
+/// Returns the replies to `commands` in a form in which two servers must agree. The tokens are sorted for the
+/// [`UNORDERED`] commands, and for transactions that contain one. All other replies are unchanged.
+pub(crate) fn normalize_replies(commands: &[String], replies: &[String]) -> Vec<String> {
+    assert_eq!(commands.len(), replies.len(), "{commands:.80?}");
+
+    let mut is_queue_unordered = false;
+    let mut normalized = Vec::new();
+    for (command, reply) in commands.iter().zip(replies) {
+        let name = command.split(' ').next().unwrap();
+        let is_unordered = match name {
+            "EXEC" | "DISCARD" => std::mem::take(&mut is_queue_unordered),
+            _ => UNORDERED.contains(&name),
+        };
+        is_queue_unordered |= is_unordered && reply == "+QUEUED";
+
+        normalized.push(if is_unordered {
+            sorted_tokens(reply).join(" ")
+        } else {
+            reply.clone()
+        });
+    }
+    normalized
+}
+
+#[test]
+fn only_replies_without_a_specified_order_are_sorted() {
+    let cases = [
+        ("LRANGE q 0 -1", "*[:2 :1]", "*[:2 :1]"),
+        ("SMEMBERS a", "*[:2 :1]", "* :1 :2"),
+        ("KEYS *", "+QUEUED", "+QUEUED"),
+        ("EXEC", "*[*[:2 :1]]", "* * :1 :2"),
+        ("ZRANGE t 0 -1", "+QUEUED", "+QUEUED"),
+        ("EXEC", "*[*[:2 :1]]", "*[*[:2 :1]]"),
+    ];
+    let commands = cases.map(|(command, _, _)| command.to_owned());
+    let replies = cases.map(|(_, reply, _)| reply.to_owned());
+    assert_eq!(
+        normalize_replies(&commands, &replies),
+        cases.map(|(_, _, normalized)| normalized)
+    );
+}
+
 /// Picks one of the templates, and replaces its placeholders by random values. See [`TEMPLATES`].
 pub(crate) fn random_command(rng: &mut fastrand::Rng, templates: &[&str]) -> String {
     let word = |word: &str, rng: &mut fastrand::Rng| {
@@ -239,12 +299,11 @@ fn random_commands_get_the_replies_of_redis() {
         let commands: Vec<String> = (0..COMMANDS)
             .map(|_| random_command(&mut rng, &templates))
             .collect();
-        let wanted = theirs.pipeline(&commands);
-        let replies = ours.pipeline(&commands);
+        let wanted = normalize_replies(&commands, &theirs.pipeline(&commands));
+        let replies = normalize_replies(&commands, &ours.pipeline(&commands));
 
         // Replies after the first difference can differ because of it, so only the first is reported.
-        let first_difference = (0..COMMANDS)
-            .find(|&number| sorted_tokens(&wanted[number]) != sorted_tokens(&replies[number]));
+        let first_difference = (0..COMMANDS).find(|&number| wanted[number] != replies[number]);
         if let Some(number) = first_difference {
             differences.push(format!(
                 "seed {seed}, command {number}: {}\n  Redis {}\n  here  {}",

@@ -2,7 +2,7 @@
 
 use super::pipelines::DistantPair;
 use crate::client::Client;
-use crate::redis::{Redis, TEMPLATES, random_command, sorted_tokens};
+use crate::redis::{Redis, TEMPLATES, normalize_replies, random_command};
 
 /// Number of pipelines in each mode, and of commands or transactions in each pipeline.
 const SEEDS: u64 = 25;
@@ -79,14 +79,14 @@ fn compare_random_pipelines(options: &str) {
     let far = start_near_pair(options);
     for seed in 0..SEEDS {
         let pipeline = random_pipeline(&mut fastrand::Rng::with_seed(seed));
-        let [expected, replies] =
-            [redis.port, far.tokyo.port].map(|port| run_pipeline(port, seed, &pipeline));
+        let answered = answered_commands(&pipeline);
+        let [expected, replies] = [redis.port, far.tokyo.port]
+            .map(|port| normalize_replies(&answered, &run_pipeline(port, seed, &pipeline)));
 
         let turns = expected.iter().zip(&replies).enumerate();
         for (number, (expected, reply)) in turns {
             assert_eq!(
-                sorted_tokens(reply),
-                sorted_tokens(expected),
+                reply, expected,
                 "seed {seed}, reply {number} to {pipeline:.80?}"
             );
         }
@@ -98,9 +98,24 @@ fn run_pipeline(port: u16, seed: u64, pipeline: &[String]) -> Vec<String> {
     let mut client = Client::connect(port);
     client.call(&format!("HELLO {}", 2 + seed % 2));
     client.expect(&[("FLUSHALL", "+OK"), ("SCRIPT FLUSH", "+OK")]);
-    // `CLIENT REPLY` leaves out some replies, so their number is not known.
+    // The marker ends the replies, however many the server sends.
     client.send(format!("{}\r\nECHO end\r\n", pipeline.join("\r\n")).as_bytes());
     std::iter::from_fn(|| Some(client.reply()).filter(|reply| reply != "\"end\"")).collect()
+}
+
+/// Returns the commands of a [`random_pipeline`] that get a reply. In it, `CLIENT REPLY SKIP` and `CLIENT REPLY OFF` each
+/// suppress their own reply and the next one.
+fn answered_commands(pipeline: &[String]) -> Vec<String> {
+    let mut answered = Vec::new();
+    let mut lines = pipeline.iter();
+    while let Some(line) = lines.next() {
+        if line == "CLIENT REPLY SKIP" || line == "CLIENT REPLY OFF" {
+            lines.next();
+        } else {
+            answered.push(line.clone());
+        }
+    }
+    answered
 }
 
 fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
