@@ -344,8 +344,21 @@ fn load_average() -> Option<String> {
     text.split(' ').next().map(str::to_owned)
 }
 
-/// Returns the URL without its `USER:PASSWORD@`.
+/// Returns the URL without its `USER:PASSWORD@`, and without parameters that hold a password.
+///
+/// Other parameters stay, because measurements with the same name share a row.
 fn without_login(url: &str) -> String {
+    let is_password = |part: &str| {
+        matches!(
+            part.split_once('='),
+            Some(("pass" | "password" | "sslpassword", _))
+        )
+    };
+
+    // The parameters go first, because a password in one can contain `@`.
+    let parts = url.split_inclusive(['?', '&']);
+    let url: String = parts.filter(|part| !is_password(part)).collect();
+    let url = url.trim_end_matches(['?', '&']);
     match (url.split_once("://"), url.rsplit_once('@')) {
         (Some((scheme, _)), Some((_, host))) => format!("{scheme}://{host}"),
         _ => url.to_owned(),
@@ -366,5 +379,21 @@ mod tests {
             without_login("redis://127.0.0.1:6379"),
             "redis://127.0.0.1:6379"
         );
+    }
+
+    #[test]
+    fn a_password_in_a_parameter_is_not_shown() {
+        for (url, shown) in [
+            ("postgres://db/x?password=secret", "postgres://db/x"),
+            ("postgres://me@db/x?password=se@cret", "postgres://db/x"),
+            ("postgres://me:se?cret@db/x", "postgres://db/x"),
+            (
+                "postgres://db/x?port=1&password=secret&sslmode=disable",
+                "postgres://db/x?port=1&sslmode=disable",
+            ),
+            ("redis://db?pass=secret&db=1", "redis://db?db=1"),
+        ] {
+            assert_eq!(without_login(url), shown);
+        }
     }
 }
