@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use crate::process::Process;
 use crate::proxy::Proxy;
-use crate::{Client, Site};
+use crate::{Client, Site, run_then_stop};
 
 const NAMES: [&str; 3] = ["paris", "tokyo", "oslo"];
 
@@ -209,9 +209,7 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
             .into_iter()
             .map(|client| scope.spawn(|| work(client)))
             .collect();
-        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(change));
-        is_over.store(true, Ordering::Relaxed);
-        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        run_then_stop(&is_over, change);
         threads
             .into_iter()
             .flat_map(|thread| thread.join().unwrap())

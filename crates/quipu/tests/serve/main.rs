@@ -76,7 +76,7 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -339,6 +339,14 @@ fn free_ports() -> u16 {
             first
         })
     })
+}
+
+/// Runs `action`, and then sets `is_over`, even after a panic. A scope waits for its threads before it reports a panic,
+/// so it would hang if they kept running.
+fn run_then_stop(is_over: &AtomicBool, action: impl FnOnce()) {
+    let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(action));
+    is_over.store(true, Ordering::Relaxed);
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
 }
 
 /// Polls `attempt` until it returns `Some`. Panics after [`TIMEOUT`], with `what` in the message.

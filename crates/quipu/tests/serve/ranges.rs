@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::Client;
 use crate::nats::Nats;
-use crate::{Site, TempDir, free_ports, program, wait_for};
+use crate::{Site, TempDir, free_ports, program, run_then_stop, wait_for};
 
 /// One key from each of three ranges, in the order of the ranges.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -353,8 +353,7 @@ fn count_while(seed_port: u16, moves: impl FnOnce()) {
         };
 
         let writers = KEYS.map(|key| scope.spawn(move || count(key)));
-        moves();
-        is_over.store(true, Ordering::Relaxed);
+        run_then_stop(is_over, moves);
         for (key, count) in writers.map(|writer| writer.join().unwrap()) {
             assert_eq!(
                 cluster_call(seed_port, &format!("GET {key}")),

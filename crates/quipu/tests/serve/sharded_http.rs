@@ -14,7 +14,7 @@ use crate::http::{Events, Response, request};
 use crate::nats::Nats;
 use crate::ranges::{Machine, move_range};
 use crate::tls::create_certificates;
-use crate::{TempDir, free_ports, wait_for};
+use crate::{TempDir, free_ports, run_then_stop, wait_for};
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const SOURCE: &str = "source-0123456789";
@@ -670,8 +670,9 @@ fn pages_follow_a_range_that_moves() {
                     page.send_batch(sent, &[json!(["INCR", "foo"])]);
                 }
             });
-            wait_for("the move", || move_range(2, from.port, to.port).ok());
-            is_over.store(true, Ordering::Relaxed);
+            run_then_stop(&is_over, || {
+                wait_for("the move", || move_range(2, from.port, to.port).ok());
+            });
         });
 
         for events in &mut streams {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use quipu_server::FORMAT;
 
-use crate::{Site, TempDir, program, tool, wait_for};
+use crate::{Site, TempDir, program, run_then_stop, tool, wait_for};
 
 /// The program of the oldest release, which writes format 4. It is among the tools of `cargo xtask test upgrade`.
 const OLDEST_RELEASE: &str = "quipu-a41cb8c";
@@ -26,8 +26,7 @@ fn under_load(sites: [&Site; 2], change: impl FnOnce()) -> i64 {
                 }
             });
         }
-        change();
-        is_over.store(true, Ordering::Relaxed);
+        run_then_stop(&is_over, change);
     });
     count.into_inner()
 }
