@@ -22,6 +22,10 @@ const VERSION_TIMEOUT: Duration = Duration::from_mins(1);
 /// The time for a whole build, which may download and compile dependencies.
 const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
 
+/// The time that a stopped build has to end its compiler. It is longer than the grace period of [`child::run`], and
+/// shorter than that of SIGTERM.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Compiles a file without running it, and reports an error without a traceback.
 const PYTHON_SYNTAX_CHECK: &str = "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
 
@@ -193,6 +197,7 @@ pub(super) fn build(project: &Project) -> BuildResult {
 
     let mut line = ProgressLine::new();
     let mut activity = format!("building {}", project.source().display());
+    let mut stopping_since: Option<Instant> = None;
     let outcome = loop {
         line.update(|| format!("{activity}: {} s", started.elapsed().as_secs()));
         match received.recv_timeout(Duration::from_millis(50)) {
@@ -204,16 +209,32 @@ pub(super) fn build(project: &Project) -> BuildResult {
             }
             Ok(BuildEvent::Ended(outcome)) => break *outcome,
             Err(RecvTimeoutError::Disconnected) => break Err(BuildError::Panicked),
-            Err(_) if interrupt::is_requested() => break Err(BuildError::Interrupted),
-            // The extra seconds let the thread stop its compiler first.
-            Err(_) if started.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => {
-                break Err(BuildError::TimedOut);
+            Err(RecvTimeoutError::Timeout) => {
+                // The thread gets time to stop its compiler, which would otherwise outlive this process.
+                if must_stop(started)
+                    && stopping_since.get_or_insert_with(now).elapsed() > STOP_TIMEOUT
+                {
+                    break Err(stop_reason());
+                }
             }
-            Err(_) => {}
         }
     };
     line.finish();
     outcome
+}
+
+/// Returns true if the command was interrupted, or if a build that began at `started` has used up its time.
+fn must_stop(started: Instant) -> bool {
+    interrupt::is_requested() || started.elapsed() > BUILD_TIMEOUT
+}
+
+/// Returns the error of a build for which [`must_stop`] is true.
+fn stop_reason() -> BuildError {
+    if interrupt::is_requested() {
+        BuildError::Interrupted
+    } else {
+        BuildError::TimedOut
+    }
 }
 
 /// A message from the thread of a build.
@@ -247,14 +268,14 @@ impl Build {
         command
     }
 
-    /// Runs a compiler, prints its warnings, and returns its stdout.
+    /// Runs a compiler, prints its warnings, and returns its stdout. An interrupt or the timeout stops the compiler.
     pub(super) fn run(&self, command: &mut Command) -> Result<String, BuildError> {
-        let output = child::run(command, &|| self.started.elapsed() > BUILD_TIMEOUT);
+        let output = child::run(command, &|| must_stop(self.started));
         let output = output.map_err(|source| BuildError::Spawn {
             program: command.get_program().into(),
             source,
         })?;
-        let output = output.ok_or(BuildError::TimedOut)?;
+        let output = output.ok_or_else(stop_reason)?;
 
         let diagnostics = String::from_utf8_lossy(&output.stderr)
             .trim_end()

@@ -4,6 +4,7 @@ mod exercises;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -166,6 +167,35 @@ fn watch_checks_again_after_a_save_by_renaming() {
         (first, second, watch.wait().unwrap().code()),
         (true, true, Some(1))
     );
+}
+
+#[test]
+fn sigterm_during_a_build_stops_the_compiler() {
+    // This `cargo` records its process id, sends SIGTERM to `quipu check`, and keeps running.
+    const CARGO: &str = r#"#!/bin/sh
+        [ "$1" = --version ] && exit
+        echo $$ > compiler.pid
+        kill $PPID
+        exec /bin/sleep 60
+    "#;
+
+    let dir = TempDir::new();
+    fs::write(dir.path("cargo"), CARGO).unwrap();
+    fs::set_permissions(dir.path("cargo"), fs::Permissions::from_mode(0o755)).unwrap();
+    quipu(&dir, "new lost-update --lang rust p");
+
+    let check = command(&dir, "check p")
+        .env("PATH", &dir.0)
+        .env("XDG_CACHE_HOME", dir.path("cache"))
+        .output()
+        .unwrap();
+    assert_eq!(check.status.code(), Some(143), "{check:?}");
+
+    let probe = Command::new("kill")
+        .args(["-0", dir.read("p/compiler.pid").trim()])
+        .output()
+        .unwrap();
+    assert!(!probe.status.success(), "the compiler still runs");
 }
 
 #[test]
