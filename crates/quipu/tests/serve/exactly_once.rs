@@ -1,8 +1,10 @@
 //! Exactly-once counting with `QUIPU.INCRBY … ID` and `QUIPU.FROM`, although clients retry and sites are killed.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use crate::client::Client;
 use crate::proxy::Proxy;
-use crate::{Site, wait_for};
+use crate::{Site, run_then_stop, wait_for};
 
 /// Starts two sites whose link the proxies can cut.
 fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
@@ -146,46 +148,58 @@ fn consume_batch(client: &mut Client, last: u64, max_batch: u64) -> std::io::Res
     Ok(true)
 }
 
+/// Waits until a site has counted at least `min` events, and returns its count.
+fn until_counted(site: &Site, min: u64) -> u64 {
+    let mut client = site.client();
+    wait_for(&format!("{min} events at {}", site.name), || {
+        let counted: u64 = client.call("GET views").trim_matches('"').parse().ok()?;
+        (counted >= min).then_some(counted)
+    })
+}
+
 #[test]
 fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
     const LAST: u64 = 20_000;
     let ([mut paris, mut tokyo], proxies) = start_proxied_sites();
     for round in 0..6 {
+        // Until the home has caught up with the other site, a partition could stop all consumers.
+        tokyo
+            .client()
+            .until("QUIPU.FROM log", |reply| !reply.starts_with('-'));
+
+        let is_over = &AtomicBool::new(false);
         std::thread::scope(|scope| {
             for (max_batch, site) in [(7, &paris), (11, &tokyo), (13, &paris)] {
                 let mut client = site.client();
-                // A consumer exits when its site is killed.
-                scope.spawn(
-                    move || while consume_batch(&mut client, LAST, max_batch).unwrap_or(false) {},
-                );
+                // A consumer exits when its site is killed, or when the test has failed.
+                scope.spawn(move || {
+                    while !is_over.load(Ordering::Relaxed)
+                        && consume_batch(&mut client, LAST, max_batch).unwrap_or(false)
+                    {
+                    }
+                });
             }
 
-            let mut client = tokyo.client();
-            wait_for("some batches", || {
-                let counted = client
-                    .call("GET views")
-                    .trim_matches('"')
-                    .parse()
-                    .unwrap_or(0);
-                (counted >= LAST.min(500 * (round + 1))).then_some(())
-            });
+            run_then_stop(is_over, || {
+                until_counted(&tokyo, LAST.min(500 * (round + 1)));
 
-            proxies.iter().for_each(Proxy::cut);
-            wait_for("a batch", || {
-                (client.call("GET views") != "$-1").then_some(())
-            });
-            proxies.iter().for_each(Proxy::heal);
+                // The home counts batches that tokyo does not learn of during the partition.
+                proxies.iter().for_each(Proxy::cut);
+                let at_cut = until_counted(&paris, 1);
+                until_counted(&paris, LAST.min(at_cut + 200));
+                proxies.iter().for_each(Proxy::heal);
 
-            for site in [&paris, &tokyo] {
-                let id = site.child.id().to_string();
-                assert!(
-                    std::process::Command::new("kill")
-                        .args(["-9", &id])
-                        .status()
-                        .unwrap()
-                        .success()
-                );
-            }
+                for site in [&paris, &tokyo] {
+                    let id = site.child.id().to_string();
+                    assert!(
+                        std::process::Command::new("kill")
+                            .args(["-9", &id])
+                            .status()
+                            .unwrap()
+                            .success()
+                    );
+                }
+            });
         });
 
         for (site, proxy) in [&mut paris, &mut tokyo].into_iter().zip(&proxies) {
