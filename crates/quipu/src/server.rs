@@ -38,3 +38,18 @@ pub(crate) fn version() -> String {
 pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
     Ok(())
 }
+
+/// Formats a size in decimal megabytes, for progress lines and totals.
+fn format_megabytes(bytes: u64) -> String {
+    format!("{:.1} MB", bytes as f64 / 1e6)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_megabyte_is_a_million_bytes() {
+        assert_eq!(format_megabytes(100 << 20), "104.9 MB");
+    }
+}

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use quipu_server::backup;
 
+use super::format_megabytes;
 use crate::exit::Exit;
 use crate::terminal::{ProgressLine, print_line};
 
@@ -42,15 +43,15 @@ impl BackupCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let mut line = ProgressLine::new();
         let size = backup(&self.data, &self.directory, |size| {
-            line.update(|| format!("{} MB", size >> 20));
+            line.update(|| format_megabytes(size));
         });
         line.finish();
 
         let size = size.map_err(Exit::crash)?;
         print_line(format!(
-            "{} has {:.1} MB",
+            "{} has {}",
             self.directory.display(),
-            size as f64 / 1e6
+            format_megabytes(size)
         ));
         Ok(ExitCode::SUCCESS)
     }

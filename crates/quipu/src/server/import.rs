@@ -14,6 +14,7 @@ use quipu_server::migration::{Import, ImportError, Summary, import_files, parse_
 use quipu_server::{Remote, RemoteErrorKind};
 
 use super::connection::{Access, reject_url};
+use super::format_megabytes;
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{ProgressLine, eprint_line, now, print_line};
@@ -141,10 +142,10 @@ impl ImportCommand {
         import_files(import, &self.files, &mut |summary, read| {
             line.update(|| {
                 format!(
-                    "{}, {} of {} MB",
+                    "{}, {} of {}",
                     describe_contents(summary),
-                    read.min(size) >> 20,
-                    size >> 20
+                    format_megabytes(read.min(size)),
+                    format_megabytes(size)
                 )
             });
             interrupt::break_if_requested()
