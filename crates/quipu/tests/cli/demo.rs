@@ -80,7 +80,9 @@ impl Demo {
         assert_eq!(status, 204, "{path} {body}");
     }
 
-    /// Reads the page's event stream until a state satisfies `is_wanted`, and returns that state.
+    /// Reads the page's event stream until a state satisfies `is_wanted`, and returns that state. Panics after
+    /// [`TIMEOUT`], even if events keep arriving.
+    #[expect(clippy::disallowed_methods, reason = "processes run in real time")]
     fn until(&self, what: &str, is_wanted: impl Fn(&Json) -> bool) -> Json {
         let mut stream = TcpStream::connect(&self.host).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -91,8 +93,10 @@ impl Demo {
         )
         .unwrap();
 
+        let begin = Instant::now();
+        let lines = BufReader::new(stream).lines().map_while(Result::ok);
         let mut last = Json::Null;
-        for line in BufReader::new(stream).lines().map_while(Result::ok) {
+        for line in lines.take_while(|_| begin.elapsed() < TIMEOUT) {
             if let Some(data) = line.strip_prefix("data: ") {
                 last = serde_json::from_str(data).unwrap();
                 if is_wanted(&last) {

@@ -4,6 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 #[cfg(target_os = "linux")]
 use std::process::{Command, Stdio};
+#[cfg(target_os = "linux")]
+use std::time::{Duration, Instant};
 
 use crate::{Outcome, TempDir, run};
 
@@ -266,19 +268,28 @@ fn nothing_is_left_running_when_the_harness_is_killed() {
         .unwrap();
 
     let logged_pid = || fs::read_to_string(dir.path("run/node-logs/n0.log")).unwrap_or_default();
-    wait_until(|| logged_pid().ends_with('\n'));
+    wait_until("the node's start", || logged_pid().ends_with('\n'));
     harness.kill().unwrap();
     harness.wait().unwrap();
 
     let stat = format!("/proc/{}/stat", logged_pid().trim());
     // The node must be gone, or a zombie.
-    wait_until(|| !fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")));
+    wait_until("the node's end", || {
+        !fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z "))
+    });
 }
 
+/// Polls `done` until it returns true. Panics after a minute, with `what` in the message.
 #[cfg(target_os = "linux")]
-fn wait_until(done: impl Fn() -> bool) {
+#[expect(clippy::disallowed_methods, reason = "processes run in real time")]
+fn wait_until(what: &str, done: impl Fn() -> bool) {
+    let begin = Instant::now();
     while !done() {
-        std::thread::yield_now();
+        assert!(
+            begin.elapsed() < Duration::from_mins(1),
+            "still waiting: {what}"
+        );
+        std::thread::sleep(Duration::from_millis(2));
     }
 }
 

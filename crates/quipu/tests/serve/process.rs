@@ -109,6 +109,11 @@ impl Process {
         })
     }
 
+    /// Waits until the process exits by itself, and returns its exit code.
+    pub(crate) fn until_exited(&mut self) -> Option<i32> {
+        wait_for("the exit", || self.child.try_wait().unwrap()).code()
+    }
+
     /// Sends SIGTERM, and checks that the process exits successfully.
     pub(crate) fn stop(&mut self) {
         assert!(

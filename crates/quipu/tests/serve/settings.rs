@@ -2,31 +2,30 @@
 
 use std::process::Command;
 
-use crate::{Site, TempDir};
+use crate::process::Process;
+use crate::{Site, TempDir, program};
 
 /// Runs `quipu serve` with options that it must reject. Checks for the exit code 254, and returns its stderr.
 pub(crate) fn startup_error(dir: &TempDir, options: &str) -> String {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command
-        .args(["serve", "--port", "0"])
-        .args(options.split_whitespace())
-        .current_dir(&dir.0);
+    let arguments: Vec<_> = ["serve", "--port", "0"]
+        .into_iter()
+        .chain(options.split_whitespace())
+        .collect();
 
     // Empty variables count as not set.
-    for name in [
+    let env = [
         "REQUIREPASS",
         "SECRET",
         "SITE",
         "PEER",
         "MAXCLIENTS",
         "CONFIG",
-    ] {
-        command.env(format!("QUIPU_{name}"), "");
-    }
+    ]
+    .map(|name| (format!("QUIPU_{name}"), String::new()));
 
-    let output = command.output().unwrap();
-    assert_eq!(output.status.code(), Some(254), "{output:?}");
-    String::from_utf8(output.stderr).unwrap()
+    let mut server = Process::spawn(dir, "refused", &arguments, &env);
+    assert_eq!(server.until_exited(), Some(254), "{options}");
+    server.output()
 }
 
 #[test]
@@ -43,7 +42,7 @@ fn unsafe_settings_and_unauthenticated_clients_are_refused() {
         assert!(error.contains("--requirepass"), "{error}");
     }
 
-    let members = Command::new(env!("CARGO_BIN_EXE_quipu"))
+    let members = Command::new(program())
         .args(["members", "--server", &format!("127.0.0.1:{}", site.port)])
         .output()
         .unwrap();
