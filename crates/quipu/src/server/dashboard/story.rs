@@ -177,7 +177,8 @@ impl Story {
             .any(|content| content.total_stock != now.total_stock)
         {
             let left = counted(now.total_stock, "lamp");
-            sentences.push(format!("No lamp was sold twice, and {left} are left."));
+            let verb = if now.total_stock == 1 { "is" } else { "are" };
+            sentences.push(format!("No lamp was sold twice, and {left} {verb} left."));
         }
 
         if sentences.is_empty() {
@@ -519,6 +520,20 @@ mod tests {
             format!("{elected} still holds the lock, with the same fencing token.")
         );
         assert_eq!(last_sentence("8"), format!("{elected} holds the lock."));
+    }
+
+    #[test]
+    fn one_lamp_is_singular() {
+        let sentence = |total_stock| {
+            let now = Content {
+                total_stock,
+                ..Content::default()
+            };
+            let apart = [(); 3].map(|()| Content::default());
+            Story::default().describe_convergence(&now, &apart, [0, 1, 0])
+        };
+        assert_eq!(sentence(1), "No lamp was sold twice, and 1 lamp is left.");
+        assert_eq!(sentence(2), "No lamp was sold twice, and 2 lamps are left.");
     }
 
     #[test]
