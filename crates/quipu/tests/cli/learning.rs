@@ -37,10 +37,10 @@ fn a_lesson_is_given_by_name_or_number_in_plain_text() {
 #[test]
 fn an_unconfirmed_claim_is_reported_and_sets_the_exit_code() {
     let dir = TempDir::new();
-    // With one seed, some claims are not confirmed. The exit code must then be 1.
-    let outcome = dir.quipu("learn laws --seeds 1 --no-progress");
-    let all_confirmed = !outcome.stdout.contains("NOT SHOWN");
-    assert_eq!(outcome.code, Some(i32::from(!all_confirmed)), "{outcome:?}");
+    // One seed is too few to confirm all claims of this lesson.
+    let outcome = dir.quipu("learn fixed-point --seeds 1 --no-progress");
+    assert!(outcome.stdout.contains("NOT SHOWN"), "{outcome:?}");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
 }
 
 #[test]
