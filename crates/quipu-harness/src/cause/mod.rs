@@ -51,6 +51,26 @@ use story::Sentence;
 use timeline::Timeline;
 use transactions::{explain_anomaly, explain_dirty_read, explain_missed_write};
 
+/// The lessons that [`Cause::lesson`] may name. Debug builds check each cause against this list, and a test of the
+/// program checks that the lessons exist.
+pub const LESSONS: [&str; 15] = [
+    "amnesia",
+    "compare-and-swap",
+    "fences",
+    "fixed-point",
+    "g-counter",
+    "gossip",
+    "key-per-node",
+    "linearizability",
+    "logs",
+    "lost-update",
+    "maximum",
+    "pn-counter",
+    "retries",
+    "stale-reads",
+    "transactions",
+];
+
 /// Finds the causes of a run that is not valid, the most important first. Returns none for a valid run, if the trace was
 /// not recorded, or if nothing is found. The cost is linear in the trace for each of a few wrong reads.
 pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
@@ -86,6 +106,11 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     }
 
     for cause in &mut causes {
+        debug_assert!(
+            cause.lesson.is_empty() || LESSONS.contains(&cause.lesson),
+            "`{}` is missing from LESSONS",
+            cause.lesson
+        );
         cause.evidence.sort_unstable();
         cause.evidence.dedup();
         let requests = timeline

@@ -200,23 +200,7 @@ fn logs_in_the_memory_of_each_node_are_named() {
 /// The harness contains names of lessons, but does not depend on the lessons.
 #[test]
 fn every_lesson_that_a_cause_names_exists() {
-    let lessons = [
-        "amnesia",
-        "compare-and-swap",
-        "fences",
-        "fixed-point",
-        "g-counter",
-        "gossip",
-        "key-per-node",
-        "linearizability",
-        "logs",
-        "lost-update",
-        "maximum",
-        "retries",
-        "stale-reads",
-        "transactions",
-    ];
-    for name in lessons {
+    for name in quipu_harness::cause::LESSONS {
         assert!(quipu_lessons::find(name).is_some(), "{name}");
     }
 }
