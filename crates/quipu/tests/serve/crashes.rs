@@ -5,10 +5,14 @@ use std::fs;
 use std::fs::Permissions;
 #[cfg(target_os = "linux")]
 use std::os::unix::fs::PermissionsExt;
+#[cfg(target_os = "linux")]
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 #[cfg(target_os = "linux")]
 use crate::program;
+#[cfg(target_os = "linux")]
+use crate::run_then_stop;
 use crate::settings::startup_error;
 use crate::{Site, wait_for};
 
@@ -54,22 +58,26 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
         site.limit_file_size("2000");
 
         let acknowledged = AtomicI64::new(0);
+        let is_over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             for _ in 0..8 {
                 let client = site.client();
                 scope.spawn(|| {
                     let mut client = client;
-                    while client
-                        .try_call("INCR n")
-                        .is_ok_and(|reply| reply.starts_with(':'))
+                    while !is_over.load(Ordering::Relaxed)
+                        && client
+                            .try_call("INCR n")
+                            .is_ok_and(|reply| reply.starts_with(':'))
                     {
                         acknowledged.fetch_add(1, Ordering::Relaxed);
                     }
                 });
             }
-            site.client()
-                .until("INFO persistence", |info| info.contains("log_problem:File"));
-            site.kill();
+            run_then_stop(&is_over, || {
+                site.client()
+                    .until("INFO persistence", |info| info.contains("log_problem:File"));
+                site.kill();
+            });
         });
 
         site.restart();
