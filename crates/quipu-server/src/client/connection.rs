@@ -505,24 +505,26 @@ impl<'a> Connection<'a> {
         millis: u64,
     ) -> io::Result<Block> {
         let client = self.session.client();
-        let Ok((mut confirmed, mut progress)) = shard
-            .get()
-            .map(|shard| (shard.watch_confirmations(), shard.watch_progress()))
-        else {
-            return Ok(client.set_block(Block::None));
+
+        // Returns the receivers of the shard that must make progress next, or `None` if the wait is over.
+        let subscribe = || {
+            let server = shard.server().borrow();
+            let own = server.shards.get(shard.range())?;
+            if wait_for.is_reached(&server, own)
+                || matches!(client.block_state(), Block::TimedOut | Block::Failed)
+            {
+                return None;
+            }
+
+            let awaited = wait_for.lagging_shard(&server.shards).unwrap_or(own);
+            Some((awaited.watch_confirmations(), awaited.watch_progress()))
         };
 
-        // A client that is blocked on an element does not subscribe to progress, which would wake it too often.
+        // A client that is blocked on an element does not wait for progress, which would wake it too often.
         let needs_progress = !matches!(wait_for, WaitFor::Element(_));
-        let is_over = || {
-            shard
-                .with(|shard, global| wait_for.is_reached(shard, global))
-                .unwrap_or(true)
-                || matches!(client.block_state(), Block::TimedOut | Block::Failed)
-        };
         let over = async {
-            while !is_over() {
-                // The senders are gone only with the shard, which ends the wait.
+            while let Some((mut confirmed, mut progress)) = subscribe() {
+                // The senders are gone only with the shard, which is then no longer awaited.
                 tokio::select! {
                     _ = confirmed.changed(), if needs_progress => {},
                     _ = progress.changed(), if needs_progress => {},

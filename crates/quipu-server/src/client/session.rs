@@ -12,6 +12,7 @@ mod each_home;
 mod forward;
 mod script;
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_site::forwarding::{Destination, Forwarder};
@@ -189,9 +190,9 @@ impl Session {
         Some(self.dependencies.latest_range()).filter(|range| shards.holds(*range))
     }
 
-    /// Returns the WAL position that another site must reach to have the client's changes in this shard.
-    pub(super) fn written_offset(&self, shard: &Shard) -> WalOffset {
-        self.dependencies.written_offset(shard)
+    /// Returns each range to which the client has ever written, with a WAL position that its changes are before.
+    pub(super) fn written_offsets(&self) -> BTreeMap<u16, WalOffset> {
+        self.dependencies.written_offsets()
     }
 
     /// Fails if the session's state does not allow a command.
@@ -473,9 +474,9 @@ impl Session {
 
     /// Replies at once if a condition holds or a transaction is running. Otherwise makes the pipeline stop and wait for
     /// the condition, for at most `millis` (0 means forever).
-    pub(super) fn wait(&mut self, shard: &Shard, global: &Global, wait_for: WaitFor, millis: u64) {
-        if self.transaction.is_running() || wait_for.is_reached(shard, global) {
-            wait_for.write_reply(shard, &mut self.out);
+    pub(super) fn wait(&mut self, server: &Server, shard: &Shard, wait_for: WaitFor, millis: u64) {
+        if self.transaction.is_running() || wait_for.is_reached(server, shard) {
+            wait_for.write_reply(server, shard, &mut self.out);
         } else {
             self.stop = Some(Stop::Wait(shard.range(), wait_for, millis));
         }

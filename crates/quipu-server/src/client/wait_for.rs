@@ -9,7 +9,8 @@ use quipu_store::{Output, play};
 
 use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
-use crate::shard::{Global, Shard};
+use crate::server::{Server, Shards};
+use crate::shard::Shard;
 
 /// The time for which a blocked client waits for a fixed home after its timeout, in milliseconds.
 const LATE_ANSWER: u64 = 2000;
@@ -18,16 +19,19 @@ const LATE_ANSWER: u64 = 2000;
 /// leaves room for an election.
 const LATE_ELECTED_ANSWER: u64 = 5000;
 
+/// One or more ranges, each with a position in its WAL.
+pub(crate) type Positions = Box<[(u16, WalOffset)]>;
+
 /// A condition that a client waits for.
 #[derive(Debug)]
 pub(crate) enum WaitFor {
-    /// `wanted` other sites have the WAL up to `position`.
-    Sites { wanted: i64, position: WalOffset },
-    /// The WAL is on disk up to `position`: at this site if `here` is true, and at `sites` other ones.
+    /// `wanted` other sites have each WAL up to its position.
+    Sites { wanted: i64, positions: Positions },
+    /// Each WAL is on disk up to its position: at this site if `here` is true, and at `sites` other ones.
     Synced {
         here: bool,
         sites: usize,
-        position: WalOffset,
+        positions: Positions,
     },
     /// This site has all changes of a version.
     Version(VersionVector),
@@ -41,29 +45,42 @@ pub(crate) enum WaitFor {
 }
 
 impl WaitFor {
-    /// Returns true if the wait can end before its timeout.
-    pub(super) fn is_reached(&self, shard: &Shard, global: &Global) -> bool {
+    /// Returns true if the wait can end before its timeout. `shard` is the one in which the client waits.
+    pub(super) fn is_reached(&self, server: &Server, shard: &Shard) -> bool {
         match self {
-            Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
-            Self::Synced {
-                here,
-                sites,
-                position,
-            } => {
-                let (is_here, elsewhere) = synced(shard, *position);
-                (is_here || !here) && elsewhere >= *sites
+            Self::Sites { .. } | Self::Synced { .. } => {
+                self.lagging_shard(&server.shards).is_none()
             }
             Self::Version(version) => knows(shard, version),
             Self::Element(number) => shard.requests.answer(*number).is_some(),
             Self::Saved(number) => shard.saves.has_ended(*number),
-            Self::ReplicationStopped(_) => global.migration.following().is_none(),
+            Self::ReplicationStopped(_) => server.global.migration.following().is_none(),
+        }
+    }
+
+    /// Returns the first shard that does not meet a condition on [`Positions`]. Returns `None` for any other condition.
+    pub(super) fn lagging_shard<'a>(&self, shards: &'a Shards) -> Option<&'a Shard> {
+        match self {
+            Self::Sites { wanted, positions } => {
+                find_shard(shards, positions, |shard, position| {
+                    sites_with(shard, position) < *wanted
+                })
+            }
+            Self::Synced {
+                here,
+                sites,
+                positions,
+            } => find_shard(shards, positions, |shard, position| {
+                *here && !is_synced(shard, position) || synced_sites(shard, position) < *sites
+            }),
+            _ => None,
         }
     }
 
     /// Returns true if the condition holds and there is a reply. A wait for an element can end without one.
-    pub(super) fn has_reply(&self, shard: &Shard, global: &Global) -> bool {
+    pub(super) fn has_reply(&self, server: &Server, shard: &Shard) -> bool {
         let is_empty = |number| shard.requests.answer(number) == Some(&Outcome::Reply(Vec::new()));
-        self.is_reached(shard, global)
+        self.is_reached(server, shard)
             && !matches!(self, Self::Element(number) if is_empty(*number))
     }
 
@@ -87,11 +104,14 @@ impl WaitFor {
     }
 
     /// Writes the reply, once the condition holds or the time is over.
-    pub(super) fn write_reply(&self, shard: &Shard, out: &mut Writer) {
+    pub(super) fn write_reply(&self, server: &Server, shard: &Shard, out: &mut Writer) {
         match self {
-            Self::Sites { position, .. } => out.integer(sites_with(shard, *position)),
-            Self::Synced { position, .. } => {
-                let (is_here, elsewhere) = synced(shard, *position);
+            Self::Sites { positions, .. } => {
+                out.integer(lowest(&server.shards, positions, sites_with));
+            }
+            Self::Synced { positions, .. } => {
+                let is_here = lowest(&server.shards, positions, is_synced);
+                let elsewhere = lowest(&server.shards, positions, synced_sites);
                 out.array(2);
                 out.integer(is_here.into());
                 out.integer(i64::try_from(elsewhere).unwrap_or(i64::MAX));
@@ -124,12 +144,42 @@ fn knows(shard: &Shard, version: &VersionVector) -> bool {
     !shard.site.is_loading() && shard.site.knows(version)
 }
 
-/// Returns whether this site has the WAL on disk up to a position, and how many other sites have.
-fn synced(shard: &Shard, position: WalOffset) -> (bool, usize) {
-    (
-        shard.wal.synced() >= position,
-        shard.site.syncs.count_peers(position.max(WalOffset(1))),
-    )
+/// Returns the first shard that passes a test with its position. It skips those that have moved away.
+fn find_shard<'a>(
+    shards: &'a Shards,
+    positions: &[(u16, WalOffset)],
+    test: impl Fn(&Shard, WalOffset) -> bool,
+) -> Option<&'a Shard> {
+    positions
+        .iter()
+        .find_map(|&(range, position)| shards.get(range).filter(|shard| test(shard, position)))
+}
+
+/// Returns the lowest result of a function among the positions. A shard that has moved away counts as 0 or false.
+fn lowest<T: Ord + Default>(
+    shards: &Shards,
+    positions: &[(u16, WalOffset)],
+    measure: fn(&Shard, WalOffset) -> T,
+) -> T {
+    positions
+        .iter()
+        .map(|&(range, position)| {
+            shards
+                .get(range)
+                .map_or_else(T::default, |shard| measure(shard, position))
+        })
+        .min()
+        .unwrap_or_default()
+}
+
+/// Returns true if this site has the WAL on disk up to a position.
+fn is_synced(shard: &Shard, position: WalOffset) -> bool {
+    shard.wal.synced() >= position
+}
+
+/// Returns the number of other sites that have the WAL on disk up to a position.
+fn synced_sites(shard: &Shard, position: WalOffset) -> usize {
+    shard.site.syncs.count_peers(position.max(WalOffset(1)))
 }
 
 /// Returns the number of other sites that have the WAL up to a position.

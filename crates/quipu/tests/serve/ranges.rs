@@ -307,6 +307,54 @@ fn a_server_with_several_ranges_works_as_one() {
 }
 
 #[test]
+fn waitaof_syncs_each_range_that_the_client_has_written_to() {
+    let site = Site::start("paris", "--ranges 3 --fsync no");
+    let mut client = site.client();
+    let waitaof = ("WAITAOF 1 0 0", "*[:1 :0]");
+    for key in KEYS {
+        client.expect(&[(&format!("SET {key} 0"), "+OK"), waitaof]);
+    }
+
+    for (commands, ranges) in [
+        (["SET foo 1", "PING", "PING"], 1),
+        (["SET bar 2", "GET c", "GET bar"], 1),
+        (["SET bar 3", "SET c 3", "SET foo 3"], 3),
+    ] {
+        let before = site.info("log_fsyncs");
+        for command in commands {
+            assert!(!client.call(command).starts_with('-'), "{command}");
+        }
+        client.expect(&[waitaof]);
+        wait_for(commands[0], || {
+            (site.info("log_fsyncs") >= before + ranges).then_some(())
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn wait_counts_the_sites_of_each_range_that_the_client_has_written_to() {
+    let nats = Nats::start();
+    let ann = Machine::holding(&nats, "ann", "0-2");
+    for key in KEYS {
+        assert_eq!(cluster_call(ann.port, &format!("SET {key} 0")), "+OK");
+    }
+
+    // Only ann has the first range, which has `bar` and runs `PING`.
+    let _bob = Machine::holding(&nats, "bob", "1-2");
+    ann.client(0).expect(&[
+        ("SET c 1", "+OK"),
+        ("SET foo 1", "+OK"),
+        ("PING", "+PONG"),
+        ("WAIT 1 0", ":1"),
+        ("WAITAOF 1 1 0", "*[:1 :1]"),
+        ("SET bar 2", "+OK"),
+        ("SET foo 2", "+OK"),
+        ("WAIT 1 200", ":0"),
+    ]);
+}
+
+#[test]
 fn a_killed_process_starts_again() {
     let machine = Machine::start("--cores 2");
     let mut client = machine.client(1);

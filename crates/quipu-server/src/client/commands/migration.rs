@@ -139,7 +139,7 @@ fn stop_following(server: &Server, session: &mut Session, range: u16) -> Result 
 
     Arc::clone(progress).leave(source.clone());
     let stopped = WaitFor::ReplicationStopped(Arc::clone(progress));
-    session.wait(server.shard(range)?, &server.global, stopped, 0);
+    session.wait(server, server.shard(range)?, stopped, 0);
     Ok(Response::Written)
 }
 

@@ -100,12 +100,7 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             let Some(shard) = shard else {
                 return Ok(0.into());
             };
-            session.wait(
-                shard,
-                &server.global,
-                WaitFor::Version(version),
-                HOLD_TIMEOUT,
-            );
+            session.wait(server, shard, WaitFor::Version(version), HOLD_TIMEOUT);
             Ok(Response::Written)
         }
         _ => Err(SYNTAX.into()),

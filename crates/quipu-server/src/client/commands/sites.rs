@@ -1,7 +1,7 @@
 //! Commands about the sites of the cluster.
 
 use quipu_crdt::{NodeName, wire};
-use quipu_site::{ElectionStatus, Site, WalOffset};
+use quipu_site::{ElectionStatus, Site, Wal, WalOffset};
 use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
@@ -9,7 +9,7 @@ use crate::acl::CallContext;
 use crate::client::error::Rejection;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
-use crate::client::wait_for::WaitFor;
+use crate::client::wait_for::{Positions, WaitFor};
 use crate::config::network::SharedLog;
 use crate::net::resp::{hex, hex_byte};
 use crate::server::Server;
@@ -87,16 +87,15 @@ pub(super) fn wait(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let (shard, global) = server.shard_mut(range)?;
-    if shard.site.is_read_replica() {
+    if server.site(range)?.is_read_replica() {
         return Err("ERR WAIT cannot be used with replica instances.".into());
     }
     let wanted = integer(args[0])?;
     let millis = timeout(args[1])?;
 
-    shard.commit(global);
-    let position = session.written_offset(shard);
-    session.wait(shard, global, WaitFor::Sites { wanted, position }, millis);
+    let positions = commit_writes(server, session, range);
+    let wait_for = WaitFor::Sites { wanted, positions };
+    session.wait(server, server.shard(range)?, wait_for, millis);
     Ok(Response::Written)
 }
 
@@ -107,7 +106,6 @@ pub(super) fn waitaof(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    let (shard, global) = server.shard_mut(range)?;
     let here = match integer(args[0])? {
         count @ (0 | 1) => count == 1,
         _ => return Err("ERR value is out of range, value must between 0 and 1".into()),
@@ -117,35 +115,52 @@ pub(super) fn waitaof(
         .and_then(|count| usize::try_from(count).ok());
     let sites = sites.ok_or("ERR value is out of range, must be positive")?;
     let millis = timeout(args[2])?;
-    if shard.site.is_read_replica() {
+    if server.site(range)?.is_read_replica() {
         return Err("ERR WAITAOF cannot be used with replica instances.".into());
     }
 
-    shard.commit(global);
-    let position = session.written_offset(shard);
-    if here {
-        shard.site.syncs.request_here(position);
-        shard.request_commit();
-    }
-    if sites > 0 {
-        shard
-            .site
-            .syncs
-            .request_elsewhere(position.max(WalOffset(1)));
-        shard.notify_progress();
+    let positions = commit_writes(server, session, range);
+    for &(range, position) in &positions {
+        let (shard, _) = server.shard_mut(range)?;
+        if here {
+            shard.site.syncs.request_here(position);
+            shard.request_commit();
+        }
+        if sites > 0 {
+            shard
+                .site
+                .syncs
+                .request_elsewhere(position.max(WalOffset(1)));
+            shard.notify_progress();
+        }
     }
 
-    session.wait(
-        shard,
-        global,
-        WaitFor::Synced {
-            here,
-            sites,
-            position,
-        },
-        millis,
-    );
+    let wait_for = WaitFor::Synced {
+        here,
+        sites,
+        positions,
+    };
+    session.wait(server, server.shard(range)?, wait_for, millis);
     Ok(Response::Written)
+}
+
+/// Commits each shard to which a client has written, and returns the positions that cover the client's changes. For a
+/// client without changes, it returns the beginning of `range`.
+fn commit_writes(server: &mut Server, session: &Session, range: u16) -> Positions {
+    let mut positions = Vec::new();
+    for (range, written) in session.written_offsets() {
+        // A shard that has moved away has passed its changes on.
+        if let Ok((shard, global)) = server.shard_mut(range) {
+            shard.commit(global);
+            // A command that changed nothing has not made a frame.
+            positions.push((range, written.min(shard.wal.end())));
+        }
+    }
+
+    if positions.is_empty() {
+        positions.push((range, WalOffset::ZERO));
+    }
+    positions.into_boxed_slice()
 }
 
 /// `QUIPU.TOKEN`: commits, and replies with an encoded version that covers all changes visible at this site.
@@ -165,8 +180,8 @@ pub(super) fn read_after(
     let version = decode_hex(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
     let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
     session.wait(
+        server,
         server.shard(range)?,
-        &server.global,
         WaitFor::Version(version),
         timeout(args[1])?,
     );

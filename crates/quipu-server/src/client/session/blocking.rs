@@ -82,9 +82,9 @@ impl Session {
     ) {
         let start = self.out.bytes.len();
         if let Some(shard) = server.shards.get(range)
-            && (block != Block::Failed || wait_for.has_reply(shard, &server.global))
+            && (block != Block::Failed || wait_for.has_reply(server, shard))
         {
-            wait_for.write_reply(shard, &mut self.out);
+            wait_for.write_reply(server, shard, &mut self.out);
         } else {
             // The key's range can have moved to another server.
             let key = self.request.as_ref().map(|request| &request.task.key[..]);

@@ -1,5 +1,6 @@
 //! The changes that must be durable before a client gets its replies.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_site::{Wal, WalOffset};
@@ -15,6 +16,8 @@ pub(super) struct Dependencies {
     latest: Dependency,
     /// The shards of the commands before it.
     earlier: Vec<Dependency>,
+    /// The end of the client's changes in each range, when it last left that range. It is kept for `WAIT`.
+    written_before: BTreeMap<u16, WalOffset>,
     /// The range and the end of its WAL when the latest result of a home arrived.
     last_result: Option<(u16, WalOffset)>,
 }
@@ -28,6 +31,13 @@ struct Dependency {
     needs_commit: bool,
 }
 
+impl Dependency {
+    /// Returns the range and the end of the client's changes, if it has written.
+    fn changes(self) -> Option<(u16, WalOffset)> {
+        (self.written > WalOffset::ZERO).then_some((self.range, self.written))
+    }
+}
+
 impl Dependencies {
     pub(super) fn new(range: u16) -> Self {
         Self {
@@ -36,6 +46,7 @@ impl Dependencies {
                 ..Dependency::default()
             },
             earlier: Vec::new(),
+            written_before: BTreeMap::new(),
             last_result: None,
         }
     }
@@ -45,13 +56,20 @@ impl Dependencies {
     pub(super) fn record_use(&mut self, range: u16) -> bool {
         let is_other = range != self.latest.range;
         if is_other {
-            let next = Dependency {
-                range,
-                ..Dependency::default()
-            };
-            self.earlier.push(std::mem::replace(&mut self.latest, next));
+            self.switch_to(range);
         }
         is_other
+    }
+
+    #[inline(never)]
+    fn switch_to(&mut self, range: u16) {
+        let next = Dependency {
+            range,
+            ..Dependency::default()
+        };
+        let previous = std::mem::replace(&mut self.latest, next);
+        self.written_before.extend(previous.changes());
+        self.earlier.push(previous);
     }
 
     /// Records that the shard's next frame has changes of the client.
@@ -99,13 +117,10 @@ impl Dependencies {
         self.latest.range
     }
 
-    /// Returns the WAL position that another site must reach to have the client's changes in this shard.
-    pub(super) fn written_offset(&self, shard: &Shard) -> WalOffset {
-        // A command that changed nothing has not made a frame.
-        if self.latest.range == shard.range() {
-            self.latest.written.min(shard.wal.end())
-        } else {
-            WalOffset::ZERO
-        }
+    /// Returns each range to which the client has ever written, with a WAL position that its changes are before.
+    pub(super) fn written_offsets(&self) -> BTreeMap<u16, WalOffset> {
+        let mut all = self.written_before.clone();
+        all.extend(self.latest.changes());
+        all
     }
 }
