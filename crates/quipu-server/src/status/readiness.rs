@@ -38,7 +38,7 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     let first = shards.first();
 
     if first.site.is_witness() {
-        return match first.wal.disk().error() {
+        return match shards.iter().find_map(|shard| shard.wal.disk().error()) {
             Some(error) => Err(NotReady::VotesUnwritable(error)),
             None => Ok(()),
         };
@@ -54,6 +54,7 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
 
     // A range that is moving here has another holder meanwhile.
     let serving = || shards.iter().filter(|shard| !shard.site.is_loading());
+    serving().try_for_each(|shard| shard.check_can_write(&global.config))?;
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
         return Err(NotReady::BehindSite(name));
     }

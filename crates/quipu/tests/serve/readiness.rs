@@ -99,6 +99,29 @@ fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
     until_probe(port, "/ready?needs=home", " 200 ");
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_server_is_not_ready_while_the_wal_of_any_range_fails() {
+    let port = free_ports();
+    let site = Site::start("paris", &format!("--ranges 3 --metrics 127.0.0.1:{port}"));
+    until_probe(port, "/ready", " 200 ");
+
+    // Only the WAL of the last range exceeds the limit.
+    site.limit_file_size("20000");
+    let mut writer = site.client();
+    writer.send(format!("SET foo {}\r\n", "x".repeat(30_000)).as_bytes());
+    until_probe(
+        port,
+        "/ready",
+        "MISCONF the write-ahead log cannot be written",
+    );
+    site.client().expect(&[("SET bar 1", "+OK")]);
+
+    site.limit_file_size("unlimited");
+    assert_eq!(writer.reply(), "+OK");
+    until_probe(port, "/ready", " 200 ");
+}
+
 #[test]
 #[ignore = "needs nats-server"]
 fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
