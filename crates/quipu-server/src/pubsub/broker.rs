@@ -159,4 +159,9 @@ impl Broker {
     pub(crate) fn feeds(&self) -> impl Iterator<Item = &Feed> {
         self.routes.iter().map(|route| &route.feed)
     }
+
+    /// Returns the memory of the [feeds](Self::feeds), in bytes.
+    pub(crate) fn feed_memory(&self) -> usize {
+        self.feeds().map(Feed::memory).sum()
+    }
 }

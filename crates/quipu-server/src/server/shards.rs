@@ -73,6 +73,14 @@ impl Shards {
         self.iter().map(number).sum()
     }
 
+    /// Returns the time of the oldest among the shards' last successful saves, in seconds since 1970.
+    pub(crate) fn last_save(&self) -> u64 {
+        self.iter()
+            .map(|shard| shard.saves.last())
+            .min()
+            .unwrap_or(0)
+    }
+
     /// Returns the full names of the sites whose names are too long for a `NodeName`. Text for operators shows them in
     /// place of their hashes.
     pub(crate) fn long_names(&self) -> SiteNames {

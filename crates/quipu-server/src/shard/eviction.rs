@@ -22,7 +22,6 @@ use super::global::Global;
 use crate::clock;
 use crate::config::Config;
 use crate::metrics::process::allocated;
-use crate::pubsub::feed::Feed;
 
 /// The minimum time between two warnings about full memory, in milliseconds.
 const WARNING_INTERVAL: u64 = 60_000;
@@ -115,7 +114,8 @@ impl Shard {
     /// Returns this range's memory that does not count against `maxmemory`, in bytes.
     fn excluded_memory(&self, global: &Global) -> u64 {
         let own = self.site.spare_memory() + self.site.uncommitted_bytes();
-        own as u64 + self.link_memory(global) + self.wal_memory()
+        let common = global.broker.feed_memory() + SharedBytes::memory_in_transit();
+        (own + common) as u64 + self.link_memory() + self.wal_memory()
     }
 
     /// Publishes this range's excluded memory to the other ranges. They share one limit, and must not evict keys for it.
@@ -129,15 +129,14 @@ impl Shard {
         }
     }
 
-    /// Returns the memory of the messages to and from other sites, in bytes.
-    pub(crate) fn link_memory(&self, global: &Global) -> u64 {
-        let feeds: usize = self.feeds(global).map(Feed::memory).sum();
-        (self.links.memory() + self.held_messages.memory() + feeds) as u64
+    /// Returns the memory of this range's messages to and from other sites, in bytes.
+    pub(crate) fn link_memory(&self) -> u64 {
+        (self.links.memory() + self.held_messages.memory() + self.read_replicas.memory()) as u64
     }
 
-    /// Returns the memory of the changes on their way to the WAL, and of large values in transit, in bytes.
+    /// Returns the memory of the changes on their way to the WAL, without large values in transit, in bytes.
     pub(crate) fn wal_memory(&self) -> u64 {
-        (self.site.pending_memory() + self.wal.memory() + SharedBytes::memory_in_transit()) as u64
+        (self.site.pending_memory() + self.wal.memory()) as u64
     }
 
     /// Compares the used memory with the limit, after freeing removed values and, if needed, the draft's copies. Also

@@ -280,7 +280,10 @@ fn memory(server: &Server, info: &mut Info) {
         "mem_fragmentation_bytes",
         memory.resident.saturating_sub(memory.allocated),
     );
-    info.add_flag("lazyfree_pending_objects", shard.is_freeing());
+    info.add_flag(
+        "lazyfree_pending_objects",
+        server.shards.iter().any(Shard::is_freeing),
+    );
 
     info.add("number_of_cached_scripts", scripts.cached_scripts);
     info.add_size("used_memory_scripts", scripts.cached_bytes as u64);
@@ -309,43 +312,61 @@ fn memory(server: &Server, info: &mut Info) {
     );
 }
 
-/// Writes the state of the first shard's WAL, snapshots and saves. In Redis's terms, the WAL is the AOF, and a snapshot
-/// is a rewrite.
-fn persistence(server: &Server, info: &mut Info) {
-    let Shard {
-        site, wal, saves, ..
-    } = server.shards.first();
-    let snapshots = wal.disk().snapshots();
-    let error = wal.disk().error();
+/// Writes the state of the WALs, snapshots and saves of all shards. Sizes are sums, and a flag or an error shows if any
+/// shard has it. In Redis's terms, the WAL is the AOF, and a snapshot is a rewrite.
+fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
+    let any = |test: fn(&Shard) -> bool| shards.iter().any(test);
+    let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));
+    let unwritten = shards.sum(|shard| shard.wal.disk().sent() - shard.wal.written().0);
+    let error = shards.iter().find_map(|shard| shard.wal.disk().error());
     let status = |has_failed| if has_failed { "err" } else { "ok" };
 
-    info.add_flag("loading", server.shards.first().awaits_snapshot());
-    info.add("log_bytes", wal.end().since(wal.begin()));
-    info.add("log_bytes_not_written", wal.disk().sent() - wal.written().0);
+    // Clients wait while this is set, so a range that is moving here does not count.
+    info.add_flag("loading", shards.first().awaits_snapshot());
+    info.add("log_bytes", wal_size);
+    info.add("log_bytes_not_written", unwritten);
+    info.add("log_fsyncs", shards.sum(|shard| shard.wal.disk().syncs()));
     info.add(
-        "log_fsyncs",
-        server.shards.sum(|shard| shard.wal.disk().syncs()),
+        "disk_errors",
+        shards.sum(|shard| shard.wal.disk().error_count()),
     );
-    info.add("disk_errors", wal.disk().error_count());
 
     info.add_flag("aof_enabled", true);
-    info.add_flag("aof_rewrite_in_progress", site.is_snapshot_in_progress());
-    info.add_flag("aof_rewrite_scheduled", site.is_snapshot_scheduled());
-    info.add("aof_current_size", wal.end().since(wal.begin()));
-    info.add("aof_base_size", snapshots.size);
-    info.add("aof_buffer_length", wal.disk().sent() - wal.written().0);
+    info.add_flag(
+        "aof_rewrite_in_progress",
+        any(|shard| shard.site.is_snapshot_in_progress()),
+    );
+    info.add_flag(
+        "aof_rewrite_scheduled",
+        any(|shard| shard.site.is_snapshot_scheduled()),
+    );
+    info.add("aof_current_size", wal_size);
+    info.add(
+        "aof_base_size",
+        shards.sum(|shard| shard.wal.disk().snapshots().size),
+    );
+    info.add("aof_buffer_length", unwritten);
 
-    info.add("rdb_saves", saves.count());
-    info.add("rdb_last_save_time", saves.last());
+    // One save covers all shards.
+    let saves = shards.iter().map(|shard| shard.saves.count()).max();
+    info.add("rdb_saves", saves.unwrap_or(0));
+    info.add("rdb_last_save_time", shards.last_save());
     // Everything that was acknowledged is in the WAL.
     info.add("rdb_changes_since_last_save", 0_u64);
-    info.add_flag("rdb_bgsave_in_progress", saves.is_running());
-    info.add("aof_last_write_status", status(error.is_some()));
-    info.add(
-        "aof_last_bgrewrite_status",
-        status(snapshots.completed < snapshots.ended),
+    info.add_flag(
+        "rdb_bgsave_in_progress",
+        any(|shard| shard.saves.is_running()),
     );
-    info.add("rdb_last_bgsave_status", status(saves.error().is_some()));
+    info.add("aof_last_write_status", status(error.is_some()));
+    let has_failed_snapshot = any(|shard| {
+        let snapshots = shard.wal.disk().snapshots();
+        snapshots.completed < snapshots.ended
+    });
+    info.add("aof_last_bgrewrite_status", status(has_failed_snapshot));
+    info.add(
+        "rdb_last_bgsave_status",
+        status(any(|shard| shard.saves.error().is_some())),
+    );
 
     info.add_zeros(&["async_loading", "rdb_last_cow_size", "aof_last_cow_size"]);
     info.add_zeros(&[
@@ -435,7 +456,7 @@ fn stats(server: &Server, info: &mut Info) {
 
     info.add(
         "tracking_total_keys",
-        shards.first().site.keyspace_stats().tracked_keys,
+        shards.sum(|shard| shard.site.keyspace_stats().tracked_keys as u64),
     );
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
 

@@ -1,7 +1,10 @@
 //! The breakdown of the server's memory, for `INFO` and `MEMORY`.
 
+use quipu_store::SharedBytes;
+
 use crate::metrics::process::{allocated, resident};
 use crate::server::Server;
+use crate::shard::Shard;
 
 /// The memory of the process, in bytes.
 pub(crate) struct MemoryUsage {
@@ -13,9 +16,9 @@ pub(crate) struct MemoryUsage {
     pub(crate) startup: u64,
     /// The buffers of clients, and messages that are not sent yet.
     pub(crate) clients: u64,
-    /// The first shard's messages to and from other sites.
+    /// The messages to and from other sites.
     pub(crate) links: u64,
-    /// The first shard's changes on their way to the WAL and to other sites.
+    /// The changes on their way to the WAL and to other sites.
     pub(crate) wal: u64,
     /// The resident set size.
     pub(crate) resident: u64,
@@ -40,8 +43,8 @@ impl MemoryUsage {
                 .iter()
                 .map(|client| client.buffers.memory() as u64)
                 .sum(),
-            links: shards.first().link_memory(global),
-            wal: shards.first().wal_memory(),
+            links: shards.sum(Shard::link_memory) + global.broker.feed_memory() as u64,
+            wal: shards.sum(Shard::wal_memory) + SharedBytes::memory_in_transit() as u64,
             resident: resident()[0],
         }
     }

@@ -136,3 +136,20 @@ fn bgrewriteaof_takes_a_snapshot_or_reports_why_not() {
             .contains("aof_last_bgrewrite_status:ok")
     );
 }
+
+#[test]
+fn info_reports_the_disk_errors_of_every_range() {
+    let site = Site::start("paris", "--ranges 3");
+    let mut client = site.client();
+
+    // Only the files of the last range exceed the limit.
+    client.expect(&[(&format!("SET foo {}", "x".repeat(30_000)), "+OK")]);
+    assert!(site.info("log_bytes") > 30_000);
+    site.limit_file_size("20000");
+
+    let mut writer = site.client();
+    writer.send(b"SET foo 1\r\n");
+    client.until("INFO persistence", |info| {
+        info.contains("aof_last_write_status:err") && info.contains("log_problem:File")
+    });
+}

@@ -43,8 +43,8 @@ pub(super) fn bgsave(
     Ok(Response::status(status))
 }
 
-pub(super) fn lastsave(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
-    Ok(server.shard(range)?.saves.last().into())
+pub(super) fn lastsave(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(server.shards.last_save().into())
 }
 
 /// Sends the data set as an RDB file, for `redis-cli --rdb`.

@@ -283,7 +283,7 @@ const SERVER: &[(Spec, Run)] = &[
     (Spec::new("save", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).doc("", "Writes an RDB file"), OnServer(migration::save)),
     (Spec::new("bgsave", -1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).routing(All).doc("[SCHEDULE]", "SAVE without waiting"), InRange(migration::bgsave)),
     (Spec::new("bgrewriteaof", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).doc("", "Compacts the WAL"), OnServer(connection::bgrewriteaof)),
-    (Spec::new("lastsave", 1, ANY_STATE | FAST).also_in(&["admin", "dangerous"]).doc("", "Reads the time of the last SAVE"), InRange(migration::lastsave)),
+    (Spec::new("lastsave", 1, ANY_STATE | FAST).also_in(&["admin", "dangerous"]).doc("", "Reads the time of the last SAVE"), OnServer(migration::lastsave)),
     (Spec::new("sync", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI | NO_REPLY).doc("", "Sends an RDB file"), OnServer(migration::sync)),
     (Spec::new("psync", -3, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).doc("id offset", "Refused: replicas cannot follow"), OnServer(migration::psync)),
     (Spec::new("replconf", -1, OPERATOR | CONTROL | ALLOW_BUSY).doc("[option value]...", "Configures SYNC"), OnServer(migration::replconf)),
