@@ -101,6 +101,26 @@ fn a_password_in_quotes_is_accepted_with_them_too() {
 }
 
 #[test]
+fn a_failed_config_set_keeps_the_passwords() {
+    let dir = TempDir::new();
+    let path = dir.0.join("quipu.conf");
+    std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
+    let site = Site::start("paris", &format!("--config {}", path.display()));
+    let as_written = r#"AUTH '"sesame" # for clients'"#;
+
+    let mut admin = site.client();
+    admin.expect(&[("AUTH sesame", "+OK")]);
+    let reply = admin.call("CONFIG SET requirepass other maxclients nine");
+    assert!(reply.starts_with("-ERR CONFIG SET failed"), "{reply}");
+    site.client()
+        .expect(&[("AUTH sesame", "+OK"), (as_written, "+OK")]);
+    assert!(site.client().call("AUTH other").starts_with("-WRONGPASS"));
+
+    admin.expect(&[("CONFIG SET requirepass other", "+OK")]);
+    assert!(site.client().call(as_written).starts_with("-WRONGPASS"));
+}
+
+#[test]
 fn common_redis_admin_commands_are_answered() {
     let dir = TempDir::new();
     let path = dir.0.join("quipu.conf");

@@ -34,11 +34,20 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
 
 /// Changes all settings or none.
 pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    let legacy_password = server.global.config.legacy.password.clone();
     let mut before = Vec::new();
     if let Err(error) = change(server, args, &mut before) {
-        // The old values were valid, so this does not fail.
         for (name, old) in before {
-            let _ = write(server, &name, &old);
+            if name == "requirepass" {
+                // The setter drops the legacy password, and can refuse to remove a password.
+                let config = &mut server.global.config;
+                config.password = Some(old).filter(|old| !old.is_empty());
+                config.legacy.password.clone_from(&legacy_password);
+                server.reload_users();
+            } else {
+                // The old value was valid, so this does not fail.
+                let _ = write(server, &name, &old);
+            }
         }
         return Err(error.to_string().into());
     }
