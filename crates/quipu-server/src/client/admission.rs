@@ -20,6 +20,8 @@ pub(super) enum Admission {
     Run,
     /// The command is tried again later.
     Wait,
+    /// The command is tried again after another client's script. It has not counted against the rate limit.
+    WaitForScript,
     /// The command is tried again when the queues of published messages have room.
     Throttle,
     /// The reply is this error.
@@ -44,7 +46,7 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
             .global
             .script
             .busy_error(server.tunables.script_timeout);
-        return Ok(busy.map_or(Admission::Wait, |busy| {
+        return Ok(busy.map_or(Admission::WaitForScript, |busy| {
             Admission::Refuse(Rejection::Busy(busy))
         }));
     }

@@ -210,6 +210,12 @@ impl Client {
         Ok(())
     }
 
+    /// Takes back the command that [`Self::check_rate`] has counted last.
+    pub(crate) fn refund_rate(&self) {
+        let (second, commands) = self.rate.get();
+        self.rate.set((second, commands.saturating_sub(1)));
+    }
+
     /// Returns the maximum size of the replies that wait for the client.
     pub(crate) fn reply_limit(&self, max_memory: u64) -> usize {
         self.buffers.reply_limit(self.is_subscriber(), max_memory)

@@ -107,6 +107,16 @@ fn connections_per_address_and_commands_per_second_are_limited() {
 }
 
 #[test]
+fn a_delayed_command_counts_once() {
+    // Each command has a connection of its own, so none exceeds the limit.
+    let site = Site::start("paris", "--maxcommands-per-second 1");
+    let before = site.info("total_commands_processed");
+    site.client().expect(&[("CLIENT PAUSE 200 WRITE", "+OK")]);
+    site.client().expect(&[("SET k v", "+OK")]);
+    assert_eq!(site.info("total_commands_processed"), before + 3);
+}
+
+#[test]
 fn an_idle_client_is_disconnected_unless_it_is_blocked_or_subscribed() {
     let site = Site::start("paris", "");
     let mut blocked = site.client();

@@ -124,8 +124,12 @@ impl Session {
         server.global.counters.commands += 1;
 
         match admit(server, self, call)? {
-            Admission::Wait => self.stop = Some(Stop::Retry(range)),
-            Admission::Throttle => self.stop = Some(Stop::Throttle),
+            Admission::Wait => self.postpone(server, Stop::Retry(range)),
+            Admission::WaitForScript => {
+                server.global.counters.commands -= 1;
+                self.stop = Some(Stop::Retry(range));
+            }
+            Admission::Throttle => self.postpone(server, Stop::Throttle),
             Admission::Refuse(error) => {
                 if !sites::move_home_unlogged(server, self, call, &error) {
                     self.refuse(server, command, &error.to_string());
@@ -142,6 +146,16 @@ impl Session {
             Admission::Run => self.route(server, call)?,
         }
         Ok(())
+    }
+
+    /// Stops the pipeline at a command that is dispatched again later. Only its last attempt counts towards the total of
+    /// commands and the client's rate limit.
+    #[cold]
+    pub(super) fn postpone(&mut self, server: &mut Server, stop: Stop) {
+        let counters = &mut server.global.counters;
+        counters.commands = counters.commands.saturating_sub(1);
+        self.client.refund_rate();
+        self.stop = Some(stop);
     }
 
     /// Replies with an error. A refused `EXEC` discards its transaction. Any other command makes a later `EXEC` fail.

@@ -74,7 +74,7 @@ impl Session {
             } else {
                 self.forwarder.push_part(command, args);
                 self.each_home = Some(progress);
-                self.stop = Some(Stop::Drain);
+                self.postpone(server, Stop::Drain);
                 return Ok(());
             }
 

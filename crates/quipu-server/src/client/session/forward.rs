@@ -125,7 +125,7 @@ impl Session {
     pub(super) fn send_barrier(&mut self, server: &mut Server, range: u16) -> Result<()> {
         self.open_batch(server, range, None)?;
         self.forwarder.push_barrier();
-        self.stop = Some(Stop::Drain);
+        self.postpone(server, Stop::Drain);
         Ok(())
     }
 
