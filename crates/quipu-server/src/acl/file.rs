@@ -2,7 +2,9 @@
 //! site has applied, in metadata fields of the reserved key.
 
 use std::collections::BTreeMap;
+use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use quipu_site::Site;
@@ -68,7 +70,7 @@ impl UserSource {
     /// Reads the users of an ACL file.
     pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, UserError> {
         let name = path.display().to_string();
-        let text = std::fs::read_to_string(path)
+        let text = fs::read_to_string(path)
             .map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
         let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
 
@@ -163,15 +165,25 @@ impl Users {
     }
 }
 
-/// Replaces a file atomically, so that a crash leaves either the old or the new content.
+/// Replaces a file atomically, so that a crash leaves either the old or the new content. The file keeps its
+/// permissions. If it is missing, only the owner can read the new one, because it has the hashes of passwords.
 pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
     let new = path.with_added_extension("new");
 
-    let mut file = std::fs::File::create(&new)?;
+    let mut file = File::options()
+        .create(true)
+        .truncate(true)
+        .write(true)
+        .mode(0o600)
+        .open(&new)?;
     file.write_all(text.as_bytes())?;
+    if let Ok(old) = fs::metadata(path) {
+        file.set_permissions(old.permissions())?;
+    }
     file.sync_all()?;
 
-    std::fs::rename(new, path)
+    fs::rename(new, path)?;
+    File::open(path.with_file_name("."))?.sync_all()
 }
 
 /// Returns true if the cluster has users, or has had some from a file.

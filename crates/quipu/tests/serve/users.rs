@@ -1,6 +1,7 @@
 //! Users and their permissions, at all sites.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use crate::{Site, TempDir};
 
@@ -99,6 +100,21 @@ fn users_come_from_a_file() {
 
     fs::write(&file, "user ana on >pw ~* &* +@all\n").unwrap();
     client.expect(&[("ACL LOAD", "+OK"), ("ACL USERS", "*[\"ana\" \"default\"]")]);
+}
+
+#[test]
+fn acl_save_keeps_the_permissions_of_the_file() {
+    let dir = TempDir::new();
+    let file = dir.0.join("users.acl");
+    fs::write(&file, "").unwrap();
+    let site = Site::start_in(dir, "paris", "--aclfile users.acl");
+
+    for mode in [0o600, 0o640] {
+        fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
+        site.client().expect(&[("ACL SAVE", "+OK")]);
+        let saved = fs::metadata(&file).unwrap().permissions();
+        assert_eq!(saved.mode() & 0o777, mode);
+    }
 }
 
 #[test]

@@ -264,7 +264,8 @@ pub(super) fn write(
     file.write_all(&encoding::encode(&text))?;
     file.set_permissions(fs::metadata(&path)?.permissions())?;
     file.sync_all()?;
-    fs::rename(new, path)
+    fs::rename(new, &path)?;
+    fs::File::open(path.with_file_name("."))?.sync_all()
 }
 
 /// Returns the text with the last line of each setting changed. A setting is appended instead if it has no line after
