@@ -58,8 +58,10 @@ pub(crate) struct Calls {
     nanos: u64,
     refused: u64,
     failed: u64,
-    /// The timed calls by duration. Four buckets cover a doubling.
+    /// The calls that were timed while `latency-tracking` was on, by duration. Four buckets cover a doubling.
     durations: [u32; BUCKETS],
+    /// The time that the calls in `durations` took, in nanoseconds.
+    kept_nanos: u64,
 }
 
 impl CommandStats {
@@ -136,8 +138,11 @@ impl CommandStats {
         calls.timed += 1;
         calls.nanos = calls.nanos.saturating_add(nanos);
 
-        let bucket = &mut calls.durations[bucket(nanos)];
-        *bucket = bucket.saturating_add(are_kept.into());
+        if are_kept {
+            let bucket = &mut calls.durations[bucket(nanos)];
+            *bucket = bucket.saturating_add(1);
+            calls.kept_nanos = calls.kept_nanos.saturating_add(nanos);
+        }
     }
 
     /// Counts an error by its code. `reply` is the encoded error, with its leading `-`.
@@ -223,6 +228,7 @@ impl Calls {
             refused: 0,
             failed: 0,
             durations: [0; BUCKETS],
+            kept_nanos: 0,
         }
     }
 
@@ -244,12 +250,12 @@ impl Calls {
         self.nanos as f64 / 1000.0 / self.timed.max(1) as f64
     }
 
-    /// Returns the number of timed calls and their time in seconds.
-    pub(crate) fn timed(&self) -> (u64, f64) {
-        (self.timed, self.nanos as f64 / 1e9)
+    /// Returns the number of calls in the histogram, and their time in seconds.
+    pub(crate) fn kept(&self) -> (u64, f64) {
+        (self.within(f64::INFINITY), self.kept_nanos as f64 / 1e9)
     }
 
-    /// Returns the number of timed calls that ended within some microseconds.
+    /// Returns the number of calls in the histogram that ended within some microseconds.
     pub(crate) fn within(&self, micros: f64) -> u64 {
         let buckets = self
             .durations
@@ -321,6 +327,21 @@ mod tests {
                 "{nanos} ends at {end}"
             );
         }
+    }
+
+    #[test]
+    fn the_whole_histogram_stands_still_without_latency_tracking() {
+        let mut stats = CommandStats::default();
+        let get = CommandSpec::find(&[b"GET"]).unwrap();
+        for are_kept in [true, false, false] {
+            stats.durations.are_kept = are_kept;
+            stats.record_duration(get, Duration::from_millis(1));
+        }
+
+        let get = stats.commands().next().unwrap();
+        let (count, seconds) = get.kept();
+        assert_eq!((get.within(2000.0), count), (1, 1));
+        assert!((seconds - 0.001).abs() < 1e-9, "{seconds}");
     }
 
     #[test]

@@ -320,16 +320,16 @@ fn calls(stats: &CommandStats, page: &mut Page) {
     page.begin("quipu_call_duration_seconds", "histogram", help);
     for calls in stats.commands() {
         let label = format!("command=\"{}\"", calls.name());
-        let (timed, seconds) = calls.timed();
+        let (count, seconds) = calls.kept();
         for micros in (0..BUCKETS).map(|at| f64::from(1 << (2 * at))) {
             page.sample(
                 &format!("_bucket{{{label},le=\"{}\"}}", micros / 1e6),
                 calls.within(micros),
             );
         }
-        page.sample(&format!("_bucket{{{label},le=\"+Inf\"}}"), timed);
+        page.sample(&format!("_bucket{{{label},le=\"+Inf\"}}"), count);
         page.sample(&format!("_sum{{{label}}}"), format!("{seconds:.9}"));
-        page.sample(&format!("_count{{{label}}}"), timed);
+        page.sample(&format!("_count{{{label}}}"), count);
     }
 }
 
