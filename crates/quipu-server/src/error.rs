@@ -34,7 +34,7 @@ pub enum StartError {
     OpenHttp,
     /// The setting with this name has an invalid value, for this reason.
     Setting(String, &'static str),
-    /// The asynchronous runtime cannot be created.
+    /// The operating system does not provide the asynchronous runtime, signal handlers or random numbers.
     Runtime(io::Error),
     /// The server has stopped, and the disk refused its latest changes.
     Unsaved {

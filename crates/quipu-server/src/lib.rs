@@ -99,6 +99,7 @@ mod storage;
 mod tasks;
 
 use std::cell::RefCell;
+use std::io;
 use std::rc::Rc;
 
 use crate::acl::Renames;
@@ -192,7 +193,7 @@ async fn run(
     if lacks_secret {
         // Nobody knows a random secret, so no other site can link.
         let mut secret = [0; 32];
-        fill_random(&mut secret).map_err(|_| StartError::Open)?;
+        fill_random(&mut secret).map_err(|error| StartError::Runtime(io::Error::other(error)))?;
         config.secret = Some(hex(&secret));
     }
 
@@ -261,7 +262,7 @@ async fn run(
         .collect();
     let site = long_names.spell_out(site);
 
-    let signal = stop::signal();
+    let signal = stop::signal()?;
     ready(&Ready {
         site,
         port,

@@ -3,7 +3,7 @@
 //! A clean stop pauses writes, drains requests, passes its homes and changes on, and sends the last replies.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -372,22 +372,27 @@ pub(crate) async fn wait(
     result
 }
 
-/// Installs the signal handlers. The future completes at the first SIGINT or SIGTERM, or at once if their handlers
-/// cannot be installed.
-pub(crate) fn signal() -> impl Future<Output = ()> {
+/// Installs the signal handlers. The future completes at the first SIGINT or SIGTERM.
+///
+/// # Errors
+/// [`StartError::Runtime`] if the handler of either cannot be installed.
+pub(crate) fn signal() -> Result<impl Future<Output = ()>, StartError> {
     use tokio::signal::unix::{SignalKind, signal};
     // Without a handler, a file size limit would end the process. Writes now fail as on a full disk.
     let size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()));
     // As in Redis, a closed terminal or a log rotation does not end the server.
     let hangup = signal(SignalKind::hangup());
-    let interrupt = signal(SignalKind::interrupt());
-    let terminate = signal(SignalKind::terminate());
 
-    async move {
+    let failed = |error: io::Error| {
+        StartError::Runtime(io::Error::other(format!(
+            "signals cannot be handled: {error}"
+        )))
+    };
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+
+    Ok(async move {
         let _handled = (size, hangup);
-        let (Ok(mut interrupt), Ok(mut terminate)) = (interrupt, terminate) else {
-            return;
-        };
         tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
-    }
+    })
 }
