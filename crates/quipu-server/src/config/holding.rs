@@ -8,6 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use crate::error::StartError;
 use crate::slots::numbers;
 
 /// The ranges that a server holds.
@@ -30,10 +31,17 @@ impl Holding {
     }
 
     /// Removes what this process has saved with other flags. It would become valid again if those flags returned.
-    pub(crate) fn remove_stale(&self, data: &Path) {
-        if self.read_saved(data, self.index).is_none() {
-            // Usually there is no file.
-            let _ = fs::remove_file(path(data, self.index));
+    pub(crate) fn remove_stale(&self, data: &Path) -> Result<(), StartError> {
+        if self.read_saved(data, self.index).is_some() {
+            return Ok(());
+        }
+
+        let path = path(data, self.index);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(StartError::Data(path, error))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -105,7 +113,7 @@ mod tests {
             index: 0,
         };
         first.save(&data, &[0, 5]).unwrap();
-        first.remove_stale(&data);
+        first.remove_stale(&data).unwrap();
         assert_eq!(
             [0, 1].map(|process| first.initial_ranges(&data, process)),
             [vec![0, 5], vec![2]]
@@ -116,8 +124,25 @@ mod tests {
             ..first
         };
         assert_eq!(second.initial_ranges(&data, 0), [0, 1]);
-        second.remove_stale(&data);
+        second.remove_stale(&data).unwrap();
         assert_eq!(first.initial_ranges(&data, 0), [0, 1]);
+
+        fs::remove_dir_all(&data).unwrap();
+    }
+
+    #[test]
+    fn only_a_missing_file_need_not_be_removed() {
+        let data = std::env::temp_dir().join(format!("quipu-stale-{}", std::process::id()));
+        let holding = Holding {
+            count: 2,
+            processes: vec![vec![0]],
+            index: 0,
+        };
+        holding.remove_stale(&data).unwrap();
+
+        fs::create_dir_all(path(&data, 0)).unwrap();
+        let error = holding.remove_stale(&data).unwrap_err().to_string();
+        assert!(error.contains("held-0"), "{error}");
 
         fs::remove_dir_all(&data).unwrap();
     }

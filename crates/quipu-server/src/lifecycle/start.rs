@@ -48,10 +48,12 @@ pub(crate) fn open_all(
     notes: &mut Vec<String>,
 ) -> Result<Option<(Shards, Vec<OpenedShard>)>, StartError> {
     // 0 stands for all keys if these are not sharded.
-    let held = config.ranges.as_ref().map_or(vec![0], |holding| {
-        holding.remove_stale(&config.data);
+    let held = if let Some(holding) = &config.ranges {
+        holding.remove_stale(&config.data)?;
         holding.initial_ranges(&config.data, holding.index)
-    });
+    } else {
+        vec![0]
+    };
 
     let all = held
         .into_iter()
