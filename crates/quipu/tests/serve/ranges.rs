@@ -112,6 +112,16 @@ fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
     ]);
 }
 
+#[test]
+fn cluster_help_lists_only_supported_subcommands() {
+    let site = Site::start("paris", "--ranges 3");
+    let help = site.client().call("CLUSTER HELP");
+    assert!(
+        help.contains("+KEYSLOT") && !help.contains("MEET"),
+        "{help}"
+    );
+}
+
 fn terminate(process: u32) {
     assert!(
         Command::new("kill")

@@ -84,20 +84,11 @@ fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     Err(SYNTAX.into())
 }
 
+/// Lists the subcommands of a container, except those that the server always refuses.
 fn help(container: &str, session: &mut Session) -> Result {
-    write_help(
-        find_by_name(container.as_bytes()).ok_or(SYNTAX)?,
-        specs(),
-        session.out(),
-    );
-    Ok(Response::Written)
-}
-
-/// `SENTINEL HELP`: lists the subcommands, except those that the server always refuses.
-fn sentinel_help(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let supported = specs().filter(|spec| spec.summary != NOT_SUPPORTED);
     write_help(
-        find_by_name(b"sentinel").ok_or(SYNTAX)?,
+        find_by_name(container.as_bytes()).ok_or(SYNTAX)?,
         supported,
         session.out(),
     );
@@ -353,7 +344,7 @@ const SENTINEL: &[(Spec, Run)] = &[
     (Spec::new("sentinel|reset", 3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
     (Spec::new("sentinel|set", -5, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
     (Spec::new("sentinel|simulate-failure", -3, DISCOVERY).doc("", NOT_SUPPORTED), OnServer(sentinel::refuse)),
-    (Spec::help("sentinel|help"), OnServer(sentinel_help)),
+    (Spec::help("sentinel|help"), OnServer(|_, session, _| help("sentinel", session))),
 ];
 
 #[rustfmt::skip]
