@@ -12,7 +12,8 @@ use crate::protocol::Task;
 /// Only after [`ForwardError::Indeterminate`] may the command have run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForwardError {
-    /// The home with this name cannot be reached.
+    /// The home with this name cannot be reached. The name is empty if the key has lost its home since the command was
+    /// planned.
     Unreachable(String),
     /// Too many bytes of requests are open at this site.
     NoRoom,
@@ -41,6 +42,9 @@ impl fmt::Display for ForwardError {
                  missing voters with `quipu members`",
                 Self::NO_LEADER_PHRASE
             ),
+            Self::Unreachable(home) if home.is_empty() => {
+                f.write_str("LOADING the home of this key has just been removed: try again")
+            }
             Self::Unreachable(home) => write!(
                 f,
                 "LOADING {home} decides about this key and {}: try again, or move the home \

@@ -436,6 +436,23 @@ fn a_batch_that_the_site_rejects_fails_after_the_earlier_ones() {
 }
 
 #[test]
+fn a_batch_whose_home_was_removed_fails_with_that_reason() {
+    let mut connection = Connection::new();
+    connection.push("INCR s");
+    connection.host.store.set_home(b"", "", true);
+    let request = connection
+        .forwarder
+        .flush(&mut connection.host, Now::default());
+    assert!(request.is_none());
+
+    let error = connection.output().remove(0).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "LOADING the home of this key has just been removed: try again"
+    );
+}
+
+#[test]
 fn a_command_without_a_reply_is_indeterminate_unless_it_was_never_sent() {
     let indeterminate = || Err(ForwardError::Indeterminate);
     for (outcome, output) in [

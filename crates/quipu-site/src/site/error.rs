@@ -37,13 +37,17 @@ impl std::error::Error for ForgetError {}
 /// A request was not [sent](super::Site::submit_request), because its home cannot be reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HomeUnreachable {
-    /// The name of the home.
+    /// The name of the home, or an empty string if the key has none.
     pub home: String,
 }
 
 impl fmt::Display for HomeUnreachable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the home {} cannot be reached", self.home)
+        if self.home.is_empty() {
+            f.write_str("the key has no home")
+        } else {
+            write!(f, "the home {} cannot be reached", self.home)
+        }
     }
 }
 
