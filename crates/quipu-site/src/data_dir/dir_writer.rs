@@ -11,6 +11,9 @@ use super::{File, Files, append_rope};
 /// The name of a snapshot until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
 
+/// A snapshot is synced whenever it has grown by this many bytes. One long sync at its end would delay the WAL.
+const SYNC_EVERY: u64 = 4 << 20;
+
 /// Writes the snapshots and the manifest of a data directory, and deletes obsolete files. A
 /// [`WalWriter`](super::WalWriter) writes the WAL.
 pub struct DataDirWriter<F: Files> {
@@ -58,13 +61,21 @@ impl<F: Files> DataDirWriter<F> {
 
     /// Appends a part to the snapshot. An error aborts the snapshot, which loses nothing: the WAL still has everything.
     pub fn add_part(&mut self, part: &Rope) {
-        if let Some((file, size)) = &mut self.snapshot {
-            let mut record = Rope::with_capacity(HEAD + part.owned_len());
-            append_record(&mut record, part);
-            *size += record.len() as u64;
-            if let Err(error) = append_rope(file, &record, 0) {
-                self.abort_snapshot(error);
-            }
+        let Some((file, size)) = &mut self.snapshot else {
+            return;
+        };
+
+        let mut record = Rope::with_capacity(HEAD + part.owned_len());
+        append_record(&mut record, part);
+        let next_sync = (*size + 1).next_multiple_of(SYNC_EVERY);
+        *size += record.len() as u64;
+
+        let mut written = append_rope(file, &record, 0);
+        if *size >= next_sync {
+            written = written.and_then(|()| file.sync());
+        }
+        if let Err(error) = written {
+            self.abort_snapshot(error);
         }
     }
 
