@@ -35,4 +35,4 @@ pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
 pub(crate) use slab::{LARGE_BLOCK, Slab};
-pub(crate) use table::Table;
+pub(crate) use table::{PendingLookup, Table};

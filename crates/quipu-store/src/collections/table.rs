@@ -38,6 +38,22 @@ pub(crate) struct Table<V, const BLOCK: usize = SMALL_BLOCK> {
     hasher: FixedState,
 }
 
+/// A lookup whose name is hashed already. The rest takes few instructions, so the cache misses of a loop over many
+/// lookups overlap.
+#[derive(Clone, Copy)]
+pub(crate) struct PendingLookup<'a> {
+    index: &'a Index,
+    hash: u64,
+}
+
+impl PendingLookup<'_> {
+    /// Returns the cell that most likely has the name, without reading any entry. It may have another name.
+    #[inline]
+    pub(crate) fn guess_cell(self) -> Option<u32> {
+        self.index.find(self.hash, |_| true)
+    }
+}
+
 impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     /// Creates an empty table. Hashes depend on `seed`, which clients must not know.
     pub(crate) fn new(seed: u64) -> Self {
@@ -118,11 +134,13 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
         }
     }
 
-    /// Returns the cell that most likely has a name, without reading any entry. It may have another name: check
-    /// with [`Self::is_at`].
+    /// Hashes a name, and leaves the search of the index for later.
     #[inline]
-    pub(crate) fn guess(&self, name: &[u8]) -> Option<u32> {
-        self.index.find(self.hasher.hash_one(name), |_| true)
+    pub(crate) fn begin_lookup(&self, name: &[u8]) -> PendingLookup<'_> {
+        PendingLookup {
+            index: &self.index,
+            hash: self.hasher.hash_one(name),
+        }
     }
 
     /// Returns true if the entry at a cell has this name.

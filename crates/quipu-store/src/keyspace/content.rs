@@ -20,7 +20,7 @@ use quipu_rdb::{put_text, type_byte};
 
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
 use crate::causal::{History, Incarnation, NEVER};
-use crate::collections::{Container, OVERHEAD, Slab};
+use crate::collections::{Container, OVERHEAD, PendingLookup, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::{
@@ -396,13 +396,13 @@ impl<'a> Content<'a> {
         self.object().map_or(NEVER, Object::expiry)
     }
 
-    /// Returns the cell that most likely has a field or a member, if there is a table of them.
+    /// Begins the lookup of a field or a member, if there is a table of them.
     #[inline]
-    pub(crate) fn guess_cell(self, name: &[u8]) -> Option<u32> {
+    pub(crate) fn begin_lookup(self, name: &[u8]) -> Option<PendingLookup<'a>> {
         match self {
-            Self::Hash(fields) => fields.table()?.guess(name),
-            Self::Set(members) => members.table()?.guess(name),
-            Self::SortedSet(scores) => scores.table()?.guess(name),
+            Self::Hash(fields) => Some(fields.table()?.begin_lookup(name)),
+            Self::Set(members) => Some(members.table()?.begin_lookup(name)),
+            Self::SortedSet(scores) => Some(scores.table()?.begin_lookup(name)),
             _ => None,
         }
     }

@@ -29,7 +29,7 @@ use smallvec::SmallVec;
 
 pub(crate) use crate::causal::NEVER;
 use crate::causal::{Author, History, INTERVAL, Incarnation};
-use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, Table};
+use crate::collections::{Cells, Container, Garbage, LARGE_BLOCK, LazyFree, PendingLookup, Table};
 use crate::database::{DATABASES, RESERVED, namespace_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
@@ -335,13 +335,15 @@ impl Keyspace {
     fn prefetch(&self, cells: &[u32], names: &[[&[u8]; 2]]) {
         let mut objects = SmallVec::<[&Object; PREFETCHED]>::new();
         let mut parts = SmallVec::<[_; PREFETCHED]>::new();
+        let mut lookups = SmallVec::<[_; PREFETCHED]>::new();
         for (index, cell) in cells.iter().enumerate() {
             match self.at(*cell) {
                 None | Some((_, Content::Counter([_]))) => {}
                 Some((_, Content::Object(object))) => objects.push(object),
                 Some((_, part)) => {
                     if let Some([_, member]) = names.get(index) {
-                        parts.push((part, part.guess_cell(member).unwrap_or(u32::MAX)));
+                        parts.push(part);
+                        lookups.push(part.begin_lookup(member));
                     }
                 }
             }
@@ -355,9 +357,19 @@ impl Keyspace {
         black_box(objects.iter().fold(0, |all, object| {
             all ^ object.scalar.touch() ^ object.expiries.touch()
         }));
+
+        let member_cells: SmallVec<[u32; PREFETCHED]> = lookups
+            .iter()
+            .map(|lookup| {
+                lookup
+                    .and_then(PendingLookup::guess_cell)
+                    .unwrap_or(u32::MAX)
+            })
+            .collect();
         black_box(
             parts
                 .iter()
+                .zip(&member_cells)
                 .fold(0, |all, (part, cell)| all ^ part.touch(*cell)),
         );
     }
