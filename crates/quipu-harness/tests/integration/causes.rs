@@ -542,15 +542,15 @@ fn anomalies_of_transactions_are_explained() {
 }
 
 /// Takes the node's name, a request and the results of its RPCs so far. Returns the next RPC to `lin-kv`, or the reply.
-type Script = fn(&str, &Request, &[Value]) -> ControlFlow<Reply, KvRequest>;
+type Handler = fn(&str, &Request, &[Value]) -> ControlFlow<Reply, KvRequest>;
 
 /// A node that serves each request by a script. A write and a missing key both return null.
 struct Scripted {
-    script: Script,
+    script: Handler,
     waiting: BTreeMap<RpcId, (ReplyTo, Request, Vec<Value>)>,
 }
 
-fn scripted(script: Script) -> MakeNode {
+fn scripted(script: Handler) -> MakeNode {
     Arc::new(move || {
         Box::new(Scripted {
             script,
@@ -663,7 +663,7 @@ fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
 
 #[test]
 fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
-    let script: Script = |_, request, values| match (request, values) {
+    let script: Handler = |_, request, values| match (request, values) {
         (Request::Log(LogRequest::CommitOffsets(offsets)), []) => {
             let value = Value::map(
                 offsets

@@ -7,7 +7,6 @@ use quipu_sim::{Fault, Partition};
 
 use super::{Section, Sweep};
 use crate::load::{Load, Pace};
-use crate::mechanism::Mechanism;
 use crate::setup::Setup;
 use crate::table::{Table, one_decimal};
 

@@ -285,7 +285,7 @@ impl ServeCommand {
 
         spawn_purger();
         serve(config, on_ready, move |level, text| {
-            server_log.write(level, &text)
+            server_log.write(level, &text);
         })
         .map_err(|error| match error {
             StartError::Unsaved { .. } => Exit::crash(error),
