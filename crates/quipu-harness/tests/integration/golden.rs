@@ -113,7 +113,7 @@ impl Situation {
             ("without", _) => self.settings.without = Some(parse(value)),
             ("seq-kv", _) => self.options.seq_kv = parse(value),
             ("final reads", _) => {
-                self.script.final_reads = value.split(", ").map(parse_node).collect()
+                self.script.final_reads = value.split(", ").map(parse_node).collect();
             }
             ("search", Some((operations, "operations"))) => self.search = Some(parse(operations)),
             _ => panic!("there is no setting `{name}: {value}`"),
