@@ -12,15 +12,16 @@
 //! changes. The bytes are those of [`quipu_crdt::wire`], so programs in Rust and JavaScript can exchange
 //! them. Elements, keys and values are strings.
 //!
-//! Users do not get these classes directly. `wrappers.js` generates a JavaScript class around each, which checks
-//! the arguments and notifies listeners. Methods marked `skip_typescript` are for the code in `lib` only.
+//! Users do not get these classes directly. `wrappers.js` generates a JavaScript class around each, which checks the
+//! arguments and notifies listeners. Methods marked `skip_typescript` are for the JavaScript in `npm/lib` only.
 //!
 //! # Code map
 //! - `replica.rs`: what the classes share. The macro `replica!` gives each its constructor and the methods that
 //!   synchronise it; `causal!` adds those that forget old replicas. `failure.rs`: exceptions.
 //! - `counters.rs`, `sets.rs`, `registers.rs`, `maps.rs` with `resettable.rs`, `cart.rs`, `document.rs`, `text.rs`:
 //!   the classes, by family.
-//! - `value.rs`: plain JavaScript values, to and from the values of documents. `copy.rs`: writes that keep counters.
+//! - `value.rs`: plain JavaScript values, to and from the values of documents.
+//! - `copy.rs`: splits a write to a document, so that it does not replace unchanged counters by plain numbers.
 //! - `diff.rs`: the difference between two strings.
 //!
 //! The doc comments of the classes and their methods become those of the TypeScript types.

@@ -1,6 +1,8 @@
 //! The rows for the G-Counter and the PN-Counter.
 //!
 //! A join has two *sides*, 0 and 1. Both know the same replicas, and each has the higher count for half of them.
+//!
+//! A *peer* is another CRDT library. A *floor* is a minimal implementation, whose cost is a lower bound.
 
 use std::hint::black_box;
 

@@ -59,7 +59,7 @@ pub mod type_byte {
 /// The first RDB version of Valkey's own format.
 pub const VALKEY: u32 = 80;
 
-/// A list of texts in one buffer.
+/// A list of *texts*, which are arbitrary byte strings, in one buffer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Texts {
     bytes: Vec<u8>,

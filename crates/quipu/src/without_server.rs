@@ -51,10 +51,12 @@ pub(crate) fn version() -> String {
     "without the server".to_owned()
 }
 
+/// Always fails, with an error that names `usage`: the command or flag that needs the server.
 pub(crate) fn require(usage: &str) -> Result<(), Exit> {
     Err(missing_server_error(usage))
 }
 
+/// Returns the arguments unchanged. With the server, this rewrites the flags of `serve` in clap's spelling.
 pub(crate) const fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }

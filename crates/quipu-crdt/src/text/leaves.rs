@@ -44,7 +44,7 @@ impl Default for Leaves {
 }
 
 impl Leaves {
-    /// The leaf of a character, or `None` if it is not placed.
+    /// The leaf of a character, or `None` if it is not in the tree.
     #[inline]
     pub(super) fn get(&self, seq: u32) -> Option<u32> {
         if seq >= self.end {

@@ -108,7 +108,7 @@ pub enum TextError {
         /// The end of the range.
         end: Offset,
     },
-    /// The text has more than 2^28 bytes.
+    /// The text to insert has more than 2^28 bytes.
     TooLong {
         /// The number of bytes.
         bytes: usize,

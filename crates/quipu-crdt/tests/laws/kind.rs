@@ -1,6 +1,8 @@
 //! The interface between the data types of this crate and their tests.
 //!
 //! Each type implements [`Kind`]: its commands, and their specification. [`KindReplica`] adapts it to `quipu-laws`.
+//!
+//! A *past* is the part of a history that one replica knows. An *oracle* is a reference implementation to compare with.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Debug};

@@ -14,10 +14,12 @@ use crate::workload::COMMITTED_OFFSETS;
 /// The checks that need data which Maelstrom does not record.
 pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
 
-/// Converts all events, marks the final polls, and removes `crash` events. Unrecognized events stay unchanged.
-/// `is_complete` is true if the history reaches the end of the run.
+/// Converts all events, marks the final polls, and removes `crash` events. An `assign` becomes a `poll` from offset 0
+/// if it is final, and a `list_committed_offsets` otherwise. Unrecognized events stay unchanged. `is_complete` is true
+/// if the history reaches the end of the run.
 pub(super) fn normalize(events: &mut Vec<Event>, is_complete: bool) {
-    // A printed history does not mark final reads. Recognize them as the polls of new clients after the last send.
+    // Jepsen's text form of a history does not mark final reads. Recognize them as the polls of new clients after the
+    // last send.
     if is_complete && !events.iter().any(|event| event.is_final) {
         let sent = events
             .iter()

@@ -362,7 +362,8 @@ fn reads_only_absent(history: &[Operation]) -> bool {
             .all(absent_predicate(history))
 }
 
-/// Converts an anomaly into a proof, with a link for each dependency between its transactions.
+/// Converts an anomaly into a [`Proof`]: the transactions that contradict each other, with a [`Link`] for each
+/// dependency between them.
 fn proof(found: &transaction::Finding) -> Proof {
     let operations = found.transactions();
     let link = |from: usize, cause: &Cause| {

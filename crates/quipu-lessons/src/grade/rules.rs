@@ -16,8 +16,11 @@ use super::trials::Trial;
 pub struct Rules {
     /// The options of the test runs. Their quiet time is the deadline for convergence.
     pub options: Options,
+    /// The demands of the task's text that the test runs do not check.
     pub(super) requires: Vec<Requirement>,
+    /// The node's merge functions, which must be idempotent, commutative and associative.
     pub(super) merges: Vec<Merge>,
+    /// Loads on the node's named counters, each with goals such as a low latency.
     pub(super) trials: Vec<Trial>,
 }
 

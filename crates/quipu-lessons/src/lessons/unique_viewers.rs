@@ -209,7 +209,8 @@ fn relative_error(estimate: f64, viewers: u64) -> f64 {
     estimate / viewers as f64 - 1.0
 }
 
-/// Two viewers at two nodes, one of them at both.
+/// Returns the stories of added counts and of merged sketches. Two viewers visit two nodes, and one of them visits
+/// both.
 fn stories() -> (crate::report::Story, crate::report::Story) {
     let visits = [(0_u16, 1_u64), (0, 2), (1, 2)];
     let story_for = |sketched: bool| {

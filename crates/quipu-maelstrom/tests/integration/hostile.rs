@@ -1,6 +1,6 @@
-//! Tests every built-in node in a session with valid and invalid lines. No node may panic. All output must be valid
-//! messages for strict readers, and each receiver must be known to the session, because under Maelstrom a line to an
-//! unknown receiver silences the node for good.
+//! Tests every built-in node with valid and invalid lines, in a `Session`: a node with its runtime. No node may panic.
+//! All output must be valid messages for strict readers. Each receiver must be a node, a service or an earlier sender,
+//! because under Maelstrom a line to an unknown receiver silences the node for good.
 //!
 //! A failure prints the seed and the command that runs it alone.
 

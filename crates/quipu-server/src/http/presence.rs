@@ -1,7 +1,8 @@
 //! `/v1/presence`: the pages that are currently viewing a key, each with a value such as a name or a cursor.
 //!
-//! Nothing is stored. Each message is published on a channel of the key, which reaches all sites, and becomes the
-//! data of an event unchanged. The server adds a message when a page's stream opens and when it closes.
+//! Nothing is stored. Each message is published on a channel of the key, which reaches all sites, and becomes the data
+//! of an event unchanged. The server adds a message when a page's *stream*, the connection on which it receives events,
+//! opens and when it closes.
 
 use std::rc::Rc;
 
@@ -150,6 +151,7 @@ impl Presence {
             .unsubscribe(&mut caller.server.borrow_mut(), &channel_of(&self.key));
     }
 
+    /// Announces that the page has joined once more, so that the other pages repeat their values.
     pub(super) fn announce_again(&self) {
         self.announce(
             &mut self.server.borrow_mut(),

@@ -27,7 +27,8 @@ const SNAPSHOT_EVERY: u64 = 10_000;
 /// The size of the chunks in which a snapshot is saved to the shared log; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
-/// The reserved field that marks the directory of a witness. A site would mistake it for an empty cluster.
+/// The field of the reserved key that marks the directory of a witness. A site would otherwise mistake that directory
+/// for an empty cluster.
 const WITNESS: &[u8] = b"\0only votes";
 
 /// The results of opening a shard, other than the shard itself.
@@ -128,7 +129,8 @@ pub(crate) fn open(
     }
 
     if is_new && !site.is_loading() {
-        // The site that bootstraps a cluster cannot be behind.
+        // A directory is *behind* if it may lack changes that other sites have. That is impossible for the site that
+        // bootstraps a cluster.
         mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
     } else if is_behind && !leaves {
         site.mark_behind();

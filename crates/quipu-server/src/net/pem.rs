@@ -131,7 +131,8 @@ fn describe_unsupported(key: &PrivateKeyDer<'_>) -> &'static str {
     }
 }
 
-/// Reads a PEM file without byte order marks. Concatenated files can have several.
+/// Reads a PEM file, and removes its UTF-8 byte order marks; concatenated files can have several. Fails for UTF-16 and
+/// for DER.
 fn read(file: &Path) -> Result<String, TlsError> {
     let reason = match fs::read(file) {
         Ok(bytes) => match bytes[..] {

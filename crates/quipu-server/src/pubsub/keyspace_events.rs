@@ -21,6 +21,7 @@ const KEY_MISS: char = 'm';
 pub(crate) struct Events {
     /// Flags in the order of [`FLAGS`].
     enabled: String,
+    /// True if the writes of other sites' clients raise events here too.
     has_remote_writes: bool,
 }
 

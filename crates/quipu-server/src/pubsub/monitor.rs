@@ -27,8 +27,9 @@ impl Monitors {
         self.0.retain(|monitor| monitor.id != client);
     }
 
-    /// Sends a command to all monitors. `source` is the address of its client, or `lua`. `now` is in
-    /// milliseconds. The arguments from the position `secrets` on are redacted.
+    /// Sends a command to all monitors, and removes those that are gone or whose queue is full. `source` is the address
+    /// of the command's client, or `lua`. `now` is in milliseconds. The arguments from the position `secrets` on are
+    /// redacted.
     pub(crate) fn show(
         &mut self,
         now: u64,

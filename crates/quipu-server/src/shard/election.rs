@@ -105,7 +105,7 @@ impl ElectionWatch {
     /// Logs new leaders and voters, and disconnects the subscribers that depended on the previous leader.
     pub(super) fn update(&mut self, site: &Site, global: &mut Global, logger: &Logger) {
         let status = site.election();
-        // A site that learns of a leader only through a relay may not know its term.
+        // A site that reaches the leader only through another site may not know its term.
         let direct = status.as_ref().filter(|status| !status.is_relayed);
         let linked = direct.and_then(|status| Some((status.leader?, status.term)));
         let previous = std::mem::replace(&mut self.linked, linked);

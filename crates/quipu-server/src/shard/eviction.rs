@@ -290,7 +290,8 @@ impl Shard {
         self.site.has_eviction_policy() && !self.site.is_receiving_snapshot()
     }
 
-    /// Returns the rank of the key that this range would remove next, or `None` if it can remove none.
+    /// Returns the rank of the key that this range would remove next, or `None` if it can remove none. The range with
+    /// the lowest rank evicts first.
     pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
         let can_evict = self.policy_allows_eviction()
             && !self.site.is_loading()

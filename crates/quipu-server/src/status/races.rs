@@ -7,7 +7,7 @@ use quipu_store::{Race, RaceKind};
 
 use crate::server::Shards;
 
-/// Returns one entry for each kind and prefix, with the total count and the latest example of all shards.
+/// Returns one entry for each kind of race and key prefix, with the total count and the latest example of all shards.
 pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
     let mut all: BTreeMap<(RaceKind, &str), Race> = BTreeMap::new();
     for race in races(shards) {
@@ -27,7 +27,8 @@ pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
     all.into_values().collect()
 }
 
-/// Returns the counts of a kind for the prefixes that stay listed, and the count for all others.
+/// Returns the counts of a kind for the permanent prefixes, and the count for all others. The first few prefixes that a
+/// shard sees are *permanent*: they stay listed until a reset.
 ///
 /// Unlike the other entries, these never decrease and their number is limited, so they can be metrics.
 pub(super) fn counters(shards: &Shards, kind: RaceKind) -> (BTreeMap<&str, u64>, u64) {

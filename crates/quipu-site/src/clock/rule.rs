@@ -1,6 +1,7 @@
 //! The rule that chooses a site's time.
 //!
-//! A clock is described by its offset from this site's monotonic clock. A correct clock's offset is constant.
+//! A *host clock* is the wall clock of a site's machine. A clock is described by its offset from this site's monotonic
+//! clock. A correct clock's offset is constant.
 //!
 //! - **A host clock that jumps is ignored at once.** The site's time advances by the monotonic clock.
 //! - **A jump is a correction if the hosts of all linked sites agree with it**, and these sites are a majority. If

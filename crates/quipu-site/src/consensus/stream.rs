@@ -1,7 +1,8 @@
 //! The two ends of the stream of entries from the leader to a follower.
 //!
-//! The leader sends each entry once on a link, without waiting for answers. While the follower is behind, it
-//! also sends a probe on each tick. A follower that lacks an entry rejects the probe, and the leader rewinds.
+//! The leader sends each entry once on a link, without waiting for answers. While the follower is behind, it also sends
+//! a *probe*, a message without entries, on each tick. A follower that lacks an entry rejects the probe, and the leader
+//! rewinds.
 
 use std::collections::VecDeque;
 
@@ -31,8 +32,8 @@ pub(super) struct EntryStream {
 }
 
 impl EntryStream {
-    /// Returns the next entries, or else a probe if one is due. Includes at least one pending entry, even if it
-    /// exceeds `room`.
+    /// Returns the next entries, or else a probe if one is due. The entries count as sent, and their bytes are
+    /// subtracted from `room`. Includes at least one pending entry, even if it exceeds `room`.
     pub(super) fn next<'a>(&mut self, log: &'a RaftLog, room: &mut usize) -> Option<Append<'a>> {
         let previous = if self.sent.index > log.applied().index {
             self.sent

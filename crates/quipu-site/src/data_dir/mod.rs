@@ -104,7 +104,7 @@ fn read_from(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut length = 0;
     loop {
-        // Zeros beyond the end of the file would take memory too.
+        // Grow in small steps, because the zeros beyond the end of the file take memory too.
         bytes.resize(length + READ_SIZE.max(length / 16), 0);
         let read = file.read(at + length as u64, &mut bytes[length..])?;
         if read == 0 {

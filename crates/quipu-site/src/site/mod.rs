@@ -328,7 +328,8 @@ impl Site {
         self.store.knows(version)
     }
 
-    /// Returns the keys of long strings whose value this site lacks, each with the site that has written it.
+    /// Returns the keys of long strings whose value this site lacks, each with the site that has written it. A value is
+    /// missing if its patch arrived after a concurrent change had replaced the value that the patch applies to.
     pub fn keys_with_missing_values(&mut self) -> Vec<(Vec<u8>, NodeName)> {
         self.store.missing_values()
     }
@@ -396,6 +397,7 @@ impl Site {
     }
 
     /// Returns the position before which the shared log has every frame of the WAL, or `None` without an open session.
+    /// A *session* is one connection to the engine of the shared log.
     pub fn shared_log_confirmed_offset(&self) -> Option<WalOffset> {
         self.shared_log.as_ref()?.confirmed_offset()
     }
@@ -618,7 +620,8 @@ impl Site {
     }
 
     /// Records whether the runtime has a connection to another site, even one in its handshake. While it has, an
-    /// unverified clock waits longer for a peer's reading, because a handshake can take seconds.
+    /// [unverified](Site::is_clock_unverified) clock waits longer for a peer's reading, because a handshake can take
+    /// seconds.
     pub const fn set_link_expected(&mut self, is_connected: bool) {
         self.replica.set_link_expected(is_connected);
     }
@@ -628,7 +631,8 @@ impl Site {
         self.replica.take_clock_events()
     }
 
-    /// Returns true while the site waits for a peer's clock. Its runtime must hold back client commands.
+    /// Returns true while the site's time is *unverified*: after a start or a long pause, it stands still until a
+    /// linked site has sent its own. The runtime must hold back client commands meanwhile.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.replica.clock().is_unverified()

@@ -1,4 +1,5 @@
-//! The content of a key: a compactly encoded counter, a single collection, or an object.
+//! The content of a key: a compactly encoded counter, a single collection, or an *object*. That is the general
+//! encoding, with room for a string, several types and expiries.
 //!
 //! | content | bytes in the table | further bytes |
 //! |---|---|---|
@@ -366,7 +367,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the string, or a field of the hash if it has sums of a counter.
+    /// Returns the key's scalar, or that of the hash field which `at` names. May return `None` if it has no increments.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
         match self {
             Self::Counter(_) if at.field.is_some() => None,

@@ -137,7 +137,7 @@ pub struct Store {
     pub keys: Keyspace,
     /// The changes of this site that the host has not taken yet.
     pub outbox: Outbox,
-    /// The frames that a flush of another site may need.
+    /// The frames that must be applied again after a concurrent `FLUSHALL` of another site.
     pub recent: RecentFrames,
     /// The eviction policy and its candidates.
     pub eviction: EvictionPool,
@@ -159,7 +159,8 @@ pub struct Store {
     pub directories: Directories,
     /// The known scripts.
     pub scripts: Scripts,
-    /// The state of following a Redis: its held expiries, and the changes of this cluster's clients.
+    /// The state of a migration that replays the commands of a Redis: its held TTLs, and the changes of this cluster's
+    /// clients.
     pub replay: Replay,
     pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,
@@ -334,7 +335,8 @@ impl Store {
         drop(self.keys.take_lazy_free());
     }
 
-    /// Makes this the store of one range. It then writes [revisions](crate::Revisions).
+    /// Makes this the store of one range. Its changes of users and libraries then also write
+    /// [revisions](crate::Revisions), by which a server keeps these equal in all its ranges.
     pub const fn set_range(&mut self) {
         self.is_range = true;
     }
@@ -402,7 +404,7 @@ impl Store {
         let now = now.saturating_sub(self.lag);
         if now > self.now || self.now - now > MAX_CLOCK_STEP_BACK {
             if self.format >= TIMED && interval(now) != interval(self.now) {
-                // All changes of a frame count as made in the same interval.
+                // Write times are rounded down to intervals, and all changes of a frame must be in the same one.
                 self.seal();
             }
 
@@ -516,8 +518,9 @@ impl Store {
             .unwrap_or(0)
     }
 
-    /// Returns the number of single-change flushes and merges so far. Both move keys to other cells, so an unfinished
-    /// [snapshot](Store::snapshot_chunk) must restart when this number changes.
+    /// Returns how often all keys were replaced: by a `FLUSHALL` that is applied as one change, or by merging a
+    /// snapshot. Both move keys to other cells, so an unfinished [snapshot](Store::snapshot_chunk) must restart when
+    /// this number changes.
     pub const fn flushes(&self) -> u64 {
         self.flushes
     }

@@ -71,7 +71,8 @@ impl Watches {
         !self.ready.is_empty() || self.is_swapped
     }
 
-    /// Returns true if databases were swapped since the last call. Clients then await other stored names.
+    /// Returns true if, since the last call, databases were swapped or the whole content was replaced while clients
+    /// were blocked. They may then have to await other stored names.
     pub const fn take_swapped(&mut self) -> bool {
         std::mem::replace(&mut self.is_swapped, false)
     }

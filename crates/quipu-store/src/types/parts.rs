@@ -86,7 +86,7 @@ impl Parts {
         self.0.iter_mut().find_map(T::of_mut)
     }
 
-    /// Removes and returns the content for which `is_old` is true.
+    /// Removes and returns the content whose dots satisfy `is_old`, such as that which an expiry hides.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let mut older = Self::default();
         for mut part in std::mem::take(&mut self.0) {

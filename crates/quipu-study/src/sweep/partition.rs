@@ -1,4 +1,6 @@
 //! The section on partitions: the availability on each side.
+//!
+//! The *home* is node `n0`, which is the store, the leader or the hub of the gossip.
 
 use std::time::Duration;
 

@@ -92,7 +92,7 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
         was_older.fetch_or(writes_format(&sites[0], 5), Ordering::Relaxed);
     });
     if was_older.into_inner() {
-        // The cluster lacks the modes of a new one.
+        // A cluster that an older release created lacks the default presets, and reports that.
         sites[1].until_reported("run `quipu home --for ");
     }
 }

@@ -1,4 +1,6 @@
 //! Translates the Rust signatures of exported functions into API lines with TypeScript types.
+//!
+//! An *API line* states one fact, such as the type of an argument. `compare.rs` compares the lines of two releases.
 
 use std::collections::BTreeMap;
 

@@ -63,8 +63,8 @@ impl SavedRun {
         Ok(saved)
     }
 
-    /// Checks a script, which may have been edited by hand. Rejects workers that do not exist, actions of another
-    /// workload, and two final reads by one worker.
+    /// Checks the script: the fixed list of operations, faults and final reads, which may have been edited by hand.
+    /// Rejects workers that do not exist, actions of another workload, and two final reads by one worker.
     fn check_script(&self) -> Result<(), LoadError> {
         let Some(script) = &self.script else {
             return Ok(());

@@ -35,7 +35,8 @@ enum Rejection {
 }
 
 impl ProcessWorld {
-    /// Checks a line of a node's stdout and sends its message.
+    /// Checks a line of a node's stdout and sends its message. Once a node has used up its budget of messages, that is
+    /// a mistake, and only its messages to clients are still sent.
     pub(super) fn on_line(&mut self, node: u16, incarnation: usize, text: &str) {
         let state = &mut self.nodes[usize::from(node)].incarnations[incarnation];
         state.lines += 1;

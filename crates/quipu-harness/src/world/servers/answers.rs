@@ -10,7 +10,7 @@ use redis::{FromRedisValue, RedisError, Value as RedisValue};
 use crate::history::ReplyError;
 
 /// Converts the answer to a command into a reply of the given shape. A change is acknowledged with a plain `AddOk`,
-/// because Redis does not name the changes that it adds and removes.
+/// because Redis has nothing like the lists `added` and `removed` of a node's reply.
 pub(super) fn to_reply(shape: ReplyShape, answer: RedisValue) -> Result<Reply, ReplyError> {
     match shape {
         ReplyShape::Echo => convert(answer).map(|text: String| Reply::Echo(Value::text(text))),

@@ -10,7 +10,8 @@ use super::world::ServerError;
 use crate::world::process::clock::Clock;
 use crate::world::process::slot::NodeSlot;
 
-/// Running servers, with a link between each two. Dropping it kills the servers.
+/// Running servers. Each two are connected through a proxy, their *link*, which can be cut. Dropping the cluster kills
+/// the servers.
 #[derive(Debug)]
 pub struct Cluster {
     clock: Clock,

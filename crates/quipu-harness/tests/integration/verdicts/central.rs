@@ -106,7 +106,7 @@ impl Node for Central {
         match event {
             Event::Start { recovered } => {
                 self.last_msg_id = i64::try_from(cx.boot() / 2).unwrap_or(0);
-                // Replaying the requests in order produces the same names again.
+                // Replaying the requests in order gives the store's entries the same unique names again.
                 for Record(bytes) in recovered {
                     if let Ok(request) = decode_request(&String::from_utf8_lossy(&bytes)).request {
                         (self.serve)(&mut self.store, &request);

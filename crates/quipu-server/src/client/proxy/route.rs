@@ -1,4 +1,7 @@
 //! Runs a client's commands in order, each on the server that holds its range.
+//!
+//! A *unit* is a command or a whole transaction, and runs on a single server. The *session* is the client's state at
+//! this server, such as its user and its database.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -329,7 +332,8 @@ impl AnyRange<'_> {
             .is_some()
     }
 
-    /// Returns true if the client reads for a stream of events.
+    /// Returns true if the client reads the keys of an HTTP event stream. Such a client tracks keys, and reads them at
+    /// this site, as after `READONLY`.
     fn is_stream(&self) -> bool {
         self.session.reads_here() && self.is_tracking()
     }

@@ -28,6 +28,7 @@ pub(super) struct Machine {
     pub(super) plain_writes: u64,
     /// Encoded messages, each with its receiver and true for entries.
     pub(super) outbox: Vec<(NodeName, bool, Vec<u8>)>,
+    /// The sites for which Raft has requested a call of `send_entries`.
     pub(super) woken: Vec<NodeName>,
     first_voters: Vec<Voter>,
     /// The start of the sync in progress, and the end of the WAL then.
@@ -58,7 +59,7 @@ impl Machine {
         }
     }
 
-    /// Replays the WAL.
+    /// Restarts the machine: drops its unsent messages, replays the WAL, and returns the new Raft instance.
     pub(super) fn start(&mut self) -> Raft {
         (self.syncing, self.requested, self.plain_writes) = (None, 0, 0);
         self.applied.clear();
@@ -87,6 +88,7 @@ impl Machine {
         )
     }
 
+    /// Begins a requested sync, and completes the one in progress once it has taken `sync_time`.
     pub(super) fn run_disk(&mut self) {
         if self.syncing.is_none() && self.requested > self.synced {
             self.syncing = Some((self.monotonic, self.wal.len()));

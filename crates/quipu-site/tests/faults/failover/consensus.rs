@@ -13,7 +13,7 @@ pub(super) struct Consensus {
     committed: BTreeMap<(ReplicaId, u64), Frame>,
     /// The requests that these entries answer.
     answered: BTreeSet<(ReplicaId, u64)>,
-    /// The leader of each term of each group, and its process.
+    /// The leader of each term of each group, and the number of its process, which changes with each restart.
     leaders: BTreeMap<(ReplicaId, Term), (NodeName, u64)>,
     /// The latest vote that each voter has sent, with its group, by the voter's directory id.
     votes: BTreeMap<u64, (ReplicaId, Ballot)>,

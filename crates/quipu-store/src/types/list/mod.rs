@@ -1,5 +1,7 @@
 //! Lists. Each element has a [position] that is the same at all sites. Changes refer to positions, never to indexes.
 //!
+//! A position is a path, as in Logoot, and a *step* is one component of it. A pushed element has a single step.
+//!
 //! The removal of many adjacent elements is a small change, because it names only the first and the last position.
 //!
 //! `position.rs` has the positions and their encoding, and `commands.rs` has `LPUSH` and its relatives.

@@ -1,4 +1,7 @@
 //! Splitting and combining strings and counters: at an expiry, and when two snapshots are merged.
+//!
+//! A *sum* is an [`Increments`]: consecutive increments of one incarnation. An *annotation* is an entry among the
+//! writes of a hash field that describes its expiry, and is not a value.
 
 use super::expiry::{annotation_of, merged_annotations};
 use super::{Folded, Increments, More, Scalar, is_replaced, sort};
@@ -71,7 +74,8 @@ impl Scalar {
         Self::of(all)
     }
 
-    /// Removes and returns the old content. A sum is as old as its last increment.
+    /// Removes and returns the content whose dots satisfy `is_old`, such as that which an expiry hides. A sum has the
+    /// dot of its last increment.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         let Self { write, more } = std::mem::take(self);
         let More {

@@ -32,7 +32,7 @@ pub(crate) struct ScoreTable {
 /// A member in 21 bytes.
 #[derive(Clone, Copy)]
 pub(crate) enum ScoreEntry {
-    /// One written score: its rule, the change that wrote it, and the score's little-endian bytes.
+    /// One written score: its `ZADD` option, the change that wrote it, and the score's little-endian bytes.
     Written(Rule, DotAndTime, [u8; 8]),
     /// The increments of one incarnation.
     Increments(PackedSum),

@@ -40,7 +40,7 @@ fn an_id_counts_once_wherever_it_is_repeated() {
 #[test]
 fn a_removal_deletes_the_increment_but_remembers_its_id() {
     let once = "QUIPU.INCRBY k 5 ID x";
-    // The event was in the counter that was removed, and the repetition adds nothing to the next one.
+    // The increment was in the counter that was removed, and the repetition adds nothing to the next one.
     case(
         "",
         &format!("{once}; DEL k"),

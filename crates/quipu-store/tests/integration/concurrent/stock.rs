@@ -95,7 +95,8 @@ fn a_sale_at_two_sites_takes_its_units_once() {
     assert_eq!(heal_and_count(&mut sites), [(3, 8), (5, 8)]);
     assert_eq!(sites.call(1, "GET k:sold"), Reply::Bulk(b"2".to_vec()));
 
-    // The refund outlives the ids, the counter and the name.
+    // The second sale's units were refunded. That outlives the ids of sales and the counter `k:sold`, and survives a
+    // copy to another key.
     for store in &mut sites.stores {
         store.set_time(store.now() + 100_000_000);
         store.forget_ids(&[], &store.version());
@@ -252,7 +253,8 @@ fn a_sale_after_an_unknown_expiry_brings_no_units_back() {
     assert_eq!(heal_and_count(&mut sites), [(0, 3), (3, 3)]);
 }
 
-/// The expiry would remove the sale, and leave the transfer.
+/// By the second site's clock, the old stock has not expired yet. That expiry would remove a sale made now, and leave
+/// the transferred units to be sold again.
 #[test]
 fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
     let mut sites = shops();

@@ -1,4 +1,7 @@
 //! Reading and checking the full encoding.
+//!
+//! The [parent module](super) describes the format. A *piece* is a part of a run whose characters are adjacent. The
+//! *edge* of the document stands in for a missing origin: it is left of the first and right of the last character.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;

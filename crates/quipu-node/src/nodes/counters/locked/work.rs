@@ -32,8 +32,8 @@ impl<K: Kv> Work<'_, K> {
         Ok(new_sum)
     }
 
-    /// Draws a fencing token, reads the data record, and swaps it for one with the new sum and this token. Fails if the
-    /// record has a newer token.
+    /// Draws a fencing token, reads the *data record* (the value `{value, token}` of the key), and swaps it for one
+    /// with the new sum and this token. A batch without adds only reads. Fails if the record has a newer token.
     pub(super) async fn run_fenced<O: Oracle>(&mut self, oracle: &O) -> Result<i64, Failure> {
         let token = self
             .draw_token(oracle)
