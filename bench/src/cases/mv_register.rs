@@ -1,4 +1,6 @@
-//! The rows for the multi-value register. Its *siblings* are the values of concurrent writes.
+//! The benchmarks of the multi-value register. Its *siblings* are the values of concurrent writes.
+//!
+//! Each benchmark is a `Row` of the report: one task, measured for Quipu and for its *peers*, the other libraries.
 
 use std::hint::black_box;
 

@@ -36,7 +36,8 @@ impl NodeName {
     pub const BYTES_MAX: usize = Self::MAX_BYTES;
 
     /// Creates a name from `name`: the text itself up to [`NodeName::MAX_BYTES`] bytes, otherwise `~` and 15
-    /// digits of its hash. The text of a name, [`NodeName::as_str`], gives the same name again.
+    /// digits of its hash. A text with a zero byte is always hashed. The text of a name, [`NodeName::as_str`], gives
+    /// the same name again.
     pub fn new(name: &str) -> Self {
         let mut bytes = [0; Self::MAX_BYTES];
         match bytes.get_mut(..name.len()) {

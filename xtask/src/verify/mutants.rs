@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use crate::command::{cargo, is_installed, run, run_quietly};
 
 /// Changes the lines that differ from `commit`, one at a time, and runs the tests of their crate on each change.
+/// Installs `cargo-mutants` first if it is missing.
 ///
 /// `.cargo/mutants.toml` lists the files, and the mutants that no test can notice.
 pub(crate) fn test(root: &Path, commit: &str) -> Result<String> {

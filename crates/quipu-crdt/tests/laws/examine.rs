@@ -1,4 +1,6 @@
 //! The checks on executions that every type gets.
+//!
+//! The *kinds* of operations are the entries of `Subject::alphabet`.
 
 use quipu_laws::{Bounds, Settings, Subject, Weights, assert_checked, assert_exhausted, check};
 

@@ -105,7 +105,8 @@ impl<'t, 'a> Wait<'t, 'a> {
         }
     }
 
-    /// Builds a cause that only states what the node sent, for a wait that no known mistake fits.
+    /// Builds a cause that only states what the node sent, for a wait that no known mistake fits. It is marked as
+    /// `sure`, so it is not reported as a possible cause.
     fn fallback_cause(&self, rpcs: &[ServedRpc<'a>]) -> Cause {
         let what = match (rpcs.last(), self.sent_messages().count()) {
             (_, 0) => "it sent no message to another node or a service meanwhile".to_owned(),

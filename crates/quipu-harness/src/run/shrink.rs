@@ -193,7 +193,7 @@ impl<'a> Search<'a> {
             return false;
         };
 
-        // The replacement keeps the seed of the original run.
+        // `options` has the original test seed, not the drawn one. The script and `world_seed` reproduce the run.
         self.best = ScriptedRun {
             options: options.clone(),
             script: run.script(),
@@ -420,8 +420,8 @@ impl<'a> Search<'a> {
         self.try_candidate(options, smaller);
     }
 
-    /// Replaces a last poll of logs by a final read. It needs no assigned logs, so earlier operations may become
-    /// unnecessary.
+    /// Replaces the last operation by a final read, if it is a poll of Kafka-style logs. A final read needs no
+    /// assigned logs, so earlier operations may become unnecessary.
     fn replace_last_poll(&mut self) {
         let last = self.best.script.operations.last();
         if let Some(worker) = last

@@ -4,7 +4,8 @@
 //! A removal covers only what it had seen. So a concurrent addition survives, no addition is lost, and a removed line
 //! does not come back.
 //!
-//! The check builds on `check::ledger`. Each addition and each setting is a *contribution* to its product.
+//! The check builds on `check::ledger`. Each addition and each *setting* (a `SetQuantity`) is a *contribution* to its
+//! product. A reply can give its change a unique *name*, like the tag in an observed-remove set; see `check::names`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

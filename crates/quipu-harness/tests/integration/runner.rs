@@ -75,8 +75,8 @@ impl World for StallingWorld {
     }
 }
 
-/// Gaps are distributed uniformly from 0 to 20 ms, so 1.5 % are below 0.3 ms. If each operation were due relative to
-/// the due time of the last one, 20 of them would come at once after every delay.
+/// The gaps between operations are uniform from 0 to 20 ms, so 1.5 % are below 0.3 ms. If each operation were due
+/// relative to the due time of the last one, 20 of them would come at once after every delay.
 #[test]
 fn operations_do_not_come_in_a_burst_after_a_delay() {
     let options = Options {

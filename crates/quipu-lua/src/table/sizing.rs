@@ -2,6 +2,9 @@
 //!
 //! The rules are those of Lua 5.1. The language leaves the length of a list with holes undefined, but scripts
 //! that were written for Redis rely on what they saw there.
+//!
+//! In `Parts`, `list` is the stored prefix of the array. The hash part has the `nodes`, with the numeric keys outside
+//! the array, and the `entries`, with all other keys. `room` is the number of keys that it can take before a rehash.
 
 use super::nodes::Node;
 use super::parts::{Parts, array_position};

@@ -1,4 +1,7 @@
 //! The state of the exchange with one peer: acknowledged positions, retries, and receipts that are due.
+//!
+//! The *log* is this node's numbered buffer of recent deltas, and a *position* is a number in it. A range covers the
+//! entries after its `base`, up to and including `upto`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -136,7 +136,7 @@ fn a_client_with_a_deadline_waits_no_longer_and_then_sends_nothing() {
         let _ = kv.read("a").await;
         let refused = kv.read("b").await;
         assert!(matches!(refused, Err(KvError::Refused(_))), "{refused:?}");
-        // With a grace, the client still asks.
+        // With a grace period, the client sends the RPC even after the deadline.
         let _ = kv.with_grace(Duration::from_millis(20)).read("c").await;
         Reply::AddOk
     });

@@ -60,15 +60,16 @@ pub(crate) struct Ranges {
     wanted: BTreeSet<u16>,
     /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
-    /// The range being released. It accepts no writes even if the other server fails, because its files will be
-    /// deleted.
+    /// The range that this server is giving up. It accepts no writes even if its other holder fails, because its files
+    /// will be deleted.
     releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,
 }
 
 impl Ranges {
-    /// Creates the initial view, which has the processes on this machine. Adds a route to each other one to `broker`.
+    /// Creates the initial view, which has the processes on this machine. Gives `broker` a *route*, a Pub/Sub feed,
+    /// to each of the other processes.
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
@@ -182,7 +183,7 @@ impl Ranges {
             .any(|holder| holder.address() == address && !holder.held.contains(&range))
     }
 
-    /// Sends clients with keys of a range to another server.
+    /// Begins to *release* a range, that is, to give it up. Its clients are sent to another server from now on.
     pub(crate) fn begin_release(&mut self, range: u16) {
         self.leaving.insert(range);
         self.releasing = Some(range);

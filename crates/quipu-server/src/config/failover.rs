@@ -7,7 +7,8 @@ use quipu_site::Role;
 pub struct Failover {
     /// True if a cluster that this site bootstraps elects its home, as soon as it has enough voters.
     pub elects: bool,
-    /// The role that the operator has chosen. `None` votes if the data directory is durable.
+    /// The role that the operator has chosen. With `None`, the site votes, unless it is a read replica or relies on the
+    /// shared log for durability.
     pub role: Option<Role>,
     /// The election timeout in milliseconds: a voter begins an election after this long without a message from the
     /// leader.

@@ -24,7 +24,8 @@ fn published(channel: &[u8], size: usize) -> Vec<u8> {
     .encode()
 }
 
-/// Returns the messages that a batch completes.
+/// Parses the bytes that `SendQueues::take` has returned. Returns the whole messages in them, and the long messages
+/// whose last chunk is among them.
 fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
     let mut messages = Vec::new();
     while let Some((length, rest)) = batch.split_first_chunk() {

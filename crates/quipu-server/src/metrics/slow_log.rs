@@ -55,7 +55,7 @@ impl SlowLog {
     }
 
     /// Records a command if it was slow. `address` and `name` are those of its client. The arguments from the index
-    /// `secrets` on are redacted.
+    /// `secrets` on are redacted. `now` is the wall clock in milliseconds.
     pub(crate) fn record(
         &mut self,
         took: Duration,

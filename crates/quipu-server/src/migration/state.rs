@@ -80,8 +80,10 @@ impl Migration {
         Ok(())
     }
 
-    /// Logs the link's state and newly left-out data, and makes the replication fail if the server's ranges, `held`,
-    /// have changed. Returns true if the replication has just ended.
+    /// Logs the state of the connection to Redis, and new reasons for which data was not imported. Makes the
+    /// replication fail if the server's ranges, `held`, have changed. Returns true if the replication has just ended.
+    ///
+    /// The first call also warns if a restart has interrupted a replication.
     pub(crate) fn tick(&mut self, held: Vec<u16>, directory: &Path, logger: &mut Logger) -> bool {
         if !std::mem::replace(&mut self.has_started, true)
             && self.following.is_none()

@@ -2,6 +2,8 @@
 //!
 //! - `client.rs`: one client, and the messages to it. `buffers.rs`: the limits on its memory.
 //! - `outgoing.rs`: replies, which wait for the WAL. `pause.rs`: `CLIENT PAUSE`.
+//!
+//! The *budget* is the limit on the buffers of all clients together: `maxmemory-clients`.
 
 pub(crate) mod buffers;
 pub(crate) mod client;
@@ -158,7 +160,8 @@ impl Clients {
         }
     }
 
-    /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
+    /// Enforces the soft limits of `client-output-buffer-limit`, and the budget. Unlike [`Self::enforce_budget`], it
+    /// also acts if only queued Pub/Sub messages exceed the budget. The caller repeats this once a second.
     pub(crate) fn enforce_buffer_limits(&mut self, max_memory: u64) {
         for client in self.iter() {
             if client.buffers.tick_soft_limit(client.is_subscriber()) {
@@ -189,8 +192,8 @@ impl Clients {
         }
     }
 
-    /// Disconnects clients, the largest first, until the others fit the budget. Protected clients are neither counted
-    /// nor evicted.
+    /// Disconnects clients, the largest first, until the others fit the budget. Clients with `CLIENT NO-EVICT` are
+    /// neither counted nor evicted.
     #[cold]
     fn evict(&mut self, max_memory: u64) {
         let limit = self.budget.limit(max_memory);

@@ -1,4 +1,8 @@
 //! The leader runs requests on a speculative store, the *draft*, and proposes each frame of the draft as an entry.
+//!
+//! A site sends its requests in *envelopes*: messages that are numbered within a *session*. After a gap or a change of
+//! the route, it begins a new session; see `session.rs`. Locks expire by the *group's clock*, which is the leader's
+//! wall clock minus a *lag*.
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
@@ -67,6 +71,7 @@ impl Leader {
         draft::end(self.draft, store);
     }
 
+    /// Frees the keys that the draft has copied from `store`. They are copied again when they are needed.
     pub(super) fn release_copies(&mut self, store: &mut Store) {
         draft::release(&mut self.draft, store);
     }
@@ -319,8 +324,9 @@ impl Leader {
         Ok(())
     }
 
-    /// Makes this site a fixed home until there are three sites again. A group of two voters needs both, so it would
-    /// be unavailable twice as often as a single home.
+    /// Makes this site a fixed home if the cluster has fewer than two members, or fewer than three members and
+    /// witnesses. That lasts until there are enough again. A group of two voters needs both, so it would be
+    /// unavailable twice as often as a single home.
     fn suspend_without_quorum(&mut self, cx: &Cx<'_>) {
         let sites = members::names(cx.store).len();
         if sites < 2 || sites + members::witnesses(cx.store).len() < 3 {

@@ -68,6 +68,9 @@ impl Peers {
     }
 
     /// Begins a link, unless there is one. Returns true if it is new.
+    ///
+    /// Fails if the other site's name is in use, if it belongs to another cluster or cannot read this cluster's
+    /// format, or if both sites are waiting for a snapshot.
     pub(crate) fn link(
         &mut self,
         theirs: &Hello,
@@ -126,7 +129,7 @@ impl Peers {
         Ok(true)
     }
 
-    /// Drops the state of a site that is no longer a member.
+    /// Drops the state of a site that is no longer a member. Only its version is kept, for [`Self::versions`].
     pub(crate) fn forget(&mut self, name: NodeName) {
         let version = self.all.remove(&name).map(|peer| peer.version);
         self.forgotten.insert(name, version.unwrap_or_default());
@@ -144,7 +147,8 @@ impl Peers {
         }
     }
 
-    /// Builds the next message about keys that were read here. Each link sends it when it is writable.
+    /// Builds the next message about keys that were read here, so that other sites do not evict them first. Each link
+    /// sends it when it is writable.
     pub(crate) fn collect_read_keys(&mut self, store: &mut Store) {
         let keys = store.keys.take_recent_reads();
         if !keys.is_empty() {
@@ -258,6 +262,7 @@ impl Peers {
         self.get_linked(name).is_some()
     }
 
+    /// Returns [`Peer::was_in_sync`] of a site, or false if it is not a peer.
     pub(crate) fn was_in_sync(&self, name: NodeName) -> bool {
         self.get(name).is_some_and(Peer::was_in_sync)
     }
@@ -307,7 +312,8 @@ impl Peers {
         members.iter().copied().chain(joining.map(|(name, _)| name))
     }
 
-    /// Returns true if this site's name sorts first among the linked sites that use the shared log.
+    /// Returns true if this site's name sorts first among the linked sites that use the shared log. That site
+    /// normally saves the snapshots there.
     pub(crate) fn is_first_on_shared_log(&self, me: NodeName) -> bool {
         self.linked()
             .all(|(name, peer)| !peer.is_on_shared_log || name > me)
@@ -506,7 +512,8 @@ impl Peer {
         self.arrived
     }
 
-    /// Returns true if the two sites have been in sync at some time since this site's start.
+    /// Returns true if the two sites have been in sync at some time since this site's start: a heartbeat has reported
+    /// all that this site had at its start, and nothing that this site lacked.
     pub(crate) const fn was_in_sync(&self) -> bool {
         self.was_in_sync
     }
@@ -516,7 +523,8 @@ impl Peer {
         self.unlinked_at
     }
 
-    /// Returns the content of the site's latest [`Message::Absent`].
+    /// Returns the site's latest [`Message::Absent`]: its time, and the members without a link to the site, each with
+    /// the time since which the site has sent it nothing.
     pub(crate) const fn absent(&self) -> &(u64, BTreeMap<NodeName, u64>) {
         &self.absent
     }
@@ -530,6 +538,7 @@ impl Peer {
         !matches!(self.transfer, Transfer::None)
     }
 
+    /// Marks the site as linked. A site without a cluster is sent a snapshot, unless it uses the shared log.
     fn link(&mut self, hello: &Hello, is_on_shared_log: bool) {
         self.is_linked = true;
         self.is_on_shared_log = is_on_shared_log;
@@ -558,6 +567,7 @@ impl Peer {
         self.backlog = backlog;
     }
 
+    /// Sets [`Self::last_seen`], as if a heartbeat had arrived at `time`.
     pub(crate) const fn mark_alive(&mut self, time: u64) {
         self.last_seen = time;
     }
@@ -569,6 +579,7 @@ impl Peer {
         }
     }
 
+    /// Stores the content of a [`Message::Absent`], unless a later one is known.
     pub(crate) fn record_absent(&mut self, time: u64, members: &[(&str, u64)]) {
         if self.absent.0 <= time {
             self.absent = (

@@ -3,6 +3,8 @@
 //! A member without a link could still read the shared log, and extend a TTL. So a site that lacks a link to any
 //! member appends a message every two seconds. A member that has neither a link nor recent messages is assumed to
 //! receive nothing.
+//!
+//! The parameter `is_open` is true while this site is connected to the engine and can append.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +75,7 @@ impl Keepalives {
             .last_read
             .get(&name)
             .map_or(0, |last_read| last_read + INTERVAL);
-        // Without a session, the member's messages do not arrive here, but this site appends nothing either.
+        // Unless the log is open, the member's messages do not arrive here, but this site appends nothing either.
         if is_open {
             last_read
         } else {

@@ -1,5 +1,8 @@
 //! Commands that iterate over all keys. They combine the keys that the draft holds with the remaining keys
 //! of its source.
+//!
+//! The *source* is the leader's real store. The draft *holds* a key once it has loaded it from there, even if the key
+//! does not exist. Only the draft's version of a held key counts. The source keeps the list of the held keys.
 
 use crate::command::CommandSpec;
 use crate::database::Database;

@@ -3,7 +3,8 @@
 //! A decision must not reach a real store before a majority has it, because a store cannot undo a change.
 //! The leader therefore decides in a draft, which writes as the Raft group. The draft copies a key from the
 //! leader's real store, its *source*, at first use, and then receives the source's changes of that key. Its
-//! frames are *open* (uncommitted or unapplied) until the source has applied them.
+//! frames are *open* (uncommitted or unapplied) until the source has applied them. A key that the draft has copied
+//! is *held*.
 //!
 //! The host creates a draft with [`new`], and passes the same source to every function. It runs each batch of
 //! tasks between [`enter`] and [`leave`], proposes the [frames](Store::take_frames), and calls [`trim`] at

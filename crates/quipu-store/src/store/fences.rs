@@ -6,6 +6,9 @@
 //! slowly than the time, so a partitioned old home stays below the new one.
 //!
 //! Format 5 has no series. Its tokens have the home's epoch in the high bits, and series begin above them.
+//!
+//! A move of a home is *forced* if the previous home has not agreed to it. A *restore* is a start from a backup or from
+//! a repaired directory.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::causal::History;
 
-/// The highest epoch that fits into a token or the rank of a write.
+/// The highest epoch that fits into a token, or into the high bits of a write's time.
 pub(super) const MAX_EPOCH: u64 = (1 << 13) - 1;
 
 /// The bits of a token below the epoch. The reply is a signed integer.
@@ -27,8 +30,8 @@ const MIN_EPOCH: u64 = 7;
 /// The beginning of 2020, in milliseconds since 1970.
 const ORIGIN: u64 = 1_577_836_800_000;
 
-/// The bounds of the time in a token, in microseconds. The positions of format 5 are below the minimum. The maximum
-/// leaves room for further tokens after a clock that was far ahead.
+/// The bounds of the time in a token, in microseconds. The low bits of format 5's tokens are below the minimum. The
+/// maximum leaves room for further tokens after a clock that was far ahead.
 const MIN_TIME: u64 = 1 << 44;
 const MAX_TIME: u64 = (1 << POSITION_BITS) - MIN_TIME;
 

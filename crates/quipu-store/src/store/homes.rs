@@ -29,8 +29,8 @@ use crate::types::{Change, Home, ModeChoice};
 /// The name of the site in a change that removes the home of a prefix. No site can have it.
 const REMOVED: &str = "\0";
 
-/// How long further entries may still arrive after the entry that ended a Raft group by consent, in
-/// milliseconds.
+/// How long further entries may still arrive after a Raft group has ended *by consent*, in milliseconds. It ends so
+/// when an entry of its own, and not a forced move, gives up its last prefix.
 const LAST_ENTRIES_WITHIN: u64 = 60_000;
 
 /// The site at which an operator has forced a move.
@@ -144,7 +144,8 @@ impl HomeMap {
         (self.has_elected || is_closing).then_some(group)
     }
 
-    /// Returns the site name of the Raft group, if that has ended by consent and no further entry is expected.
+    /// Returns the site name of the Raft group, if it has given up its last prefix itself, and no further entry is
+    /// expected.
     pub(super) fn ended_raft_group(&self, now: u64) -> Option<NodeName> {
         let group = self.group.as_ref()?.id;
         (self.retired == Some(group) && self.awaited_raft_group(now).is_none())
@@ -285,7 +286,7 @@ impl HomeMap {
         }
     }
 
-    /// Returns what format 6 has added to the head of a snapshot.
+    /// Returns the fields that format 6 has added to the head of a snapshot, the part with its version and metadata.
     pub(super) fn head_extension(&self) -> impl Serialize {
         (
             &self.removed,
@@ -438,6 +439,7 @@ impl HomeMap {
             .map(|(prefix, home)| (&prefix[..], home))
     }
 
+    /// Implements [`Store::unconfirmed_handover`] for the site `me`.
     fn unconfirmed_handover(&self, me: NodeName) -> Option<(Vec<u8>, u64)> {
         let is_new = |home: &Home| {
             home.site == me.as_str() && home.from != home.site && !home.from.is_empty()
@@ -521,7 +523,8 @@ impl Store {
         all
     }
 
-    /// Makes a prefix wait for an elected home, or ends that with `None`. A suspension needs format 7.
+    /// Makes a prefix wait for an elected home, or ends that with `None`. Before format 7,
+    /// [`AwaitedElection::Suspended`] is ignored.
     pub fn set_awaited_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
         let field = [elections::FIELD, prefix].concat();
         match reason {

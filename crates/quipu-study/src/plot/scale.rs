@@ -60,8 +60,8 @@ impl Scale {
         self.pixels.0 + share.clamp(0.0, 1.0) * (self.pixels.1 - self.pixels.0)
     }
 
-    /// The pixel positions and labels of the ticks. A logarithmic axis has one at each power of ten. A linear axis has
-    /// at most seven intervals, each 1, 2 or 5 times a power of ten.
+    /// The pixel positions and labels of the ticks. A logarithmic axis has one at each power of ten, up to ten ticks.
+    /// A linear axis has at most seven intervals, each 1, 2 or 5 times a power of ten.
     pub(super) fn ticks(&self) -> Vec<(f64, String)> {
         let (low, high) = self.range;
         let power = libm::exp10(libm::log10((high - low) / 7.0).floor());

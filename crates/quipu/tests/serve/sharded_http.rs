@@ -2,6 +2,8 @@
 //! the *holder*, the process that has the command's range.
 //!
 //! `bar` is in the first of two or three ranges, and `foo` in the last. `c` is in the middle one of three.
+//!
+//! The *position* of a client session is the number of its last command that has run. It has one in each hash slot.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -29,7 +31,7 @@ const TEA: &str = "AQQBA3RlYQ==";
 /// The offset of a process's HTTP port from its RESP port.
 const HTTP_PORT_OFFSET: u16 = 5;
 
-/// Starts a machine, and waits until all its processes listen.
+/// Starts a `quipu serve` with several processes, and waits until all of them listen.
 fn start(processes: u16, options: &str) -> Machine {
     let port = free_ports();
     let options = format!(
@@ -213,7 +215,7 @@ fn one_address_runs_the_commands_of_all_ranges_in_order() {
         ),
         ("MGET foo c, EVAL return(KEYS[1]) 1 foo", "CROSSSLOT foo"),
         ("GET foo, QUIT, INCR foo", "4 OK ERR"),
-        // These need a session at the holder.
+        // These need a connection of their own to the holder, so they are not forwarded.
         (
             "WATCH foo, MULTI, INCR foo, EXEC",
             "MOVED OK MOVED EXECABORT",

@@ -2,7 +2,8 @@
 
 use crate::text;
 
-/// Escapes text for use in content and in quoted attributes. Characters that XML forbids become `�`.
+/// Escapes text for use in content and in quoted attributes. Control characters other than tab and newline, and the
+/// other characters that XML forbids, become `�`.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {

@@ -14,7 +14,7 @@ const MAX_LINES: usize = 50_000;
 /// Maximum size of stdout and stderr together.
 const MAX_BYTES: usize = 128 << 20;
 
-/// Maximum resident memory of a native node.
+/// Maximum resident memory of a node that runs as a native binary. [`Quota::check`] does not check it.
 pub(super) const MAX_MEMORY_MIB: u64 = 512;
 
 /// A limit that a node has exceeded.

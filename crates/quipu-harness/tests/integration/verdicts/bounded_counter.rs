@@ -1,4 +1,6 @@
 //! `bounded-counter`: stocks that sell more than there is, lose stock, or do not sell.
+//!
+//! To make a node refuse a request, a case replaces it by `Request::Checkout`, which no counter serves.
 
 use quipu_harness::history::Workload;
 use quipu_node::nodes::{NodeKind, Safeguard, Settings};

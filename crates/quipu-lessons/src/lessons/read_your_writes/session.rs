@@ -32,7 +32,7 @@ pub(super) enum Method {
     Token,
     /// A write waits until all nodes have it.
     Synchronous,
-    /// Every operation goes through the store.
+    /// Every operation goes through the key-value service, with the node `chain`.
     Linearizable,
 }
 
@@ -77,7 +77,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Adds and reads in turn, each at a random node or always at the same one.
+    /// Adds and reads in turn, each at a random node or always at the same one. With `cut_off`, the last node is
+    /// partitioned from the other nodes.
     pub(super) fn run(method: Method, cut_off: bool, seed: u64) -> Self {
         let latency = Latency {
             mean: LATENCY,

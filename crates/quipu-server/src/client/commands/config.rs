@@ -39,7 +39,8 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     if let Err(error) = change(server, args, &mut before) {
         for (name, old) in before {
             if name == "requirepass" {
-                // The setter drops the legacy password, and can refuse to remove a password.
+                // `write` cannot undo this. It can refuse to remove a password, and it drops the legacy password:
+                // the one in the file as older releases parsed it, which is accepted too.
                 let config = &mut server.global.config;
                 config.password = Some(old).filter(|old| !old.is_empty());
                 config.legacy.password.clone_from(&legacy_password);

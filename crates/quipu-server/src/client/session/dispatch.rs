@@ -51,8 +51,8 @@ impl Session {
             // The reply follows later, or it is the last one.
             Some(stop) => return Err(stop),
         };
-        // A fan-out ends early if its command is rejected when it resumes, or the other ranges have moved away.
-        // The next one must not continue from there.
+        // A command that runs at the home of each range can end before the last range: it is rejected when it resumes,
+        // or the other ranges have moved away. Drop its progress, so that the next command does not continue it.
         self.each_home = None;
 
         if let Some(error) = self.out.error_at(start) {
@@ -77,7 +77,7 @@ impl Session {
     }
 
     /// Undoes `rename-command`, and dispatches the command by its original name, which transactions and homes use. The
-    /// server's own clients already send that name.
+    /// server's own connection, through which `REPLICAOF` writes, already sends that name.
     #[inline(never)]
     fn dispatch_renamed(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<()> {
         let original;

@@ -1,4 +1,5 @@
-//! Runs the scripts of clients. A long script is executed in steps, so that other clients are served in between.
+//! Runs the scripts of clients. A long script is executed in *steps*, time slices of a few milliseconds, so that
+//! other clients are served in between.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -29,7 +30,7 @@ const MAX_TURN: Duration = Duration::from_millis(50);
 const LONG_SCRIPT: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// The time that scripts have run since they last yielded to other clients.
+    /// The length of the current *turn*: the time that scripts have run since they last yielded to other clients.
     static TURN: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -44,7 +45,8 @@ struct ScriptClient<'a> {
 }
 
 impl ScriptClient<'_> {
-    /// Runs a script for some milliseconds. Returns true if it has ended.
+    /// Runs a script for some milliseconds, and invalidates the changed keys in client-side caches. Returns true if
+    /// the script has ended.
     fn step(&mut self, script: &mut Script, out: &mut dyn Output) -> bool {
         let is_done = self.resume(script, out);
         self.shard.invalidate(self.global, Some(self.id));

@@ -1,4 +1,6 @@
 //! The group's clock across a change of the leader.
+//!
+//! Locks expire by the *group's clock*, which is the leader's wall clock minus a *lag*.
 
 use super::cluster::TestCluster;
 use super::{A, B, C};
@@ -14,7 +16,7 @@ fn skewed(skew: u64) -> TestCluster {
     cluster
 }
 
-/// Returns the time by which a leader's clock is behind that of `A`. Panics if it is ahead.
+/// Returns the time by which the group's clock at `leader` is behind the wall clock of `A`. Panics if it is ahead.
 fn behind(cluster: &TestCluster, leader: usize) -> u64 {
     let wall = |at: usize| cluster.sites[at].host.now().wall;
     wall(A)

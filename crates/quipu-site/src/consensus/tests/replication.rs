@@ -1,4 +1,7 @@
 //! Acceptance and commits.
+//!
+//! A string such as `vvv` has one `v` per voter. A follower *holds* the entries that it cannot accept yet, for example
+//! because it lacks their causal past.
 
 use quipu_store::{Position, Rope, Term};
 

@@ -1,4 +1,7 @@
 //! Changes of voters.
+//!
+//! A string such as `vvws` has one letter per site: `v` is a voter, `w` a voting witness, `s` a site that could become
+//! a voter, and `x` such a witness.
 
 use super::cluster::TestCluster;
 use super::machine::TIMEOUT;

@@ -1,4 +1,6 @@
 //! The connection to the engine of the shared log. An isolated machine cannot reach the engine.
+//!
+//! A *session* is one connection of a site to the engine. Sessions are numbered, and a failure ends the current one.
 
 use quipu_site::{EngineRequest, Input};
 

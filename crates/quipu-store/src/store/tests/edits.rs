@@ -61,6 +61,7 @@ impl Editors {
         }
     }
 
+    /// Advances a site's clock at random, and runs a command there. Records it for the model if it has made a change.
     fn run(&mut self, site: usize, line: String) {
         let store = &mut self.stores[site];
         store.set_time(store.now() + self.rng.u64(..3) * 150);
@@ -90,6 +91,7 @@ impl Editors {
         }
     }
 
+    /// Offers a site all frames so far, but leaves out each with a probability of 1/8.
     fn deliver(&mut self, site: usize) {
         let some: Vec<_> = self
             .frames
@@ -130,7 +132,8 @@ impl Editors {
         assert_eq!(fold(&mut self.stores[site], &all), Vec::<Vec<u8>>::new());
     }
 
-    /// Returns the commands of a version that no removal in it had seen, in their order.
+    /// Returns the commands of a version that no `SET` or `DEL` in it had seen. The edits come last, and each group is
+    /// sorted by rank.
     fn alive(&self, version: &VersionVector) -> Vec<&Command> {
         let known = || {
             self.commands
@@ -144,6 +147,7 @@ impl Editors {
         alive
     }
 
+    /// Asserts that `store` has the value that a single store gets from the [`alive`](Self::alive) commands.
     #[track_caller]
     fn check(&self, store: &mut Store, version: &VersionVector, seed: u64) {
         let mut model = old_store("model");
@@ -163,7 +167,7 @@ impl Editors {
     }
 }
 
-/// Folds edits, and returns the keys that must be rewritten.
+/// Folds edits, and returns the keys whose strings may differ between sites. `rewrite_string` makes them equal.
 fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
     let others = NAMES.map(NodeName::new);
     fold_edits(store, &others, progress, progress, None)
@@ -172,6 +176,7 @@ fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
         .collect()
 }
 
+/// Like [`fold`], but treats all that the store knows as stable, even if other sites lack it.
 fn fold_all(store: &mut Store) -> Vec<Vec<u8>> {
     fold(
         store,

@@ -10,6 +10,9 @@
 //! Ids outlive the removal or expiry of the counter. They are forgotten once their retention time
 //! is over and every other site has seen them, so that no concurrent duplicate can still arrive. Forgetting
 //! does not change the sum, so each site does it independently.
+//!
+//! A counter does not store single increments. It stores *sums*, each of consecutive increments of one incarnation. So
+//! a duplicate stays in its sum. It is listed here as *excluded*, and reads subtract it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -350,7 +353,7 @@ impl Container for Ids {
         }
     }
 
-    /// No expiry hides ids.
+    /// Always returns false, so that the expiry of the key does not hide the ids.
     fn has(&self, _: &dyn Fn(Dot) -> bool) -> bool {
         false
     }

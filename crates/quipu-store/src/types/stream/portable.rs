@@ -1,5 +1,8 @@
 //! A view of a stream without dots and arrival numbers, from which `COPY`, `RENAME` and `RESTORE` write a new one,
 //! and the conversion to RDB for `DUMP`.
+//!
+//! An *arrival number* gives the order in which entries have arrived at this site. With late entries, that differs from
+//! the order of their ids.
 
 use super::groups::Group;
 use super::id::{Arrival, Id};
@@ -11,18 +14,24 @@ pub(crate) struct PortableStream<'a> {
     /// alternating names and values.
     pub(super) entries: Vec<(Id, Vec<&'a [u8]>)>,
     pub(super) last: Id,
+    /// The number of entries that were ever added.
     pub(super) added: u64,
+    /// The highest id that was removed with `XDEL`.
     pub(super) removed: Id,
     pub(super) groups: Vec<PortableGroup<'a>>,
 }
 
 pub(super) struct PortableGroup<'a> {
     pub(super) name: &'a [u8],
+    /// The creation time and site, which decide between concurrent creations. See [`Group::birth`].
     pub(super) birth: u64,
     /// The number of entries up to the cursor of the group.
     pub(super) delivered: usize,
+    /// Entries up to this id are skipped. It is `Id::MIN` unless the cursor was set beyond the end of the stream.
     pub(super) first: Id,
+    /// The highest id that was delivered, or to which the cursor was set.
     pub(super) last: Id,
+    /// Redis's `entries-read`, if it is known.
     pub(super) read: Option<u64>,
     /// The consumers, each with the time at which it was last active.
     pub(super) consumers: Vec<(&'a [u8], u64)>,
@@ -125,7 +134,7 @@ impl Stream {
 }
 
 impl<'a> PortableStream<'a> {
-    /// Returns the stream of a dump, whose groups get this birth.
+    /// Returns the stream of a dump, whose groups all get `birth` as their creation time and site.
     pub(crate) fn of_dump(dump: &'a quipu_rdb::Stream, birth: u64) -> Self {
         let mut texts = dump.texts.iter();
         let entry = |&(entry, count)| (id(entry), texts.by_ref().take(count).collect());

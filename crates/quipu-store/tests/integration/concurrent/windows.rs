@@ -104,7 +104,7 @@ fn a_window_keeps_its_length() {
         );
         sites.heal();
 
-        // Another site removes the window. The next bucket brings its length again.
+        // Site 0 removes the window, and with it the length. A concurrent add to a new bucket writes the length again.
         sites.call(0, "DEL day");
         sites.set_time(NOW + 3_600_000);
         assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 2"), Reply::Integer(8));

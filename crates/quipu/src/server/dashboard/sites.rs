@@ -1,4 +1,6 @@
 //! The demo's sites: three `quipu serve` processes in a temporary directory, the page's actions on them, and polling.
+//!
+//! The demo's data are a counter of likes, a cart, a stock of lamps and a lock.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,7 @@
 //! The dashboard's event log. It compares consecutive states of the sites, and describes each change in a sentence.
+//!
+//! The demo's data are a counter of likes, a cart, a stock of lamps and a lock. A *group* is a set of sites that reach
+//! each other. An array `groups` names the group of each site by its lowest site index.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -50,7 +53,7 @@ impl Story {
         self.killed[site] = true;
     }
 
-    /// Adds a sentence about a rejected command. `error` is the error reply, or `None` if the lock was taken.
+    /// Adds a sentence about a rejected command. `error` is the error reply, or `None` if the lock was already held.
     pub(super) fn record_rejection(&mut self, site: usize, error: Option<&str>) {
         let name = NAMES[site];
         let content = &self.previous.sites[site].content;

@@ -1,4 +1,7 @@
 //! Records the bytes of a replication link, and replays either end of it to a running site.
+//!
+//! The two ends authenticate each other. Each sends a number as its *challenge*, and the other answers with a *proof*:
+//! an HMAC of that challenge and the challenger's name, keyed with the cluster's secret.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -1,4 +1,7 @@
 //! Tests of the full encoding, column by column, and of invalid ones.
+//!
+//! The parent module describes the columns, the *pieces* (parts of runs whose characters are adjacent), and the *stack*
+//! of the pieces that later ones may refer to.
 
 use alloc::string::String;
 use alloc::vec;

@@ -1,4 +1,6 @@
 //! Acquiring and releasing the lock.
+//!
+//! A *record* here is a value under the lock's key in `seq-kv`. To *break* the lock is to replace its holder's record.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +66,7 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
             match swapped {
                 Ok(()) => return Ok(record),
                 Err(error @ KvError::Refused(_)) => return Err(Failure::before_change(error)),
-                // The swap was refused, or its answer was lost. The read below tells which.
+                // The key had another value, or the answer was lost. The read below tells which.
                 Err(_) => {}
             }
 

@@ -1,5 +1,7 @@
 //! `locked`: a counter protected by a lock in the store, with a lease.
 //!
+//! The *store* is the service `seq-kv`, and a *record* here is a value in it, not bytes that the node persists.
+//!
 //! The lock is one key. It contains `"free"`, or `{holder, nonce}` with a nonce that is never reused. A node acquires
 //! the lock by a swap from free to held, and releases it by the opposite swap. Clocks are not synchronized, so a record
 //! contains no time. Instead, a node that has seen the *same* held record for the duration of a lease, by its own
