@@ -57,8 +57,8 @@ type Line = (ResettableCounter, MvRegister<u32>, MvRegister<String>);
 /// [close](Causal::close) all but one.
 ///
 /// # Cost
-/// For n products, all changes take O(log n). Each addition takes about 100 bytes until the line is next set,
-/// removed or ordered. Prices and stock are left out: see [`Amount`](crate::Amount) and
+/// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
+/// until the line is next set, removed or ordered. Prices and stock are left out: see [`Amount`](crate::Amount) and
 /// [`BoundedCounter`](crate::BoundedCounter).
 ///
 /// *Source:* `DeCandia` et al., *Dynamo*, 2007, for the cart that loses no addition.

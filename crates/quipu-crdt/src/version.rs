@@ -106,10 +106,10 @@ const BLOCK: u64 = 1024;
 /// Other types have versions too: see [`Versioned`].
 ///
 /// # Cost
-/// For n runs of live changes, making and answering a version takes O(n log n). A version takes the bytes of
-/// its causal context, and up to 12 for each 1,024 changes of which some are alive: 581 bytes for a set after
-/// 64,000 adds and 21,000 removals. An answer holds what the peer lacks, and up to 1 KB for each block with
-/// removals.
+/// For n runs of live changes (consecutive dots of one replica), making and answering a version takes O(n log n). A
+/// version takes the bytes of its causal context, and up to 12 for each 1,024 changes of which some are alive: 581
+/// bytes for a set after 64,000 adds and 21,000 removals. An answer holds what the peer lacks, and up to 1 KB for each
+/// block with removals.
 ///
 /// The hashes have 64 bits. If two different blocks have the same hash, which happens once in 2^64, removals
 /// in them are sent only after the next change of the block.
@@ -123,7 +123,7 @@ pub struct Version {
 }
 
 /// For each replica, the blocks in which runs of live dots begin, ascending. Each entry is the number of a block and a
-/// hash of the runs that begin in it.
+/// hash of the runs that begin in it. A *run* is a maximal range of consecutive dots.
 type Blocks = BTreeMap<ReplicaId, Vec<(u64, [u8; 8])>>;
 
 impl Version {

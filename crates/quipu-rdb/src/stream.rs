@@ -54,7 +54,7 @@ pub struct Group {
 pub struct Pending {
     /// The id.
     pub id: Id,
-    /// The consumer's index in [`Group::consumers`]. A released entry has none.
+    /// The consumer's index in [`Group::consumers`]. `None` if the entry is pending, but its consumer has released it.
     pub consumer: Option<usize>,
     /// The time of the last delivery in milliseconds.
     pub time: u64,
@@ -63,6 +63,7 @@ pub struct Pending {
 }
 
 impl Stream {
+    /// Reads a stream whose RDB type byte is `kind`. Returns `None` if it is corrupt.
     pub(crate) fn read(rest: &mut Cursor<'_>, kind: u8) -> Option<Self> {
         let mut stream = Self::default();
         for _ in 0..rest.count()? {

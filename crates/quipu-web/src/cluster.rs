@@ -1,5 +1,5 @@
 //! Runs the script behind one of the course's animated figures, and returns every message and every state of the
-//! stores.
+//! *stores*, the key-value services such as `seq-kv`.
 //!
 //! The types here are the JSON that the page sends and receives. [`quipu_lessons::grade::scene`] plays the script.
 

@@ -142,7 +142,7 @@ impl Node {
         delta
     }
 
-    /// Inserts a new item before the one at `index`, or at the end.
+    /// Inserts a new item before the one at `index`, or at the end. Returns the delta.
     #[inline]
     pub(super) fn insert(
         &mut self,
@@ -163,7 +163,8 @@ impl Node {
         delta.map(|items| Self::from_inner((OrMap::default(), items, ResettableCounter::default())))
     }
 
-    /// Removes the field or item at `step`.
+    /// Removes the field or item at `step`. Returns an empty node as the delta, because the writer records the removed
+    /// dots.
     #[inline]
     pub(super) fn remove(
         &mut self,
@@ -195,7 +196,7 @@ impl Node {
         }
     }
 
-    /// Adds to the counter of this node.
+    /// Adds to the counter of this node, and returns the delta.
     #[inline]
     pub(super) fn increment(
         &mut self,

@@ -1,4 +1,4 @@
-//! The full data structure of a text, which may still be encoded.
+//! The full data structure of a text, as opposed to the small representation of a delta. It may still be encoded.
 
 use alloc::boxed::Box;
 use core::ops::{Deref, DerefMut};

@@ -192,7 +192,8 @@ tests!(amount_counter: AmountCounter<Euro>, script "amount-counter");
 tests!(resettable_counter: Causal<ResettableCounter>, script "resettable-counter"; compare);
 tests!(map_of_counters: Causal<OrMap<String, ResettableCounter>>; compare);
 
-/// The `amnesia` test of `tests!` skips types that always join, so the counters get it here.
+/// The `amnesia` test of `tests!` skips types with `Kind::ALWAYS_JOINS`, whose join obeys the laws even if two changes
+/// have the same dot. So the counters get it here.
 #[test]
 fn a_replica_that_loses_changes_but_keeps_its_id_is_detected() {
     examine::amnesia::<KindReplica<GCounter>>("GCounter");

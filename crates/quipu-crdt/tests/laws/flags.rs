@@ -1,4 +1,4 @@
-//! Flags: the value follows from the commands that no later command had seen.
+//! Flags: the value follows from the commands *in force*, those that no later command had seen.
 
 use quipu_crdt::{Causal, DwFlag, EwFlag, OrMap, Writer};
 

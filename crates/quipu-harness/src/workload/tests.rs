@@ -7,6 +7,7 @@ use super::{check, same_kind};
 use crate::check::{AcceptableSums, Validity};
 use crate::history::{Action, Answer, Mistake, MistakeKind, Operation, Options, Outcome, Workload};
 
+/// Returns an operation of the worker at `node`. The times are in milliseconds.
 fn op(node: u16, action: Action, invoked: u64, completed: u64, outcome: Outcome) -> Operation {
     Operation {
         worker: u32::from(node),
@@ -57,10 +58,13 @@ fn options(workload: Workload, strict: bool) -> Options {
     }
 }
 
+/// Returns the verdict without `--strict`.
 fn verdict(workload: Workload, history: &[Operation]) -> Validity {
     check(&options(workload, false), history, &[]).verdict
 }
 
+/// Returns the number of violations of the read check `name` with `--strict`. Asserts that any violation makes the
+/// history invalid.
 fn violations(workload: Workload, history: &[Operation], name: &str) -> u64 {
     let checked = check(&options(workload, true), history, &[]);
     let found = checked

@@ -44,8 +44,8 @@ pub trait World {
     /// Injects a fault now.
     fn inject(&mut self, fault: &Fault);
 
-    /// Sends a JSON body in the name of the node `from`, which does not learn of it. A script uses this to repeat or
-    /// delay a message. It has no effect on servers, which do not exchange JSON.
+    /// Sends a JSON body in the name of the node `from`, which does not learn of it. A scene of the course's grader
+    /// uses this to repeat or delay a message. It has no effect on servers, which do not exchange JSON.
     fn send_as(&mut self, _from: u16, _to: u16, _body: &str) {}
 
     /// Deletes the files of a killed node, so that it restarts with nothing. Servers keep theirs.
@@ -105,5 +105,5 @@ pub struct Arrival {
     pub reply: Result<Reply, ReplyError>,
 }
 
-/// Creates a node for each start. The threads of an exploration share it.
+/// Creates a node for each start. The threads that run a test with many seeds share it.
 pub type MakeNode = Arc<dyn Fn() -> Box<dyn Node> + Send + Sync>;

@@ -2,6 +2,9 @@
 //!
 //! A *group* is the set of transactions in a strongly connected component of the dependency graph. Every cycle lies
 //! within one group.
+//!
+//! A *miss* is an anti-dependency (rw). Searches run over *states*: twice a transaction's index, plus 1 if the path
+//! arrived by a miss and must not have two in a row. So `state / 2` is the transaction.
 
 use std::collections::VecDeque;
 

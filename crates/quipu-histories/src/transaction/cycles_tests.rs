@@ -31,7 +31,8 @@ fn has_cycle(relation: &Relation) -> bool {
     (0..6).any(|one| reached[one][one])
 }
 
-/// True if the dependencies contain a cycle of this kind or a worse one.
+/// True if the dependencies contain a cycle of this kind or a worse one. The relations are Adya's ww (`overwrite`), wr
+/// (`read`) and rw (`miss`).
 fn exists(cycle: Cycle, overwrite: &Relation, read: &Relation, miss: &Relation) -> bool {
     let seen = union(overwrite, read);
     let mut reached = seen;

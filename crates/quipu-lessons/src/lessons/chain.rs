@@ -1,4 +1,4 @@
-//! The chain: one key whose values never repeat.
+//! The lesson on the node `chain`: a counter in one key whose values never repeat.
 
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{NodeKind, Safeguard};

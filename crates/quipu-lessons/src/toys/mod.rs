@@ -55,7 +55,7 @@ impl<R: Replica> Gossiping<R> {
         }
     }
 
-    /// Creates a node that sends in rounds, and also at once after each change.
+    /// Creates a node that sends in rounds, and also at once after each request that is not a read.
     pub(crate) fn at_once(replica: R, round: Duration) -> Self {
         Self {
             replica,

@@ -1,5 +1,5 @@
-//! A last-writer-wins register: the write with the highest number wins. If two numbers are equal, the node name
-//! decides.
+//! A last-writer-wins register: the write with the highest Lamport timestamp (`number`) wins. If two are equal, the
+//! node name decides.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use quipu_node::{Change, ChangeKind, Reply, Request, Value};
 
 use super::Replica;
 
-/// Keeps one of two concurrent writes, even if no client has read the other.
+/// A register that drops one of two concurrent writes, even if no client has read that write.
 #[derive(Default)]
 pub(crate) struct LastWriter {
     me: Arc<str>,

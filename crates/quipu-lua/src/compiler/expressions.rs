@@ -1,4 +1,7 @@
 //! Compiles expressions, calls and assignments.
+//!
+//! An *operand* is the number of a register or, from `FIRST_CONSTANT` on, of a constant. A *cell* is the shared box
+//! of a local variable that is both captured by a closure and assigned to.
 
 use std::rc::Rc;
 

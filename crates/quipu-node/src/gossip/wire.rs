@@ -31,8 +31,8 @@ pub enum GossipState {
     Text(Box<Text>),
 }
 
-/// An acknowledgement of all deltas in a log after `base` up to `upto`. With `base` 0, it covers everything up to
-/// `upto`.
+/// An acknowledgement of the positions after `base` up to `upto` in a node's log of deltas. With `base` 0, it covers
+/// everything up to `upto`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
     /// The boot number of the node whose log is acknowledged. A later incarnation has a new log, and ignores the

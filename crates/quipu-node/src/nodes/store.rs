@@ -237,7 +237,7 @@ impl StoreNode {
     }
 
     /// Sends every peer the frames that it lacks, and in each round also a heartbeat. Every message includes the site's
-    /// handshake, because any message can be the first that arrives.
+    /// hello, because any message can be the first that arrives.
     fn send_to_peers(&mut self, cx: &mut Cx<'_>, is_round: bool) {
         let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));
         for index in 0..self.peers.len() {

@@ -184,6 +184,7 @@ impl World {
         }
     }
 
+    /// Advances the clock to `until`. Fires the timers, and fails the unanswered RPCs, that are due by then.
     fn pass_time(&mut self, until: Time) {
         loop {
             let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
@@ -320,6 +321,7 @@ fn an_add_beyond_64_bits_counts_exactly_or_fails_definitely() {
     }
 }
 
+/// With `Safeguard::Floors`, the node `slots` remembers each slot, and accepts only newer versions of it.
 #[test]
 fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
     let slots = |me: &str, settings: &Settings| {

@@ -61,7 +61,8 @@ impl Catalog {
         Self { entries, indexes }
     }
 
-    /// Returns the command or subcommand of a call. For an unknown subcommand, it returns the container.
+    /// Returns the command or subcommand of a call. For an unknown or unimplemented subcommand, it returns the
+    /// container. Returns `None` for an unknown or unimplemented command.
     pub(crate) fn find(&self, call: &[&[u8]]) -> Option<&'static CommandSpec> {
         let spec = self.entries[self.index_of(call.first()?)?].spec?;
         if spec.has(flag::SUBCOMMAND) {

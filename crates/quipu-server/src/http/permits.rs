@@ -1,4 +1,4 @@
-//! The commands that a token allows, and the limits on their rate and on the size of their keys.
+//! The commands that a web page's token (a JWT) allows, and the limits on their rate and on the size of their keys.
 //!
 //! A page is not trusted, so it gets a short list of commands. Each has one key, and cannot add more to it
 //! than the bytes of its arguments.
@@ -41,7 +41,7 @@ const COMMANDS: [(Effect, &str); 4] = [
 /// The estimated memory of a field or a member in addition to its bytes.
 const ENTRY_OVERHEAD: usize = 40;
 
-/// Returns the effect and the key of a command, if it is on the list.
+/// Returns the effect and the key of a command, if it is on the list. Returns `None` for a `DEL` of several keys.
 pub(super) fn effect_of<'a>(args: &[&'a [u8]]) -> Option<(Effect, &'a [u8])> {
     let [name, key, rest @ ..] = args else {
         return None;

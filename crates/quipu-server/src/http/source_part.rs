@@ -1,5 +1,8 @@
-//! A *part* of an [outbox's batch](super::sources): the commands that share one position, and the transaction that
-//! runs them.
+//! A *part* of an [outbox's batch](super::sources): the commands that share one position, and the transaction that runs
+//! them.
+//!
+//! A source numbers its commands, and its *position* is the number of the last one that has run. A *rejection* is the
+//! error of a command, stored so that a client that retries gets it again.
 //!
 //! The transaction stores the [rejections](super::rejections) that are known by then. Since format 7, it also stores
 //! the [errors](BatchErrors) that only its execution shows. A second transaction adds these to the rejections, which
@@ -93,7 +96,8 @@ impl<'a> SourcePart<'a> {
         self.stage = PartStage::Failed(problem);
     }
 
-    /// Adds the outcomes of all commands to those of the batch, and returns the source's position.
+    /// Adds the outcomes of all commands to those of the batch, and returns the source's position. Fails if the part
+    /// has failed, or is not done yet.
     pub(super) fn finish(
         self,
         outcomes: &mut BTreeMap<u64, CommandOutcome>,

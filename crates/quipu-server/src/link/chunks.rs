@@ -1,4 +1,4 @@
-//! The reassembly of large messages.
+//! The reassembly of large messages. Each traffic class has at most one incomplete message.
 
 use std::io;
 

@@ -165,7 +165,8 @@ impl Channels {
         }
     }
 
-    /// Disconnects all subscribers, because messages on unknown channels may be lost.
+    /// Disconnects all subscribers, because messages on unknown channels may be lost. Counts one dropped message if
+    /// there are any subscribers.
     pub(crate) fn disconnect_all(&self) {
         self.count_dropped(u64::from(self.topics().next().is_some()));
         self.disconnect(None, monotonic());
@@ -176,8 +177,8 @@ impl Channels {
         self.disconnect_dropped_from(signal, &|_, _| true);
     }
 
-    /// Like [`Self::disconnect_dropped`], but a loss on unlisted channels affects only the topics for which `may_serve`
-    /// returns true.
+    /// Like [`Self::disconnect_dropped`], but a loss on channels that did not fit into the signal's list affects only
+    /// some topics. `may_serve` returns true for those whose messages may come from the signal's sender.
     pub(crate) fn disconnect_dropped_from(
         &self,
         signal: Option<Signal<'_>>,

@@ -44,7 +44,8 @@ struct HeldReply {
     outgoing: Rc<Outgoing>,
     /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
     position: Option<WalOffset>,
-    /// The client's changes are in the WAL before this position.
+    /// One byte past the end of the WAL at the client's latest write, and so within the frame that has its changes. It
+    /// is beyond `position` if the commit made no frame.
     wrote: WalOffset,
     /// The results from homes are in the WAL before this position. It matters if the client's command made no frame.
     decided: WalOffset,
@@ -173,8 +174,8 @@ impl HeldReplies {
         self.0.is_empty()
     }
 
-    /// Holds a client's replies until the next commit is durable. `wrote` is the WAL offset at which the client's own
-    /// changes end, and `decided` that of its results from homes.
+    /// Holds a client's replies until the next commit is durable. `wrote` is a WAL offset within the frame that gets
+    /// the client's own changes. `decided` is the offset at which its results from homes end.
     pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: WalOffset, decided: WalOffset) {
         outgoing.hold();
         self.0.push(HeldReply {
@@ -199,7 +200,8 @@ impl HeldReplies {
 
     /// Sends the replies whose commit is durable, given that the WAL is durable up to `durable`.
     ///
-    /// If the WAL `is_stuck`, a reply waits only for its client's own changes, and not for those of other clients.
+    /// If the WAL `is_stuck`, for example because it cannot be written, a reply waits only for its client's own
+    /// changes, and not for those of other clients.
     pub(crate) fn release(&mut self, durable: WalOffset, is_stuck: bool) {
         self.0.retain(|held| {
             let Some(position) = held.position else {

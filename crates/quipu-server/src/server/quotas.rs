@@ -1,4 +1,4 @@
-//! The request rates and open streams of HTTP clients that have a token.
+//! The request rates and open event streams of HTTP clients that have a token.
 
 use std::collections::BTreeMap;
 

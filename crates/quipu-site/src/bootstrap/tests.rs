@@ -1,4 +1,6 @@
 //! The rules of the bootstrap one by one, and a search over orders of starting and faults.
+//!
+//! A site's *list* is its configured peer addresses, and its *volume* is its data directory.
 
 use quipu_crdt::ReplicaId;
 
@@ -182,7 +184,7 @@ impl World {
         });
     }
 
-    /// Starts or kills a site, with or without its volume.
+    /// Sometimes starts a site or kills it, with or without its volume. Most calls do nothing.
     fn inject_fault(&mut self) {
         let at = self.random.usize(..3);
         match self.random.u8(..60) {
@@ -208,6 +210,7 @@ impl World {
         }
     }
 
+    /// Answers a hello, or passes an answer to the site that asked. The result serves only for early returns.
     fn deliver(&mut self, dial: &Dial, delay: u64) -> Option<()> {
         let later = self.now + self.random.u64(..=delay);
         let Some(answer) = &dial.answer else {
@@ -251,6 +254,8 @@ impl World {
         Some(())
     }
 
+    /// Lets a running site without a cluster load its snapshot or create a cluster, and then dial a random site. Panics
+    /// if it creates a cluster while another one exists.
     fn tick(&mut self, from: usize, delay: u64) {
         let joining = self
             .processes

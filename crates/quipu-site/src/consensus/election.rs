@@ -39,12 +39,13 @@ impl Elections {
         self.leader_contact = now;
     }
 
+    /// Returns true while a granted vote waits for an fsync.
     #[inline]
     pub(super) const fn is_syncing(&self) -> bool {
         self.unsynced_vote.is_some()
     }
 
-    /// Returns the time since the latest contact with a leader, in milliseconds.
+    /// Returns the time since the latest contact with a leader, or since this site stepped down, in milliseconds.
     pub(super) const fn silence(&self, now: u64) -> u64 {
         now - self.leader_contact
     }
@@ -55,7 +56,8 @@ impl Elections {
 }
 
 impl Raft {
-    /// Starts an election at once, without a pre-vote. It deposes a healthy leader.
+    /// Starts an election at once, without a pre-vote. It deposes a healthy leader. Does nothing if this site leads
+    /// already, or cannot be a candidate.
     pub(crate) fn campaign(&mut self, host: &mut dyn RaftHost) {
         let Some(ballot) = self.next_ballot(false, host) else {
             return;
@@ -69,7 +71,7 @@ impl Raft {
         self.grant_vote(ballot, host);
     }
 
-    /// Enters a term if it is later than the current one.
+    /// Enters a term if it is later than the current one. The site then becomes a follower without a leader.
     pub(super) fn observe_term(&mut self, term: Term, host: &mut dyn RaftHost) {
         if term <= self.term() {
             return;
@@ -182,8 +184,8 @@ impl Raft {
         }
     }
 
-    /// Counts a vote. A majority of pre-votes starts the election. A majority of real votes makes this site the
-    /// leader.
+    /// Counts a vote. A majority of pre-votes starts the election. A majority of real votes makes this site the leader.
+    /// `clock` is the voter's lower bound of the clock of the leader of `ballot.last.term`.
     pub(super) fn receive_vote(
         &mut self,
         voter: Voter,

@@ -1,8 +1,8 @@
 //! Channels in the mode `strong`, and the commands of Pub/Sub that a home can run.
 //!
-//! Such a channel has the home of the key with its name. `PUBLISH` and `PUBSUB` run there, so all subscribers
-//! see one order, and the counts are those of one site. Shards have no common home, so with ranges no channel
-//! is strong.
+//! Such a channel has the home of the key with its name. `PUBLISH` and `PUBSUB` run there, so all subscribers see one
+//! order, and the counts are those of one site. The ranges of a sharded cluster have no common home, so no channel is
+//! strong there.
 //!
 //! A client that subscribes and then counts the subscribers can be taking a lock, as with portalocker. In the mode
 //! `decisions`, the home therefore answers `PUBSUB NUMSUB` for a channel to which the asking site has a subscriber.
@@ -195,11 +195,13 @@ fn write_count(count: u64, out: &mut dyn Output) {
     out.integer(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
+/// Returns the channel's home if the channel is strong, and otherwise `Placement::Everywhere`.
 fn placement_of_channel(store: &Store, channel: &[u8]) -> Placement {
     placement_from(store, channel, Mode::Strong)
 }
 
-/// Returns the placement of a call that runs at a channel's home if the channel's mode is `from` or stronger.
+/// Returns the placement of a call that runs at a channel's home if the channel's mode is `from` or stronger. It runs
+/// everywhere in a format without modes, in a range, and for the channels of Sentinel.
 fn placement_from(store: &Store, channel: &[u8], from: Mode) -> Placement {
     if store.format() < MODES || store.is_range() || SENTINEL_CHANNELS.contains(&channel) {
         return Placement::Everywhere;

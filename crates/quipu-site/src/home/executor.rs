@@ -1,4 +1,6 @@
 //! Running tasks at their home, and undoing a pop whose client has disconnected.
+//!
+//! A *recorded* reply is the bytes of a `Recording`, which the asking site plays to its client.
 
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
@@ -136,7 +138,7 @@ impl Executor {
             scope,
         };
 
-        // The errors of a deduplicated batch, which are stored for its client. See `begins_batch`.
+        // The errors of a batch of an outbox, which are stored for its client. See `begins_batch`.
         let mut batch = None;
         for (index, args) in task.commands.iter().enumerate() {
             if let Some(reads) = &client.reads
@@ -188,8 +190,8 @@ pub(super) fn load_watched(task: &Task, store: &mut Store, source: Option<&mut S
     }
 }
 
-/// Puts back the elements that a task popped for a client that has disconnected, last command first. Returns false if
-/// it popped nothing.
+/// Puts back the elements that a task popped for a client that has disconnected, last command first. Also puts back the
+/// units that it took from a stock. Returns false if nothing was put back.
 pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
     let Ok(database) = store.database(task.database) else {
         return false;
@@ -299,7 +301,7 @@ struct TaskCaller<'a> {
     /// The allocated bytes beyond which growing commands fail, not counting a draft's copies. The first such command
     /// sets it.
     ceiling: Option<i128>,
-    /// The reads of scripts, if the task asks for them.
+    /// The reads of scripts on keys that they do not declare, if the task asks for them for client-side caching.
     reads: Option<ReadList>,
     readiness: &'a Readiness,
     scope: TaskScope<'a>,

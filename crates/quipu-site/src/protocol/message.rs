@@ -101,7 +101,7 @@ pub enum Message<'a> {
         stock: &'a Bytes,
         /// The number of the request.
         number: u64,
-        /// The encoded version of the other site, with the transfers that it has made and received.
+        /// The encoded version of the sender, with the transfers that it has made and received.
         version: &'a Bytes,
     },
     /// Keys recently read at the sender, with counts, so that the receiver does not evict them first. Since format 5.
@@ -115,7 +115,7 @@ pub enum Message<'a> {
     Script {
         /// The hash, as the requests spell it.
         hash: &'a Bytes,
-        /// The text, or `None` if the other site has flushed the script.
+        /// The text, or `None` if the sender has flushed the script.
         text: Option<&'a Bytes>,
     },
     /// A client of the sender waits until the receiver has synced the changes that it has confirmed. The offset is
@@ -125,7 +125,7 @@ pub enum Message<'a> {
     Synced(WalOffset),
     /// Replaces [`Message::Subscribers`] since format 6. It precedes the requests that were made after it.
     Subscriptions {
-        /// The topics whose number of subscribers at the other site has changed, each with that number.
+        /// The topics whose number of subscribers at the sender has changed, each with that number.
         #[serde(borrow)]
         counts: Vec<(TopicKind, &'a Bytes, u64)>,
         /// The barrier up to which the counts are now complete, if clients wait for its confirmation.
@@ -156,7 +156,8 @@ pub enum Message<'a> {
     },
     /// A message for the elected home. A site that is not the leader relays it. Since format 6.
     ForLeader(#[serde(borrow)] Envelope<'a>),
-    /// The leader has missed an envelope of a session, so the session's site must begin a new one. Since format 6.
+    /// The leader has missed an envelope of a [session](Envelope), so the session's site must begin a new one. Since
+    /// format 6.
     SessionLost {
         /// The site that has sent the [envelopes](Envelope).
         site: &'a str,
@@ -169,6 +170,9 @@ pub enum Message<'a> {
 }
 
 /// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.
+///
+/// A *session* is the envelopes of one site, in order and without gaps. After a gap or a change of route, the site
+/// begins a new one.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Envelope<'a> {
     /// The site whose clients ask.
@@ -182,7 +186,8 @@ pub struct Envelope<'a> {
     pub(crate) content: &'a Bytes,
 }
 
-/// The state of a site that has refused a snapshot.
+/// The state of a site that has refused a snapshot, because the snapshot lacks some of its changes. A *merge* combines
+/// a snapshot with the site's own data; see `snapshot/rejoin`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Divergence {
     /// The monotonic clock, as in the heartbeat.

@@ -3,7 +3,8 @@
 //! expiry that its writer saw.
 //!
 //! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a
-//! counter.
+//! counter. In the history, `Change::Prolong` is a `PEXPIRE` or `PERSIST` with the values that its client saw, and
+//! `Change::Retain` is the expiry that the writer of a value saw.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use crate::world::World;
 /// The number of bits of a counter that can be used as values.
 const BITS: usize = 38;
 
-/// The largest difference between two clocks in the expiry classes, in milliseconds.
+/// The largest difference between two clocks in the fault classes that test expiry, in milliseconds.
 pub(crate) const SKEW: u64 = 4_000;
 /// The interval to which the times of writes are rounded, in milliseconds.
 const INTERVAL: u64 = 200;

@@ -6,10 +6,12 @@ use quipu_store::Reply;
 use crate::world::World;
 
 impl World {
-    /// Backs up a home, or restores it from its backup. `fallback` is the site to use if no home is running.
+    /// Backs up a home if it has no backup, and otherwise restores it from that backup. `fallback` is the site to use
+    /// if no home is running.
     ///
     /// Before a restore, one other site receives all of the home's decisions and is then isolated, while the third
-    /// misses them. The restored home must not decide again before it has caught up.
+    /// misses them. The restored home must not decide again before it has caught up. The restore is skipped unless
+    /// three sites are loaded, and that other site has received all decisions.
     pub(crate) fn restore_home(&mut self, fallback: usize) {
         self.cuts.clear();
         let site = self
@@ -50,8 +52,8 @@ impl World {
         }
     }
 
-    /// Checks that the new holder of the lock has a higher fencing token than every holder from before its call at
-    /// `since`. Does nothing if the site no longer shows that holder.
+    /// Checks that the new holder of the lock `xl` has a higher fencing token than every holder from before its call at
+    /// `since`, and records the token. Does nothing if the site no longer shows that holder.
     pub(crate) fn check_token(&mut self, at: usize, client: usize, since: u64) {
         if self.call(at, "GET xl") != Reply::Bulk(client.to_string().into_bytes()) {
             return;

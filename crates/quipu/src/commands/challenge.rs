@@ -253,7 +253,7 @@ impl ChallengeCommand {
         Ok((attempt, outcome, Some(tally)))
     }
 
-    /// Prepares the attempt with one seed, without running it.
+    /// Prepares an *attempt*, the challenge's runs with one seed, without running it.
     fn new_attempt<'a>(
         &self,
         challenge: Challenge,

@@ -19,6 +19,7 @@ const MIN_RATIOS_ALWAYS: [f64; 3] = [0.5, 0.9, 1.3];
 
 const INCR: [&str; 2] = ["incr", "key:__rand_int__"];
 
+/// Runs the benchmark, prints its table, and returns the names of the rows that miss their targets.
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let mut rows = throughput(options)?;
     rows.extend(sizes(options)?);
@@ -203,7 +204,7 @@ fn sizes(options: &Options) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Returns `used_memory` from `INFO`, which takes over two seconds.
+/// Returns `used_memory` from `INFO`, after sleeping for over two seconds.
 ///
 /// It makes two small writes first, because the log keeps the buffer of a large sync until the next small one.
 fn used_memory(server: &Server) -> Result<f64> {

@@ -79,7 +79,7 @@ impl Server {
         self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
     }
 
-    /// Sends `SHUTDOWN`, and waits for up to 90 seconds until the process has exited.
+    /// Sends `SHUTDOWN NOSAVE NOW`, and waits for up to 90 seconds until the process has exited.
     pub(super) fn shut_down(&mut self) -> Result<()> {
         self.query(&["SHUTDOWN", "NOSAVE", "NOW"])?;
 

@@ -1,4 +1,5 @@
-//! The short encoding: a delta encoding that is sent alone, without version, kind and lengths.
+//! The short encoding: the encoding of `delta.rs` as a message of its own. It omits the format version, the type's kind
+//! and the lengths that `wire::encode` writes.
 
 use alloc::vec::Vec;
 

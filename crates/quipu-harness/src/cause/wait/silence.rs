@@ -1,4 +1,7 @@
 //! Detects nodes that wait for an answer which they do not read, or which never comes.
+//!
+//! Times of the type `usize` are *positions*: indices into the run's trace. `rpcs` are the RPCs that the node sent
+//! during the wait.
 
 use quipu_sim::Endpoint;
 

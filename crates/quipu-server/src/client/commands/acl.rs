@@ -1,4 +1,6 @@
 //! `ACL`: users and their permissions.
+//!
+//! Users are stored in every range. A handler with the parameter `range` acts on the store of that range.
 
 use std::sync::Arc;
 
@@ -118,7 +120,8 @@ fn without_site_password(site: &Site, rules: &[&str]) -> Option<User> {
     user.needs_no_password().then_some(user)
 }
 
-/// Removes users. Replies with the number of those that existed.
+/// Removes users. Replies with the number of those that existed. Closes the client's connection if its own user is
+/// gone.
 pub(super) fn deluser(
     server: &mut Server,
     session: &mut Session,

@@ -1,4 +1,7 @@
 //! The proxy's end of the connection to a holder, and the choice of that holder.
+//!
+//! Here a *link* is that connection, not one between sites. *Tracked* keys are those whose next change the holder
+//! reports by an invalidation, as in Redis's client-side caching.
 
 use std::convert::Infallible;
 use std::io;

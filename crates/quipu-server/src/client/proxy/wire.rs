@@ -33,7 +33,7 @@ pub(super) struct ProxyRequest {
     /// The ACL user, whom the proxy has authenticated.
     pub(super) user: String,
     pub(super) database: usize,
-    /// True if reading commands do not go to the homes of their keys.
+    /// True if reading commands run at the holder even if their keys have a home, as after `READONLY`.
     pub(super) reads_here: bool,
     /// The keys whose next change the holder reports.
     pub(super) tracked: Vec<ByteBuf>,

@@ -56,7 +56,9 @@ impl Cluster {
         self.step(other, Input::Unlinked(NAMES[one].into()));
     }
 
-    /// Runs the sites for a while. Returns the number of increments that clients have made meanwhile.
+    /// Runs `rounds` ticks per site, each at a random site. `are_linked` chooses the links by the indexes of their
+    /// sites. With `writes`, a site that is not loading increments `n` before its tick. Returns the number of
+    /// increments that clients have made meanwhile.
     fn run(&mut self, rounds: usize, are_linked: fn(usize, usize) -> bool, writes: bool) -> usize {
         let count = self.sites.len();
         let mut increments = 0;

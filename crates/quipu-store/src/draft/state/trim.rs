@@ -1,4 +1,7 @@
 //! The periodic work of a draft: dropping the keys that it no longer needs, and removing the Raft group's leftovers.
+//!
+//! The *source* is the site's own store. The draft *holds* the keys that it has copied from it. Here an *open frame* is
+//! one that the draft has and the source has not applied yet. Its keys are *pinned*: they must not be dropped.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +20,8 @@ const LARGE_KEY_BYTES: usize = 4 << 10;
 /// The time for which a large key stays after its last use, in milliseconds.
 const MAX_IDLE: u64 = 10_000;
 
-/// The time after which a large key, a counter with ids or an edited string is copied again, in milliseconds. A
-/// copy shares fewer blocks with each change, and only the source forgets ids and folds edits.
+/// The time after which a large key, a counter with idempotency ids or an edited string is copied again, in
+/// milliseconds. A copy shares fewer blocks with each change, and only the source forgets ids and folds edits.
 const MAX_AGE: u64 = 60_000;
 
 /// The number of held keys after which a draft that is nearly empty again frees its tables.
@@ -53,7 +56,8 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
     draft.draft.trimmed_at = now;
     draft.history.times.forget_same_as(&source.history.times);
 
-    // Each of these steps is linear in the number of held keys, and a bulk frame pins nearly all of them.
+    // Each of these steps is linear in the number of held keys, and a frame with very many changes, such as that of a
+    // flush, pins nearly all of them.
     if !draft.draft.open.iter().any(CausalFrame::is_bulk) {
         pin(draft, source);
         drop_idle(draft, source, now);

@@ -32,7 +32,7 @@ const TWO_LIMITS: ErrorReply = ErrorReply::new(
     "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
 );
 
-/// Parses an id. If the text has only a time, the count is `default_count`.
+/// Parses an id. If the text has only a time, its *count* (Redis's sequence number) is `default_count`.
 pub(crate) fn parse_id(text: &[u8], default_count: u64) -> Result<Id> {
     let number = |text: &str| text.parse().map_err(|_| INVALID_ID);
     let text = std::str::from_utf8(text).map_err(|_| INVALID_ID)?;
@@ -168,7 +168,8 @@ impl<'a> XaddOptions<'a> {
     }
 }
 
-/// Removes the oldest entries beyond the limit, raises `xtrim` if there are any, and returns their number.
+/// Removes the oldest entries beyond the limit, raises the keyspace event `xtrim` if there are any, and returns their
+/// number.
 fn apply_trim(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     let Some(stream) = store.part::<Stream>(key)? else {
         return Ok(0);

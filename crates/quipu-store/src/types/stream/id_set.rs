@@ -11,6 +11,7 @@ use crate::varint::{read, write};
 pub(super) struct IdSet(Sequence<Id>);
 
 impl IdSet {
+    /// Makes the set copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         self.0.share();
     }
@@ -37,6 +38,7 @@ impl IdSet {
         self.0.is_empty()
     }
 
+    /// Returns the ids that are at least `id`, in ascending order.
     pub(super) fn from(&self, id: Id) -> impl Iterator<Item = Id> {
         self.0.from(&id).map(|element| element.position())
     }
@@ -47,10 +49,10 @@ impl IdSet {
     }
 }
 
-/// The time differs from that of the last id. The difference follows.
+/// A flag of an id's encoding: the time differs from that of the previous id. The difference follows.
 const LATER: u8 = 1;
-/// The count is not the expected one: the previous count plus 1, or 0 if the time has changed. The
-/// difference follows.
+/// A flag of an id's encoding: the count (its sequence number) is not the expected one, which is the previous count
+/// plus 1, or 0 if the time has changed. The difference follows.
 const COUNT: u8 = 2;
 
 impl SimplePosition for Id {
@@ -65,6 +67,7 @@ impl SimplePosition for Id {
         self.cmp(other)
     }
 
+    /// Returns a placeholder: the ids of an index belong to no change.
     fn change(&self) -> (u64, u64) {
         (1, 0)
     }

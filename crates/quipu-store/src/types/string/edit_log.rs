@@ -1,4 +1,4 @@
-//! The edits of a string, which lie on top of its written value and its bits. Since format 7.
+//! The edits of a string, which lie on top of its written value and the bits that `SETBIT` has changed. Since format 7.
 //!
 //! Every site applies all edits in one order: by time, and then by author. An edit's time is after that of
 //! all edits which its author had seen. The result is therefore the same as on a single Redis, and no edit
@@ -434,8 +434,9 @@ impl Scalar {
         }
     }
 
-    /// Applies all edits, and folds the oldest ones for as long as they are stable. The written values and the
-    /// bits become part of the folded value, so nothing is folded unless they are present and stable too.
+    /// Applies all edits, and folds the oldest ones for as long as they are stable. The written values and the bits
+    /// become part of the folded value, so nothing is folded unless they are stable too, and this store lacks none of
+    /// the values.
     pub(crate) fn fold_edits(&mut self, is_stable: &dyn Fn(Dot) -> bool, history: &History) {
         self.redo_edits(history);
 

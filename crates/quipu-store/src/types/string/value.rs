@@ -59,7 +59,7 @@ const TIME_BITS: u32 = 62;
 
 impl Serialize for ScalarWrite {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // All four codes are taken. An annotation shares the code of a missing value, which never has bytes.
+        // All four codes are taken. `ValueState::Expiry` shares the code of a missing value, which never has bytes.
         let state = match self.value.state() {
             None => 0,
             Some(ValueState::Expiry) => ValueState::Missing as u64,

@@ -131,7 +131,7 @@ impl Cluster {
         }
     }
 
-    /// Acknowledges or claims a pending entry.
+    /// Acknowledges a pending entry. At the home, it may claim entries or delete a consumer instead.
     fn settle_pending(&mut self, at: usize) {
         let store = &mut self.sites[at].store;
         let Some(id) = ids(say(store, "XPENDING x g - + 3")).pop() else {

@@ -20,6 +20,7 @@ pub(super) struct Sites {
 }
 
 impl Sites {
+    /// Creates both sites, and loads a script and a function at the first. `size` is `$N`, and `shorter` is `$M`.
     pub(super) fn new(size: usize, shorter: usize) -> Self {
         let stores = ["paris", "tokyo"].map(|name| {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
@@ -51,7 +52,7 @@ impl Sites {
         sites
     }
 
-    /// Runs a step, and lets the sites exchange their changes.
+    /// Runs a preparing step of `cases.txt`, and lets the sites exchange their changes. `run` counts the runs from 0.
     pub(super) fn step(&mut self, line: &str, run: usize) {
         match line.split_once(' ') {
             Some(("select", number)) => {
@@ -75,7 +76,8 @@ impl Sites {
         }
     }
 
-    /// Passes the command to `measured`, and then the application of its changes. Returns true if there are any.
+    /// Calls `measured` twice: with the work of executing the command at the first site, and with that of applying its
+    /// changes at the second. Returns true if there are any changes.
     pub(super) fn measure(
         &mut self,
         line: &str,

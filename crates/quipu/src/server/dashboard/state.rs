@@ -1,4 +1,5 @@
-//! The sites and their links, as the page shows them.
+//! The sites and their links, as the page of `quipu demo --sites` shows them. The page is a shop with a counter of
+//! likes, a cart, a stock of lamps and a lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -69,7 +70,8 @@ pub(super) struct Content {
 }
 
 impl State {
-    /// Returns the connected component of each site, named by its lowest site index. `[0, 0, 0]` means no partition.
+    /// Returns the connected component of each site, named by its lowest site index. `[0, 0, 0]` means no partition. A
+    /// site that is not running is a component of its own.
     pub(super) fn groups(&self) -> [usize; 3] {
         let mut groups = [0, 1, 2];
         let is_open = |one: usize, other: usize| {

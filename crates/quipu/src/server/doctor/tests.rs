@@ -1,4 +1,4 @@
-//! Tests of the findings, with synthetic replies. `tests/serve/doctor.rs` queries real servers.
+//! Tests of the findings of `quipu doctor`, with synthetic replies. `tests/serve/doctor.rs` queries real servers.
 
 use quipu_server::Mode;
 use serde_json::Value;
@@ -6,7 +6,8 @@ use serde_json::Value;
 use super::diagnose;
 use super::survey::{SilentSite, SiteStatus, Survey, parse_races};
 
-/// Returns a survey of paris and tokyo. Spaces separate the fields of their `INFO`.
+/// Returns a *survey*, the state that the sites report, for paris and tokyo. Spaces separate the fields of their
+/// `INFO`.
 fn survey(paris: &str, tokyo: &str) -> Survey {
     let site = |name, info: &str| {
         let info = format!("site:{name} maxmemory_policy:noeviction {info}").replace(' ', "\r\n");

@@ -110,7 +110,8 @@ impl TlsFlags {
     }
 }
 
-/// Returns the line about encrypted connections, and the options with which `redis-cli` needs them.
+/// Returns the startup message's line about TLS, and the options that `redis-cli` needs to connect. Either can be
+/// empty.
 pub(super) fn hints(tls: &Tls, has_only_tls: bool) -> (String, &'static str) {
     match tls.port {
         Some(_) if has_only_tls && tls.auth_clients() == TlsRule::Yes => (

@@ -1,4 +1,5 @@
-//! The starters and solutions of all exercises, through `quipu new` and `quipu check`.
+//! The starters and solutions of all exercises, through `quipu new` and `quipu check`. A *starter* is the program that
+//! `quipu new` creates.
 //!
 //! The step `runtimes` of `cargo xtask` checks one task with few seeds, and the step `projects` checks all exercises.
 

@@ -14,10 +14,10 @@
 //! been in the store and contains the request. A read returns the sum of that link.
 //!
 //! # Helping
-//! Any node may put any node's tally into the chain. So each node sends its tally to a *helper*, normally the first
-//! node of the cluster, which swaps for all of them and sends the new link back. Then there is one writer, its
-//! swaps succeed, and each swap carries all waiting requests. A node that receives no link in time reads the chain and
-//! swaps for itself.
+//! Any node may put any node's tally into the chain. So each node sends its tally, as a *proposal*, to a *helper*,
+//! normally the first node of the cluster, which swaps for all of them and sends the new link back. Then there is one
+//! writer, its swaps succeed, and each swap carries all waiting requests. A node that receives no link in time reads
+//! the chain and swaps for itself.
 //!
 //! # Correctness
 //! - **Tallies only go forward.** A tally is replaced either by a tally of the same incarnation that counts more

@@ -1,4 +1,7 @@
 //! Helping: a node sends its tally to a *helper*, which puts the tallies of many nodes into the chain with one swap.
+//!
+//! A *proposal* is a tally that a node asks to put into the chain. It is *resolved* once a link contains it or makes it
+//! obsolete.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
