@@ -13,7 +13,7 @@ use crate::command::{cargo, run, run_quietly};
 use crate::dirs;
 use crate::tools::{self, GIT, Tool};
 
-/// The oldest release. Some tests find its program among the tools, as `quipu-a41cb8c`.
+/// The oldest release. Some tests find its program as `target/tools/bin/quipu-a41cb8c`.
 const OLDEST: &str = "a41cb8c";
 
 /// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
@@ -36,7 +36,7 @@ pub(crate) fn check_upgrades(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The path of a release's program among the tools.
+/// The path of a release's program in `target/tools/bin`.
 pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
     root.join(tools::TOOLS).join(format!("bin/quipu-{commit}"))
 }

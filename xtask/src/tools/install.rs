@@ -25,7 +25,7 @@ const NPM_OPTIONS: [&str; 4] = [
 /// True after `--yes`.
 static ASSUME_YES: AtomicBool = AtomicBool::new(false);
 
-/// Held during an installation, because steps run in parallel.
+/// Held during an installation, because the steps of `cargo xtask test` run in parallel.
 static INSTALLING: Mutex<()> = Mutex::new(());
 
 /// Answers all later questions with yes.
@@ -158,7 +158,8 @@ fn install_debian_packages(tools: &[Tool]) -> Result<()> {
         })
 }
 
-/// Installs one tool, and writes its stamp file if it has one. Debian packages must be installed already.
+/// Installs one tool. If its versions are pinned, records them in a stamp file. Debian packages must be installed
+/// already.
 fn install(root: &Path, tool: Tool) -> Result<()> {
     let tools = root.join(TOOLS);
     dirs::create(&tools.join("bin"))?;

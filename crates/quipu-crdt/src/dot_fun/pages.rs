@@ -1,5 +1,7 @@
 //! The representation for many values: a [`Row`] of pages for each replica.
 //!
+//! A *page* covers 64 consecutive counters of one replica. A [`Word`] holds dots of one page as bits.
+//!
 //! Rows are numbered in the order in which they appear and keep their numbers, so that an index can refer to
 //! an entry by row and counter.
 

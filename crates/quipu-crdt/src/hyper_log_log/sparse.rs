@@ -94,8 +94,8 @@ impl<const PRECISION: u8> Sparse<PRECISION> {
         Self::Few(few)
     }
 
-    /// Adds an entry on the fast path: only if there is a table and the entry's home slot is free. Returns
-    /// true if it was added.
+    /// Adds an entry on the fast path: only if there is a table and the first slot that it probes is free.
+    /// Returns true if it was added.
     #[inline]
     pub(super) fn try_add_fast(&mut self, entry: Entry) -> bool {
         if let Self::Many(table) = self {

@@ -3,6 +3,8 @@
 //! A history is local and is not part of the state. An undo is an ordinary change: it deletes the characters
 //! that a step inserted, and inserts the text that the step deleted as new characters. Other replicas join its
 //! delta like any other.
+//!
+//! A *step* is a group of consecutive edits that one undo reverts.
 
 mod step;
 

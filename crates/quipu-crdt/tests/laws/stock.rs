@@ -1,4 +1,6 @@
 //! The bounded counter: the stock, the rights of each replica, and that no replica takes more than its rights.
+//!
+//! A *row* is one replica's slot of the counter. A *past* is the set of commands that a replica knows.
 
 use std::collections::BTreeMap;
 
@@ -110,7 +112,7 @@ impl Kind for BoundedCounter {
         known.iter().filter(has_row).collect()
     }
 
-    /// The difference for one replica is also valid by itself, at a third one.
+    /// No state is oversold. Neither is a difference by itself, because a third replica may receive it.
     fn own_laws(&self, other: &Self) -> Result<(), String> {
         let missing = self.difference(other);
         if self.oversold() > 0 || missing.oversold() > 0 {

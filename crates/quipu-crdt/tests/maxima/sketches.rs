@@ -80,7 +80,7 @@ fn registers_of<const P: u8, const K: u64>(sketch: &HyperLogLog<P, K>) -> Vec<us
 proptest! {
     #![proptest_config(config())]
 
-    /// Uses a precision of several blocks, and sketches on both sides of the change of representation.
+    /// Uses sparse and dense sketches. A dense one has several blocks of 32 packed registers at this precision.
     #[test]
     fn joins_take_the_larger_of_each_register(sizes in [0..90_u64, 0..90, 0..2000], start in any::<u32>()) {
         let mut start = u64::from(start);

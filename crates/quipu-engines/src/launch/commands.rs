@@ -85,7 +85,7 @@ pub(super) fn preparations(
     Ok(vec![initdb])
 }
 
-/// The command that runs the engine's server.
+/// Returns the command that runs the engine's server. For Redis, it also creates the data directory.
 pub(super) fn serve(
     kind: EngineKind,
     fsync: bool,

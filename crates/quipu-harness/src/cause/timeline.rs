@@ -138,7 +138,7 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Attaches an answer to the last exchange. A service answers right after carrying out a request.
+    /// Attaches an answer to the last served RPC. A service answers right after carrying out a request.
     fn record_answer(&mut self, event: &TraceEvent) {
         let Some(last) = self.rpcs.last_mut().filter(|last| last.answer.is_none()) else {
             return;
@@ -199,8 +199,8 @@ impl<'a> Timeline<'a> {
             .copied()
     }
 
-    /// The answers of services that an operation's node received between the request and its reply, in order. Some
-    /// may belong to other operations in progress.
+    /// The RPCs of an operation's node that were both served and answered between the arrival of the request and the
+    /// reply, in order. Some may belong to other operations in progress.
     pub(super) fn answers_during(&self, operation: usize) -> Vec<ServedRpc<'a>> {
         let node = self.run.history[operation].node;
         let op_messages = self.operations[operation];

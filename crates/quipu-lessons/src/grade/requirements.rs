@@ -220,8 +220,8 @@ const RECOVERY: f64 = 6.0;
 /// The seconds that they get at the second attempt.
 const SLOW_RECOVERY: f64 = 180.0;
 
-/// Finds a relevant pair of nodes in which the reader still misses the writer's update long after the second
-/// `healed_at`. A short wait is tried first, because most nodes pass it.
+/// Finds a relevant pair of nodes in which the reader still misses the writer's update long after the time
+/// `healed_at`, which is in seconds. A short wait is tried first, because most nodes pass it.
 fn find_missing_update(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
@@ -268,7 +268,8 @@ fn unforwarded_update(stage: &Stage<'_>) -> Reason {
     }))
 }
 
-/// Fails a node that acknowledges an add before the store has accepted it.
+/// Fails a node that acknowledges an add before the store has accepted it, or whose reads still miss an add after the
+/// quiet time.
 fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
     // Competing adds take many round trips, and a read can overtake them.
     let load = Load {
@@ -284,7 +285,7 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
         )));
     }
 
-    // The second read comes long after the deadline.
+    // The second read comes 10 s later than the task's quiet time requires.
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Exponential;
     let pause = 1000.0 * (stage.options.quiet_time + 10.0);

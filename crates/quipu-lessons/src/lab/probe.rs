@@ -1,7 +1,7 @@
 //! Records the value that each node would return to a read, after every request and message that it handles.
 //!
-//! The extra read runs outside the simulator, and its effects are discarded. It draws no random number of the run, so
-//! the run stays the same unless reading changes the node.
+//! This extra read, a *probe*, runs outside the simulator, and its effects are discarded. It draws no random number of
+//! the run, so the run stays the same unless reading changes the node.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

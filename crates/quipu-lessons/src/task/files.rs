@@ -2,7 +2,7 @@
 
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-/// Returns a `task.json`, or the outline.
+/// Returns a `task.json`, or `tasks/outline.json`, which orders the tasks and lessons of the course.
 pub(super) fn definition(path: &str) -> Option<&'static str> {
     get(DEFINITIONS, path)
 }

@@ -116,7 +116,7 @@ async fn exchange(call: HttpCall, mut offer: Offer) -> Result<Json<Exchanged>, P
 }
 
 impl Offer {
-    /// Replaces `deltas` and `delta` by their join.
+    /// Replaces `deltas` and `delta` by their join or, with `empty`, by an empty state of their type.
     fn join_deltas(&mut self) -> Result<(), Problem> {
         if self.deltas.len() > MAX_DELTAS {
             return Err(Problem::of_reply(&format!(
@@ -219,7 +219,8 @@ pub(super) enum StateChange {
     Error(String),
 }
 
-/// Returns the change of a state since a reader's cursor, if there is one, and advances the cursor.
+/// Returns the change of a state since a reader's cursor, if there is one, and advances the cursor. The cursor is
+/// an opaque value from `QUIPU.STATE CHANGES`. With an empty one, the result is the server's version.
 pub(super) async fn read_change(
     caller: &mut HttpClient,
     key: &[u8],

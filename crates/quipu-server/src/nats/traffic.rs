@@ -84,6 +84,7 @@ impl Traffic {
     }
 
     /// Stores a message in a stream. Returns its sequence number, or `None` if its condition does not hold.
+    /// The condition is an expected last sequence number. `size` bytes count as confirmed traffic once NATS replies.
     pub(crate) async fn store(
         &self,
         context: &Context,

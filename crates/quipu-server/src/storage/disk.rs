@@ -96,6 +96,7 @@ pub(crate) struct SnapshotResults {
 /// The state that all threads share.
 struct DiskState {
     writer: Mutex<WalWriter<Directory>>,
+    /// The file that records the position of the latest sync, so that a truncated WAL is detected.
     watermark: Watermark,
     progress: watch::Sender<DiskProgress>,
     /// The positions up to which the WAL was passed to [`Disk::append`], written to the operating system, and synced.
@@ -368,7 +369,8 @@ impl Disk {
         false
     }
 
-    /// Sets whether the site takes part in elections. A rollback of a voter's files must be detected.
+    /// Sets whether the site takes part in elections. A voter keeps renaming its [`Watermark`] file, so that a
+    /// restore of older files over its directory is detected.
     pub(crate) fn set_voter(&self, is_voter: bool) {
         self.state.watermark.set_voter(is_voter);
     }
@@ -393,7 +395,7 @@ struct WalThread {
     last_sync: Instant,
     /// True if a client waits for a sync.
     is_urgent: bool,
-    /// True if the file was full before the latest write.
+    /// True if the current segment was full before the latest write.
     was_full: bool,
     /// A sync in a thread of its own, so that the WAL can be written meanwhile.
     syncing: Option<JoinHandle<Synced>>,
@@ -455,7 +457,7 @@ impl WalThread {
         let unsynced = self.unsynced();
         let since = self.last_sync.elapsed();
         if self.fsync == Fsync::Always && unsynced > 0 && !self.is_urgent {
-            // Changes of other sites are confirmed to them before they are synced.
+            // Wake the main thread: changes of other sites are confirmed to them before they are synced.
             self.state.progress.send_modify(|_| {});
         }
 

@@ -31,7 +31,7 @@ pub struct Repaired {
     pub keys: BTreeSet<Vec<u8>>,
 }
 
-/// A part of a file that is lost.
+/// A part of a file that is lost. Both offsets are 0 for a missing WAL segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lost {
     /// The file.
@@ -186,7 +186,7 @@ impl<F: Files> Repair<'_, F> {
                         // The frame was valid when it was written.
                         let _ = store.receive_after_loss(&frame);
                     }
-                    // It is unknown which keys this FLUSHALL had to keep.
+                    // The store no longer has the frames that say which keys this FLUSHALL had to keep.
                     Ok(Receipt::Forgotten) => lacks_flush = true,
                     _ => {}
                 }
@@ -307,7 +307,7 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
 /// The content of a corrupt file of the WAL.
 #[derive(Default)]
 struct Salvaged {
-    /// Valid records, each with its position.
+    /// Valid records, each with its offset in the file.
     records: Vec<(u64, Vec<u8>)>,
 
     /// The keys that can still be read in lost records.

@@ -1,8 +1,8 @@
 //! Watched keys of a transaction that runs at the home.
 //!
-//! A request carries a digest of each small key. Hashing a large key would take too long, so the home instead
-//! searches the frames that the asking site had not seen. The asking site watches the key until the request has
-//! ended, which covers all changes up to the version that it sends.
+//! A request carries a *digest*, a hash of the content, of each small key. Hashing a large key would take too long, so
+//! the home instead searches the frames that the asking site had not seen. The asking site watches the key until the
+//! request has ended, which covers all changes up to the version that it sends.
 //!
 //! A digest misses a change that was undone (the ABA problem). The home therefore searches these frames for
 //! small keys too.
@@ -46,6 +46,7 @@ pub(super) struct Positions {
 }
 
 impl Positions {
+    /// Records the end of the WAL if it has moved, at most once per [`POSITION_INTERVAL`].
     pub(super) fn record(&mut self, end: WalOffset, now: Now) {
         if now.monotonic >= self.next && self.ends.front() != Some(&end) {
             self.next = now.monotonic + POSITION_INTERVAL;
@@ -135,8 +136,8 @@ fn keys_with(task: &Task, mark: [u8; 20]) -> impl Iterator<Item = &[u8]> {
         .map(|(name, _)| &name[..])
 }
 
-/// Resolves the by-version markers of a task whose watched keys have no new changes. It still aborts if a large key has
-/// expired, which a digest would have shown.
+/// Resolves the by-version markers of a task whose watched keys have no new changes. The task still aborts if a large
+/// key has expired, which a digest would have shown.
 pub(super) fn finish_version_check(task: &mut Task, store: &Store) {
     let is_unchanged = keys_with(task, BY_VERSION).all(|name| store.has(name));
     apply_version_check(task, is_unchanged);

@@ -1,4 +1,6 @@
 //! Garbage collection for edited strings: folding causally stable edits into the value, and resolving conflicts.
+//!
+//! A *conflict* is an edited string whose value may differ between sites. One member resolves it by rewriting it.
 
 use quipu_crdt::NodeName;
 use quipu_store::{CommonProgress, EDITS, RaftGroupReport, Store, fold_edits, rewrite_string};

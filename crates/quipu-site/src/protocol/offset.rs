@@ -5,7 +5,7 @@ use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
-/// A position in a site's WAL: a number of bytes on disk, or of frames in memory.
+/// A position in a site's WAL. It counts bytes if the WAL is on disk, and frames if the WAL is only in memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct WalOffset(pub u64);

@@ -1,4 +1,7 @@
 //! Rules of the shared log whose violation is too rare for the fault search.
+//!
+//! A *session* is one connection of a site to the engine. It begins with an empty message, the *fence*. A *payload* is
+//! a batch of frames with a header, and can span several messages.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -17,7 +20,7 @@ fn site(name: &str, cluster: u64) -> Host {
     Host::open(store(name, 1), settings, cluster)
 }
 
-/// Begins a session on an empty shared log, and returns the site's first message at this position.
+/// Begins a session on an empty shared log, and returns the site's fence as if it were stored at `position`.
 fn begin(host: &mut Host, position: u64) -> StoredMessage {
     let out = host.step(Input::SharedLog(EngineReply::Began {
         first: 1,
@@ -34,7 +37,8 @@ fn begin(host: &mut Host, position: u64) -> StoredMessage {
     }
 }
 
-/// Lets a site whose first message has this position read messages, and returns the effects.
+/// Confirms a site's fence at `position`, reports that there is no snapshot, and delivers `messages`. Returns the
+/// effects.
 fn read(host: &mut Host, position: u64, messages: &[StoredMessage]) -> Vec<Effect> {
     let replies = [
         EngineReply::Appended(position),
@@ -248,6 +252,7 @@ impl World {
         true
     }
 
+    /// Asks a site for a snapshot, and runs for a second. The site may be unable to write it.
     fn write_snapshot(&mut self, at: usize) {
         self.sites[at].shared_log.as_mut().unwrap().saver.require();
         self.run(1);

@@ -632,7 +632,7 @@ impl CommandSpec {
         self.source_removal.map(|removal| removal(args))
     }
 
-    /// Returns true if this call decides whether the rest of its transaction runs.
+    /// Returns true if this call decides whether the rest of its transaction runs: `QUIPU.FROM` with more than a key.
     pub const fn begins_batch(&self, args: &[&[u8]]) -> bool {
         self.has(flag::BEGINS_BATCH) && args.len() > 1
     }

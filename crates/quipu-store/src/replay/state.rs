@@ -2,7 +2,8 @@
 //!
 //! Only the source expires its keys: it may have extended a TTL by a command that has not arrived yet. A
 //! replayed expiry is therefore *held*. It is stored with its highest bit set, so that every site sees an
-//! expiry that never comes. Its site releases it when the replay ends, or at its next start.
+//! expiry that never comes. The site that stored it *releases* it, by writing the real expiry, when the replay
+//! ends or at the site's next start.
 //!
 //! The source never sees the changes that Quipu's own clients make. The store records such a change if a
 //! replayed command would otherwise undo it.

@@ -6,13 +6,14 @@
 //! not match its version. Applying a change twice is harmless if all later changes follow.
 //!
 //! A large key is copied by its cells, in several chunks. Its entries keep their cells, except when an expiry
-//! sets values aside or brings them back. The next chunk then has the whole key, so moves cannot stall it.
+//! hides values or reveals them again. After such a *move*, the next chunk has the whole key, so that repeated moves
+//! cannot stall the snapshot.
 //!
 //! Two snapshots are merged if each site lacks frames that no WAL has any more. Every entry has the dot of
 //! its change. An entry stays if both stores have it, or if the other store does not know its change. The
 //! result is nearly always what the frames would have given, but a store keeps no trace of a removed counter,
-//! so it is not exact. Each such key is reported as a race. A merge therefore ends with a change that is in no
-//! frame: other sites can only reach the new version through a snapshot.
+//! so it is not exact. A key that regains removed increments is reported as a race. Because it is not exact, a merge
+//! ends with a change that is in no frame: other sites can only reach the new version through a snapshot.
 
 use std::borrow::Cow;
 

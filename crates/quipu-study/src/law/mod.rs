@@ -4,6 +4,8 @@
 //! the network latency, a fixed overhead for each message (a *hop*), computing, the disk, and queueing behind other
 //! operations. No parameter is fitted to a measurement.
 //!
+//! The *home* is node `n0`: the store, the leader or the hub of the gossip. The clients, or *users*, are at the others.
+//!
 //! | mechanism | an add costs | limit of one counter |
 //! |---|---|---|
 //! | CRDT, escrow | 2 hops + fsync | none |

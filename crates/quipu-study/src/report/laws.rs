@@ -1,4 +1,6 @@
 //! The report's section on the cost model: the errors of its predictions, and the reasons for those above ten percent.
+//!
+//! A *law* is the model's formula for one mechanism. A [`Check`] compares one prediction with its measurement.
 
 use std::collections::BTreeMap;
 

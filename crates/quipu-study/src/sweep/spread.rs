@@ -147,7 +147,7 @@ fn convergence_row(sweep: &mut Sweep<'_>, mechanism: Mechanism, setup: &Setup) -
         "{} replicas, interval {interval} ms, fanout {}, loss {}",
         setup.replicas, setup.fanout, setup.loss
     );
-    // The law starts when the node has the add, half a local operation before the acknowledgement.
+    // The prediction counts from when the node has the add. The client gets the acknowledgement one delivery later.
     let law = law.map(|law| law - 1e3 * setup.hop.as_secs_f64());
     let error = law.map(|law| sweep.record_check(mechanism, setting, law, mean));
 

@@ -76,7 +76,8 @@ pub(crate) enum Need {
     Nothing,
     /// `Needs: the home`: coordinated commands must run at the home, as they do by default.
     Home,
-    /// `Needs: the default entry PREFIX`: keys with this prefix must be strong, as they are in every new cluster.
+    /// `Needs: the default entry PREFIX`: keys with this prefix must have the mode `strong`. A *default entry* is a
+    /// prefix that has this mode in every new cluster.
     DefaultEntry(String),
     /// `Needs: quipu home ARGUMENTS`: the user must run this command.
     Setting(String),

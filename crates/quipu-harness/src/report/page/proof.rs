@@ -1,4 +1,5 @@
-//! The smallest contradictions on the page: a sentence, the operations in words, and a picture.
+//! The *proofs* on the report's page: smallest sets of operations that contradict each other. Each has a sentence, the
+//! operations in words, and a picture.
 //!
 //! The picture of registers shows each operation from its request to its answer. The picture of transactions shows the
 //! cycle of their dependencies.
@@ -167,7 +168,7 @@ fn draw_bars(proof: &Proof, history: &[Operation]) -> Option<String> {
 }
 
 /// Draws the transactions on a circle, each with an arrow to the one that must follow it. Returns `None` if there are
-/// no links, or too few or too many transactions.
+/// no dependencies, or too few or too many transactions.
 fn draw_cycle(proof: &Proof) -> Option<String> {
     let count = proof.operations.len();
     if proof.links.is_empty() || !(2..=MAX_DRAWN).contains(&count) {

@@ -76,7 +76,7 @@ def handle(message):
                     send(other, {"type": "told", "delta": message["body"]["delta"]})
 main(handle)"#;
 
-/// Adds at n0, and waits until the network has delivered or lost the messages to the other nodes.
+/// Adds at n0, and waits until n0 has sent its messages to both other nodes.
 fn add_and_settle(world: &mut ProcessWorld, client: u32) {
     let before = world.network_stats().servers.send_count;
     world.request(client, 0, 1, &Request::Add(1), ReplyShape::Add);

@@ -1,4 +1,7 @@
-//! Experiments on counters in a store.
+//! Recognizes how a node keeps its counter in a key-value store, from its requests to the store during one scene.
+//!
+//! Each add has a delta of its own, a power of two times a large prime. A *sum* is a number that is made of such
+//! deltas, so it shows which adds it includes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -145,7 +145,7 @@ pub(super) fn waitaof(
 }
 
 /// Commits each shard to which a client has written, and returns the positions that cover the client's changes. For a
-/// client without changes, it returns the beginning of `range`.
+/// client without changes, it returns offset 0 in the WAL of `range`.
 fn commit_writes(server: &mut Server, session: &Session, range: u16) -> Positions {
     let mut positions = Vec::new();
     for (range, written) in session.written_offsets() {
@@ -201,8 +201,8 @@ fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
 /// Moves a home although the command was rejected because the WAL cannot be written, and writes the reply. Returns
 /// false, without a reply, for any other command or rejection, and if this site is not the home.
 ///
-/// The move is sent although the WAL lacks it. The directory is marked as behind, so after a crash the site learns of
-/// the move from its peers before it decides anything.
+/// The move is sent although the WAL lacks it. The data directory gets the marker file `behind`, which says that peers
+/// may have changes that it lacks. So after a crash the site learns of the move from them before it decides anything.
 #[cold]
 pub(crate) fn move_home_unlogged(
     server: &mut Server,

@@ -3,7 +3,8 @@
 use super::*;
 use crate::testing::WORK;
 
-/// Returns the work and the traffic of some commands and half a minute, beside blocked clients at both sites.
+/// Blocks `4 * clients` clients at each site, runs some commands, and lets half a minute pass. Returns how often a task
+/// or a blocked client was examined, and the traffic between the sites.
 fn cost_beside(clients: usize) -> (u64, usize) {
     let mut pair = Pair::new();
     pair.call(PARIS, "XGROUP CREATE s g $ MKSTREAM");
@@ -60,7 +61,7 @@ fn a_large_request_is_not_repeated_while_it_can_be_on_its_way() {
     assert!(pair.traffic < 100_000, "{}", pair.traffic);
 }
 
-/// The home forgets its queue in between, and the other site sees both moves at once.
+/// The home moves away and back, and drops its blocked clients in between. The other site sees both moves at once.
 #[test]
 fn blocked_clients_ask_again_at_once_after_the_home_was_away() {
     let mut pair = Pair::new();
@@ -180,6 +181,7 @@ fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
     assert_eq!(pair.answer(PARIS, worker).as_deref(), Some("[jobs a]"));
 }
 
+/// In a *recall*, a site that is about to stop withdraws the requests of its blocked clients.
 #[test]
 fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
     let mut pair = Pair::new();

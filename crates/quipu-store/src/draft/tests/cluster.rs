@@ -1,4 +1,6 @@
 //! Three stores with an elected home, in which a test decides what is delivered and committed.
+//!
+//! Here an *open* frame is one that the draft has sealed, and that is not committed: the leader has not applied it.
 
 use quipu_crdt::text::Offset;
 use quipu_crdt::{NodeName, ReplicaId, Text, wire};
@@ -78,7 +80,7 @@ impl Cluster {
             .map_or_else(|| self.draft.id(), |group| group.id)
     }
 
-    /// Makes a site the leader. It has the first `kept` open frames, and its clock trails by `lag`.
+    /// Makes a site the leader. It keeps the first `kept` open frames, and its clock lag is `lag` milliseconds.
     pub(super) fn elect(&mut self, site: usize, kept: usize, lag: u64) {
         let open: Vec<Frame> = self.open().into_iter().take(kept).collect();
         self.deliver(self.leader, site, usize::MAX);
@@ -95,7 +97,7 @@ impl Cluster {
         self.decide(|draft, _| continue_raft_group(draft, Term(term), None));
     }
 
-    /// Runs a batch in the draft, and seals its frame.
+    /// Calls `batch` with the draft and the leader's store, and seals the draft's frame.
     pub(super) fn decide<T>(&mut self, batch: impl FnOnce(&mut Store, &mut Store) -> T) -> T {
         let source = &mut self.sites[self.leader];
         draft::enter(&mut self.draft, source);
@@ -245,7 +247,7 @@ pub(super) fn split_args(line: &str) -> Vec<Vec<u8>> {
     line.split(' ').map(arg).collect()
 }
 
-/// Runs a command in a draft that was entered.
+/// Runs a command in a draft, between `draft::enter` and `draft::leave`.
 pub(super) fn run(draft: &mut Store, source: &mut Store, database: usize, line: &str) -> Reply {
     let args = split_args(line);
     let call: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();

@@ -1,4 +1,7 @@
 //! `LPUSH` and the other list commands. Their changes refer to positions, because indexes differ between sites.
+//!
+//! A *position* ([`ListPosition`]) identifies an element, and never changes. An *event* is a keyspace notification.
+//! Blocking commands never wait here: they reply with a null if there is no element.
 
 use std::ops::Range;
 

@@ -1,8 +1,8 @@
 //! The entries of a stream by the incarnations that added them.
 //!
-//! The cursor of a [group](super::groups) is a number for each incarnation. These summaries answer
-//! queries about a cursor without a walk over the entries. They are derived from the entries, and
-//! never stored or sent.
+//! The cursor of a [group](super::groups) has, for each incarnation, the change number of its last delivered entry.
+//! These summaries answer queries about a cursor without a walk over the entries. They are derived from the entries,
+//! and never stored or sent. A group's *lag* is the number of its undelivered entries, as in `XINFO GROUPS`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -33,7 +33,8 @@ struct IdBounds {
     numbers: (u64, u64),
     /// The lowest and the highest id.
     ids: (Id, Id),
-    /// The highest arrival number of a late entry, or 0.
+    /// The highest arrival number of a late entry, or 0. That is the number of changes that this site knew once the
+    /// entry had arrived.
     arrival: u64,
 }
 

@@ -146,8 +146,9 @@ impl Increments {
 
     /// Returns true if the incarnation's next increment starts a new entry instead of adding to this one.
     ///
-    /// That is so if the increment follows a `mark` that is later than this entry, or if its new `total` equals
-    /// its amount `by`: the author has restarted from 0, while other sites may still need the older increments.
+    /// That is so if this entry is older than `mark`, the change number of the incarnation's latest mark (0 if it has
+    /// none). It is also so if the increment's new `total` equals its amount `by`: the author has begun again from 0,
+    /// while other sites may still need the older increments.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
@@ -344,6 +345,7 @@ impl Scalar {
         }
     }
 
+    /// Undoes the logged edits, which stay in the log, because the written value below them changes.
     fn rewind_edits(&mut self) {
         if let Some(edits) = self.edits_mut() {
             edits.rewind();
@@ -863,8 +865,8 @@ fn is_replaced(write: &ScalarWrite) -> bool {
     write.value.state() == Some(ValueState::Replaced)
 }
 
-/// Returns true if the author of a change had seen the change `dot`. During a replay, the snapshot may
-/// already contain a later write of the author's own incarnation, and the patches that depend on it.
+/// Returns true if the author of a change had seen the change `dot`. When frames are applied again to a
+/// snapshot, it may already contain a later write of the author's own incarnation, and the patches that depend on it.
 #[inline]
 pub(crate) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
     author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)

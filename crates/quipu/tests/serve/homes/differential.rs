@@ -103,8 +103,8 @@ fn run_pipeline(port: u16, seed: u64, pipeline: &[String]) -> Vec<String> {
     std::iter::from_fn(|| Some(client.reply()).filter(|reply| reply != "\"end\"")).collect()
 }
 
-/// Returns the commands of a [`random_pipeline`] that get a reply. In it, `CLIENT REPLY SKIP` and `CLIENT REPLY OFF` each
-/// suppress their own reply and the next one.
+/// Returns the commands of a [`random_pipeline`] that get a reply. In it, `CLIENT REPLY SKIP` and `CLIENT REPLY OFF`
+/// each suppress their own reply and the next one.
 fn answered_commands(pipeline: &[String]) -> Vec<String> {
     let mut answered = Vec::new();
     let mut lines = pipeline.iter();
