@@ -2,6 +2,8 @@
 //!
 //! The choice of the diff affects how a replicated text merges. Unchanged characters keep their ids, so concurrent
 //! deletions still apply to them. Replaced characters are inserted anew, once by each replica that replaces them.
+//!
+//! A *passage* is a [`Hunk`] that is compared again by smaller tokens.
 
 use std::convert::Infallible;
 use std::ops::Range;

@@ -1,6 +1,6 @@
 //! Applies `quipu-laws` to public CRDT crates.
 //!
-//! Some of them have known bugs that their own property tests miss. The harness must find each bug within a thousand
+//! Some of them have known bugs that their own property tests miss. `quipu-laws` must find each bug within a thousand
 //! executions, and nothing in the types that are believed to be correct. The exit code is 0 if all results are as
 //! expected.
 //!
@@ -109,6 +109,7 @@ fn edits() -> Weights {
     }
 }
 
+/// Adds the delivery of single deltas or operations.
 fn deliveries() -> Weights {
     Weights {
         deliver: 12,
@@ -116,10 +117,12 @@ fn deliveries() -> Weights {
     }
 }
 
+/// Adds joins of whole states.
 fn pulls() -> Weights {
     Weights { pull: 8, ..edits() }
 }
 
+/// Adds deltas that are computed from what the receiver lacks.
 fn deltas() -> Weights {
     Weights { news: 8, ..edits() }
 }

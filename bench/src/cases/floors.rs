@@ -1,4 +1,6 @@
 //! Floors for joins: merging two sorted vectors into a third.
+//!
+//! A *floor* is a minimal implementation of a benchmark's task. Its cost is a lower bound for the libraries.
 
 use std::cmp::Ordering;
 

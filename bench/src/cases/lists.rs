@@ -1,4 +1,5 @@
-//! The rows for a list in a document, into which several authors insert in turn.
+//! The benchmarks of a list in a document, into which several authors insert in turn. Each is a [`Row`] of the table of
+//! results.
 
 use quipu_crdt::{Causal, Document, Json, Lattice, ReplicaId, path, wire};
 use yrs::updates::decoder::Decode;

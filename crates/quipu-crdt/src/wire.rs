@@ -132,6 +132,8 @@ pub trait Encoded: Serialize + DeserializeOwned {
 
     /// The encoded parameters of the type, such as a precision or a unit; empty if it has none. Every encoded state
     /// of the type has these bytes after its kinds.
+    ///
+    /// A tuple, or a struct made by [`lattice!`](crate::lattice), returns only those of its first part.
     fn parameters() -> Vec<u8> {
         Vec::new()
     }

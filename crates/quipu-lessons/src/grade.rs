@@ -229,7 +229,7 @@ fn check_laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment,
     })
 }
 
-/// Runs `check` on a new stage. An error of the node becomes an unmet requirement.
+/// Runs `check` on a new [`Stage`], the context of scenes. An error of the node becomes an unmet requirement.
 fn run_scenes(
     subject: &Subject,
     rules: &Rules,

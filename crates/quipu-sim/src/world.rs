@@ -6,6 +6,9 @@
 //!
 //! Clients are not simulated here. The caller sends requests and takes the replies ([`Sim::request`],
 //! [`Sim::run_until`]).
+//!
+//! A *task* is scheduled work of a node: a timer, the end of a disk sync, or a check for expired RPCs. A *job* is a
+//! task for one incarnation of a node.
 
 mod machine;
 mod scheduler;
@@ -373,7 +376,7 @@ impl Sim {
         }
     }
 
-    /// Passes an event to a node and applies its effects. Those that follow a record wait at the disk.
+    /// Passes an event to a node and applies its effects. Those that follow a record wait until it is durable.
     fn step(&mut self, node: u16, event: Event) {
         let mut effects = std::mem::take(&mut self.effects);
         self.machines[usize::from(node)].step(self.now, event, &mut effects);
@@ -602,7 +605,8 @@ impl Sim {
         let caller = Endpoint::Node(node);
         let server = Endpoint::Service(service);
 
-        // With message loss, a swap may be repeated or a lock never released, so no caller's intent is reliable.
+        // The intent tells the adversarial model of `seq-kv` whether the caller only reads. With message loss, a swap
+        // may be repeated or a lock never released, so no caller's intent is reliable.
         let reliable = self.config.network.loss <= 0.0;
         let intent =
             self.machines[usize::from(node)].intent(self.now, incarnation, question, reliable);

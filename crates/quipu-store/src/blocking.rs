@@ -22,7 +22,7 @@ pub struct WaitCondition(Awaited);
 enum Awaited {
     /// An element of a list or a sorted set.
     Element(Kind),
-    /// Entries after a position in a stream.
+    /// Entries after a *position* in a stream, which is a point in the order in which entries arrived at this site.
     Entries(Arrival),
     /// An entry that the consumer group with this name has not delivered yet.
     Undelivered(Vec<u8>),

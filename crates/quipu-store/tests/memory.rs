@@ -230,7 +230,8 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
     }
 }
 
-/// With `QUIPU_ELEMENTS=200000`, `--release` and `--nocapture`, this prints the numbers of the design page.
+/// With `QUIPU_ELEMENTS=200000`, `--release` and `--nocapture`, this prints the time and the memory that a draft needs
+/// for a large key. A *block* is here a piece of a collection that is copied on write.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the times are only printed")]
 fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idle() {

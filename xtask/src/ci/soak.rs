@@ -1,5 +1,5 @@
-//! Step `soak`: runs `BullMQ` and rate limiters at a constant rate on two sites, and checks that memory, disk usage and
-//! CPU time stay flat.
+//! The CI step `soak`: runs `BullMQ` and rate limiters at a constant rate on two sites, and checks that memory, disk
+//! usage and CPU time stay flat.
 //!
 //! It takes ten minutes. `QUIPU_SOAK_SECONDS` sets another duration.
 

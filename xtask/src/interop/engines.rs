@@ -18,7 +18,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     run(cargo(root).arg("run").args(example))
 }
 
-/// Step `engines`: runs the tests that need the engines' client libraries, and then [`check`].
+/// The CI step `engines`: runs the tests that need the engines' client libraries, and then [`check`].
 pub(crate) fn check_all(root: &Path) -> Result<()> {
     run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
     // A separate target directory keeps this build of `quipu` from replacing the one that other steps run.

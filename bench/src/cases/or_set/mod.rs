@@ -1,4 +1,7 @@
-//! The rows for the observed-remove (add-wins) set.
+//! The benchmarks of the observed-remove (add-wins) set. Each is a [`Row`] of the table of results.
+//!
+//! A *peer* is another library, and a *floor* is a minimal implementation whose cost is a lower bound. A *sampler*
+//! takes one measurement.
 
 use crdt_kit::{Crdt, DeltaCrdt};
 use crdts::{CmRDT, CvRDT, Orswot};

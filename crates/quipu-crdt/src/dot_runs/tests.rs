@@ -1,4 +1,6 @@
-//! Compares the runs with a map from each dot to its value, at both ends of the numbers.
+//! Compares `DotRuns` with a map from each dot to its value, for counters near 1 and near `u64::MAX`.
+//!
+//! Here a *span* is a range of dots of one replica, and a *run* is a span whose dots have the same value.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

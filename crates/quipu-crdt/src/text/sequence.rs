@@ -1,5 +1,8 @@
 //! The full data structure of a text: the tree of spans, their replicas, the runs that wait for others, and
 //! the position of the last edit.
+//!
+//! A character is *placed* once it is in the tree, even if it is deleted. The *edge* is the id that stands for both
+//! ends of the document.
 
 use alloc::vec::Vec;
 
@@ -253,7 +256,7 @@ impl Sequence {
         if chars == span.chars as usize {
             return (span.utf16 as usize, span.bytes as usize);
         }
-        // Empty if it was dropped.
+        // The text is empty if `drop_deleted_text` has dropped it.
         let text = self.replicas.text(span);
 
         // A pasted span can be long. Counting from its nearer end keeps a backspace there cheap.

@@ -24,7 +24,7 @@ use crate::world::{Arrival, World};
 /// The longest interval between two progress reports.
 const WATCH_EVERY: Duration = Duration::from_millis(250);
 
-/// Runs a test in `world`. Calls `watch` at least every quarter second, and stops the run if it breaks.
+/// Runs a test in `world`. Calls `watch` at least every quarter second, and stops the run if it returns `Break`.
 pub fn run(
     options: &Options,
     plan: &Plan,
@@ -67,6 +67,7 @@ pub fn run(
 
     runner.run_load();
     runner.recover(matches!(plan, Plan::Random));
+    // The extra runs of challenge 4 end with rounds of adds and reads, whose last reads are the final reads.
     if !matches!(plan, Plan::Script(_)) && runner.run_rounds(&mut rng) {
         return Ok(runner.finish());
     }
@@ -465,7 +466,7 @@ impl<'a> Runner<'a> {
         self.report_progress();
     }
 
-    /// Calls `watch`, and marks the run as interrupted if it breaks.
+    /// Calls `watch`, and marks the run as interrupted if it returns `Break`.
     fn report_progress(&mut self) {
         let progress = Progress {
             elapsed: self.world.now().since(self.began),

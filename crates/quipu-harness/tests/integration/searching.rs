@@ -39,6 +39,8 @@ fn without(safeguard: Safeguard) -> Settings {
     }
 }
 
+/// Searches for a violation of linearizability in `chain`. For other nodes, it checks only that each read contains the
+/// adds that were acknowledged before it began.
 fn try_search(
     kind: NodeKind,
     settings: &Settings,
@@ -83,7 +85,8 @@ fn run_search(
     try_search(kind, settings, rule, bounds).expect("the node can be searched")
 }
 
-/// Checks that all executions are right, and that there were enough of them.
+/// Checks that all executions are right, and that there were enough of them. An execution is *cut* if it ends only
+/// because no more timers may fire.
 #[track_caller]
 fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> SearchStats {
     let (verdict, stats) = run_search(kind, settings, rule, bounds);

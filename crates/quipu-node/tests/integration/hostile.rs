@@ -549,7 +549,7 @@ fn forged(rng: &mut Rng, own_boot: u64) -> PeerMessage {
     }
 }
 
-/// A state to join. It may contain slots of this node's own replica, or full ones.
+/// A state to join. It may contain slots of this node's own replica, or slots whose counts are at their maximum.
 fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
     if rng.chance(0.3) {
         return GossipState::Elements((0..rng.below(3)).map(|_| value(rng, 2)).collect());

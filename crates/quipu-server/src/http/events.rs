@@ -1,7 +1,8 @@
 //! `/v1/events`: the values of keys, the deltas of states, and presence (server-sent events).
 //!
 //! This file checks a request, and `watch.rs` sends its events. `states.rs`, `sources.rs` and `presence.rs` explain
-//! states, sources and presence.
+//! states, sources and presence. A *watch* follows the keys of one *reader*, which is a stream of server-sent events or
+//! a channel of a WebSocket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -63,6 +64,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
+    /// Returns the keys of `key`, `state` and `presence`, each with the kind of its events. Prefixes are left out.
     pub(super) fn subjects(self) -> BTreeSet<Subject> {
         let values = self.key.into_iter().map(|key| Subject::Value(key.0));
         let states = self.state.into_iter().map(|key| Subject::State(key.0));
@@ -199,7 +201,8 @@ async fn begin(call: HttpCall, mut keys: Keys) -> Result<EventStream, Problem> {
     Ok(EventStream { events, updates })
 }
 
-/// Starts a watch, which occupies the caller. The receiver completes when the watch has ended.
+/// Starts a watch as a job of the connection's [`HttpClient`], which runs no other job meanwhile. The receiver
+/// completes when the watch has ended.
 pub(super) async fn start(
     caller: &CallerHandle,
     watch: Watch,

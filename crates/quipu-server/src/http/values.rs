@@ -1,4 +1,7 @@
 //! The value of a key as an event, with the positions of the reader's sources.
+//!
+//! The *reader* is the client that receives the events. The *position* of a source is the number of its last command
+//! that has run.
 
 use schemars::JsonSchema;
 use serde::Serialize;

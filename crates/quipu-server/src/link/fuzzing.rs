@@ -7,7 +7,8 @@ use crate::pubsub::missed::Missed;
 /// Longer messages are left out, because their first chunk reserves their whole length.
 const MAX_LENGTH: u64 = 1 << 16;
 
-/// Handles bytes as a sequence of signals without their tags. Panics if an invariant does not hold.
+/// Handles bytes as a sequence of signals, each without the first byte that marks it as a signal. Panics if an
+/// invariant does not hold.
 pub(crate) fn feed_signals(mut bytes: &[u8]) {
     let mut chunks = Chunks::default();
     let mut missed = Missed::default();

@@ -6,7 +6,7 @@ pub(crate) struct Counters {
     pub(crate) commands: u64,
     /// Commands that ended in a panic.
     pub(crate) panics: u64,
-    /// Sessions with the shared log that have failed after they had worked.
+    /// Connections to the shared log that have failed after they had worked.
     pub(crate) shared_log_failures: u64,
     /// Bytes of the site's messages to other sites, such as frames and heartbeats. Pub/Sub does not count.
     pub(crate) sent_to_sites: u64,

@@ -126,7 +126,8 @@ pub(crate) async fn accept(
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
-/// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
+/// Connects to a site and stays linked until one end stops. Fails if the connection or the authentication fails.
+/// Returns `Ok` without a new link if the sites are already linked, or in the cases of [`ends_after_hellos`].
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
     let sent_at = clock::now();
@@ -336,7 +337,8 @@ async fn run(
     Ok(())
 }
 
-/// Logs the error that has ended the link to a site. `time` is how long the link lasted.
+/// Logs the error that has ended the link to a site, unless the other end has only closed the connection, or the
+/// error repeats that of the previous attempt. `time` is how long the link lasted.
 fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
     if time > SILENCE_TIMEOUT
         || logger.has_link_state(site, IN_SYNC)

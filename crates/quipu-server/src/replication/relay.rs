@@ -3,6 +3,8 @@
 //! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply acknowledges one call.
 //! A *stamp* is the version of a range, and covers the writes that precede the next messages. If the other server
 //! holds that range, it acknowledges the stamp only once it has those writes.
+//!
+//! A [`Route`] is the address of another server, with the feed of messages for it.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

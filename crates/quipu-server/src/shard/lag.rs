@@ -69,8 +69,8 @@ impl Lag {
         !self.has_started
     }
 
-    /// Compares the reported versions with the store. `home` is the home of all keys. `reads_backlog` is true while the
-    /// site is still reading the shared log for the first time.
+    /// Compares the reported versions with the store. `home` is the fixed home of all keys, or the known leader of an
+    /// elected one. `reads_backlog` is true while the site is still reading the shared log for the first time.
     pub(super) fn tick(
         &mut self,
         site: &Site,

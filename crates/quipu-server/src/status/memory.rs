@@ -49,7 +49,7 @@ impl MemoryUsage {
         }
     }
 
-    /// Returns the memory that does not belong to the data.
+    /// Returns the part of `used` that does not belong to the data. `links` and `wal` are not part of `used`.
     pub(crate) const fn overhead(&self) -> u64 {
         self.startup + self.clients
     }

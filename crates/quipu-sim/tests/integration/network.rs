@@ -1,4 +1,8 @@
 //! The guarantees of the network: order, partitions, randomness, and counts.
+//!
+//! As in Maelstrom, each destination has one *reader*. It *picks up* the first message of its queue, checks for a
+//! partition, and then waits until the message is due. A *hop* is the processing time that is added to each delivery.
+//! The deliveries to a paused node are *held*.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -49,6 +49,7 @@ pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
 }
 
 /// Classifies the bytes after the last valid record, by searching them for a later valid record.
+/// A search that exceeds its budget returns [`Rest::Incomplete`].
 pub fn rest(bytes: &[u8]) -> Rest {
     // Most offsets are ruled out cheaply, because the length there would reach beyond the end. The budget protects
     // against values crafted to look like many record headers.
@@ -79,7 +80,8 @@ pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
     (crc32fast::hash(record) == sum).then_some(record)
 }
 
-/// Returns the content and the checksum of the record that begins here, if the bytes are a record.
+/// Returns the content and the checksum of the record that begins here, without verifying the checksum. Returns
+/// `None` if the record is empty or reaches beyond the end.
 fn candidate(bytes: &[u8]) -> Option<(&[u8], u32)> {
     let (length, sum) = parse_header(bytes)?;
     let record = bytes[HEAD..].get(..length)?;

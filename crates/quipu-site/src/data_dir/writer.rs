@@ -120,7 +120,7 @@ impl<F: Files> WalWriter<F> {
         self.tail.unsynced.append(records);
     }
 
-    /// Writes everything that was added.
+    /// Writes everything that was added. If it begins a new file, it also syncs, and blocks until that is done.
     ///
     /// # Errors
     /// An error of the disk. Nothing is lost.

@@ -1,7 +1,10 @@
 //! Periodic work that depends on the progress of all members. This file trims the WAL and collects garbage.
 //!
-//! `membership.rs` dials and chooses the format, `expiry.rs` removes keys, `values.rs` requests values.
-//! `edits.rs` folds the edits of strings.
+//! `membership.rs` dials the members and chooses the format, `expiry.rs` removes expired keys, `values.rs` requests the
+//! values of patches that could not be applied, and `edits.rs` folds the edits of strings.
+//!
+//! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
+//! the site waits for the time of a peer.
 
 mod edits;
 pub(crate) mod expiry;
@@ -32,6 +35,9 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
 
 /// Drops the store's metadata that is causally stable, such as tombstones, and frees the remaining removed values. Also
 /// determines whether a `FLUSHALL` can be one change, and collects the recently read keys for the peers.
+///
+/// It can make changes: it folds increments and edits, and replicates the whole of a state in which sites may differ
+/// because clients have shared a writer id.
 pub(crate) fn collect_garbage(
     others: &[NodeName],
     peers: &mut Peers,

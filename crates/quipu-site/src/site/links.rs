@@ -1,4 +1,6 @@
 //! Links: opening and closing them, choosing what to send, and dispatching received messages.
+//!
+//! A *reading* is a sample of a site's clocks, which it sends to a peer for comparison.
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
@@ -78,8 +80,8 @@ impl Site {
         Ok(is_new)
     }
 
-    /// Sets the backlog of a link for the next [`Writable`](crate::Input::Writable). A runtime with a single queue
-    /// per link need not call this.
+    /// Records which kinds of messages are still queued on a link. The next [`Writable`](crate::Input::Writable) adds
+    /// none of these kinds. A runtime with a single queue per link need not call this.
     pub fn set_backlog(&mut self, name: NodeName, backlog: Backlog) {
         self.peers.update(name, |peer| peer.set_backlog(backlog));
     }
@@ -149,7 +151,8 @@ impl Site {
         self.replica.holdback().has_unsynced_escrow(wal)
     }
 
-    /// Returns true if the WAL is not written up to its end yet, and a heartbeat must follow once it is.
+    /// Returns true if the latest heartbeat has left out changes that the WAL had not written yet. Another heartbeat
+    /// must follow once they are written.
     pub const fn has_unconfirmed(&self) -> bool {
         self.replica.has_unconfirmed()
     }

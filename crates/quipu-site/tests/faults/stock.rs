@@ -138,7 +138,8 @@ impl World {
         }
     }
 
-    /// Checks that the sold, left and lost units of [`RETRIED`] add up at every site.
+    /// Checks that the sold, left and lost units of [`RETRIED`] add up at every site. *Lost* units are those that no
+    /// site can sell, such as the shares of copied directories and forgotten sites.
     fn check_retried(&mut self) -> Result<(), String> {
         for at in self.running() {
             let sold = text(self.call(at, &format!("GET {RETRIED}:sold")));

@@ -21,10 +21,12 @@ pub(crate) struct Name {
 }
 
 /// The names that are too long to be stored inline. Most tables have none.
+/// `BLOCK` is the number of cells in each allocation of the [`Slab`].
 #[derive(Clone, Default)]
 pub(crate) struct LongNames<const BLOCK: usize>(Option<Box<Slab<Box<[u8]>, BLOCK>>>);
 
 impl<const BLOCK: usize> LongNames<BLOCK> {
+    /// Makes the names copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         if let Some(names) = &mut self.0 {
             names.share();

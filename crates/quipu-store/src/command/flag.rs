@@ -51,7 +51,7 @@ pub const NAMES: [&str; 18] = [
 
 /// Has subcommands.
 pub const CONTAINER: Flags = 1 << 32;
-/// Is named `container|subcommand`. The table sets it.
+/// Is named `container|subcommand`. The table of commands sets it.
 pub const SUBCOMMAND: Flags = 1 << 33;
 /// Can send something to other sites, although it is not a [`WRITE`]: a script's changes, or a message.
 pub const MAY_REPLICATE: Flags = 1 << 34;
@@ -82,13 +82,13 @@ pub const ALLOW_PAUSED: Flags = 1 << 45;
 pub const BESIDE_SCRIPTS: Flags = 1 << 46;
 /// Is refused while the site loads a snapshot, so that health checks see that it is not ready.
 pub const NEEDS_DATA: Flags = 1 << 47;
-/// Waits until the site has verified its clock, as all commands on keys do.
+/// Waits while the site awaits a peer's time after a start or a long pause, as all commands on keys do.
 pub const NEEDS_CLOCK: Flags = 1 << 48;
 /// Is followed by messages, a file or nothing instead of a reply.
 pub const NO_REPLY: Flags = 1 << 49;
 /// Is not shown by `MONITOR`.
 pub const UNMONITORED: Flags = 1 << 50;
-/// Has no ACL categories that follow from its group and flags.
+/// Has only the ACL categories that its entry lists, and not those that its group and flags imply.
 pub(super) const OWN_CATEGORIES: Flags = 1 << 51;
 /// Does not reset the effect of a preceding `CLIENT CACHING`.
 pub const KEEPS_CACHING: Flags = 1 << 52;

@@ -1,4 +1,7 @@
-//! Increments of counters. Most counters need no object, and their increments take a fast path.
+//! Increments of counters. Most counters are *compact*, and their increments take a fast path.
+//!
+//! A compact counter has only one sum for each *writer*, which is an incarnation of a site. A counter with anything
+//! else, such as an expiry or a fraction, needs an `Object`, the general encoding of a key's content.
 //!
 //! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so
 //! several increments of one counter become one change.

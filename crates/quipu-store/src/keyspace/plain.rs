@@ -85,7 +85,8 @@ pub(super) fn apply(
         return None;
     }
 
-    // An expiry before some write may separate older values from newer ones: the general path.
+    // An expiry hides only the values that were written before it. Unless it is later than all known writes, a key can
+    // have hidden and visible values, which needs the general path.
     let follows_all_writes = |until| until > history.times.latest();
     let new_expiry = match change {
         Change::Write {

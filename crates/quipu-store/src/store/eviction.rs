@@ -9,9 +9,10 @@
 //! The candidates are found as in Redis. A few random keys are sampled for each eviction, and the best ones
 //! so far are remembered. This comes close to the true order, and needs no list of all keys.
 //!
-//! Keys that hold a position of `QUIPU.FROM` are protected from every policy, because their events would otherwise
-//! count again. For the same reason, the ids of increments outlive an evicted counter. If sampling finds only
-//! protected keys, a *sweep* goes through the keys in order.
+//! `QUIPU.FROM` stores in a key the *position* up to which the events of a *source*, such as a client's outbox, have
+//! been counted. Such keys are protected from every policy, because their events would otherwise count again. For the
+//! same reason, the ids of increments outlive an evicted counter. If sampling finds only protected keys, a *sweep* goes
+//! through the keys in order.
 
 use std::fmt;
 use std::str::FromStr;
@@ -197,7 +198,7 @@ impl EvictionPool {
         })
     }
 
-    /// Returns the number of positions in one round of the sweep.
+    /// Returns the number of cells that one round of the sweep examines.
     fn sweep_length(&self, keys: &Keyspace) -> usize {
         match self.policy {
             Policy::None => 0,

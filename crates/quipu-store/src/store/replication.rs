@@ -2,6 +2,10 @@
 //!
 //! Every change of a key goes through these parts in order: the feed of a draft, a running save, the records of a
 //! replay, the keyspace, and the clients that watch or track the key.
+//!
+//! A *save* writes a snapshot. A *replay* runs the commands of a Redis during a migration. Local increments are
+//! *pending* until they get their change numbers, usually when the frame is sealed. The *recent* frames are kept to be
+//! reapplied after a concurrent *flush*, which is a `FLUSHALL` as one change.
 
 use std::ops::Range;
 
@@ -34,7 +38,8 @@ pub enum Receipt {
     /// A causal dependency of the frame has not arrived yet. Pass the frame in again later.
     Early,
     /// The frame is a flush, and the store no longer keeps all the frames that it would have to reapply
-    /// afterwards. It needs a snapshot from a site that has applied the flush.
+    /// afterwards. Pass those frames to [`Store::receive_flush`], or load a snapshot from a site that has applied the
+    /// flush.
     Forgotten,
 }
 
@@ -231,8 +236,8 @@ impl Store {
         self.tracking.on_change(key);
     }
 
-    /// Reloads the state that is derived from the reserved key: the libraries, the event filters and the namespaces
-    /// of the databases. After a `SWAPDB`, it notifies the clients that watch, await or track keys.
+    /// Reloads the state that is derived from the reserved key: the function libraries, the event filters and the
+    /// numbering of the databases. After a `SWAPDB`, it notifies the clients that watch, await or track keys.
     pub(crate) fn read_reserved(&mut self) {
         self.feed.on_metadata_change();
         self.scripts.forget_libraries();
@@ -430,7 +435,8 @@ impl Store {
                 .times
                 .record(incarnation, header.first, header.time);
 
-            // A site that did not count as a member can send an expiry that lies among the forgotten times.
+            // The store drops the write times of old changes. A site that did not count as a member can send an expiry
+            // so old that the store no longer knows which values were written before it.
             let is_late = header.time.saturating_add(TIME_RETENTION) < self.now;
             let is_of_expiries =
                 |it: &Change<'_>| it.affects_expiries() || matches!(it, Change::Field { .. });

@@ -120,6 +120,7 @@ fn restored_values_are_those_of_the_same_commands() {
         let keys = restore(&mut there, &file);
         assert!(keys.len() >= 17);
         for (database, key) in keys {
+            // These hashes have TTLs on fields, and are not in `commands.txt`.
             if key.starts_with("fields") {
                 assert_eq!(
                     call_line(&mut there, database, &format!("HGET {key} a")),

@@ -1,5 +1,8 @@
 //! The experiments. Each *sweep* varies some parameters, runs the mechanisms at every setting, and returns one section
 //! of the report. [`run_all`] runs them all.
+//!
+//! A *law* is the formula of the cost model that predicts the measurements of one mechanism. The *users* are the
+//! simulated clients.
 
 mod anomalies;
 mod bytes;
@@ -301,7 +304,7 @@ pub(crate) fn colour(mechanism: Mechanism) -> usize {
         .unwrap_or(0)
 }
 
-/// All mechanisms except the control.
+/// All mechanisms except the study's control, [`Mechanism::Blind`], which has no concurrency control and loses updates.
 pub(crate) fn without_control() -> impl Iterator<Item = Mechanism> {
     Mechanism::ALL
         .into_iter()

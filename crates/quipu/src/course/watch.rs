@@ -1,4 +1,4 @@
-//! `quipu check --watch`: checks a project after each save, and reads single keys.
+//! `quipu check --watch`: checks a project after each save, and reacts to key presses.
 
 use std::io::{Read, stdin};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Sample runs for the tests: a long valid one, a long invalid one, and a shrunk failing one.
+//! Made-up runs for the tests of the HTML page: a long valid one, a long invalid one, and a shrunk failing one.
 
 use quipu_node::Rng;
 

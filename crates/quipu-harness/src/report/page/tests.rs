@@ -1,4 +1,5 @@
-//! Tests of the page and the diagram on the runs of `sample`: structure, escaping, size limits and layout.
+//! Tests of the HTML page of a run and of its message diagram, on the runs of `sample`: structure, escaping, size
+//! limits and layout.
 
 use super::sample::{long_run, shrunk_run};
 use super::*;

@@ -37,7 +37,7 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
         (TraceKind::Duplicated, "duplicated"),
     ] {
         let count = run.trace.iter().filter(|event| event.kind == kind).count();
-        // The messages of servers and of stored histories are not recorded.
+        // Messages between nodes are not recorded in a test of Redis-compatible servers, or in a history from a file.
         let is_known = !run.trace.is_empty() && run.knows_server_messages();
         if count > 0 || (was_cut && is_known && kind == TraceKind::Lost(LossCause::Partition)) {
             parts.push(format!("{} {description}", counted(count, "message")));

@@ -1,4 +1,8 @@
 //! The transitions of the search: all steps that are possible in a global state, and the states that they lead to.
+//!
+//! Here a node's *history* is the sequence of its inputs, which determines its state. It is stored as a [`Local`]. A
+//! *program* lists the operations of each node's client. An order of the RPCs *explains* their answers if it keeps each
+//! node's own order, and running it on one store gives those answers.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! One incarnation of a node in virtual time, from its start until it exits or is killed.
 //!
 //! The node's program runs in a [`Host`] process, one *step* at a time: it receives the time and at most one message,
-//! and runs until it waits again.
+//! and runs until it waits again. An *escape* is an action that cannot be simulated, such as opening a socket or
+//! looping forever. It ends the run without a verdict.
 
 use std::collections::VecDeque;
 use std::os::unix::process::ExitStatusExt;

@@ -1,4 +1,6 @@
 //! Commands about the connection, such as `HELLO`, `AUTH` and `SELECT`, and simple ones about the server.
+//!
+//! A [`Session`] is the state of one client's connection.
 
 use quipu_store::Output;
 
@@ -82,6 +84,7 @@ pub(super) fn quit(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result
 }
 
 /// Stops the server as SIGTERM does. The options have no effect: everything acknowledged is in the WAL.
+/// `ABORT` always fails, and stops nothing.
 pub(super) fn shutdown(server: &mut Server, session: &mut Session, options: &[&[u8]]) -> Result {
     let is_known = |option: &&[u8]| {
         ["nosave", "save", "now", "force"]

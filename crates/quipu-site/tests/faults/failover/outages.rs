@@ -1,4 +1,7 @@
 //! Single faults. Clients of the sites that stay connected get a reply within three seconds, and no error.
+//!
+//! The *lock clock* is the clock of the elected home, by which locks expire. Locks last longer by the time that it
+//! loses in a failover.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -148,8 +151,8 @@ const SCENARIOS: [Scenario; 17] = [
 #[derive(Default)]
 pub(super) struct Table(BTreeMap<usize, BTreeMap<u64, Vec<u64>>>);
 
-/// Returns the profile of a seed. The seed selects the scenario and the latency, round robin. The part of a scenario's
-/// name before a colon selects the roles.
+/// Returns the sites, timing and clients for a seed. The seed selects the scenario and the latency, round robin. The
+/// part of a scenario's name before a colon selects the roles.
 pub(super) fn profile(seed: u64) -> Profile {
     let (index, latencies) = case(seed);
     let name = SCENARIOS[index].name;

@@ -1,4 +1,6 @@
 //! A write that survives a concurrent removal keeps the TTL that its writer saw, since format 6.
+//!
+//! The write's frame repeats that TTL, which is then called *retained*.
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, FORMAT, Store, keys_of};
@@ -30,7 +32,8 @@ fn advance_to(sites: &mut Sites, seconds: u64) {
     sites.set_time(BEGIN + 1000 * seconds);
 }
 
-/// Checks the TTL after two concurrent commands on a key that had a TTL of 600 seconds.
+/// Checks the TTL after two concurrent commands on a key that had a TTL of 600 seconds. `first` creates the key,
+/// and then `write` and `other` run at different sites.
 fn check(first: &str, write: &str, other: &str, ttl: &str) {
     for (one, two) in [(0, 1), (1, 0)] {
         let mut sites = Sites::after_partition(

@@ -1,4 +1,6 @@
 //! The pieces of a document in the order of their ids, for checks and for the index of leaves.
+//!
+//! A *piece* is a part of a run whose characters are adjacent. The *leaves* are those of the B-tree of spans.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -18,6 +20,7 @@ struct Entry {
 }
 
 /// An index of the decoded pieces, sorted by id. The *number* of a piece is its index in document order.
+/// Piece 0 stands for the start of the document, and is not in the index.
 pub(super) struct ById {
     entries: Vec<Entry>,
     /// For each piece, the number of the piece that continues its ids; 0 if there is none.

@@ -1,4 +1,4 @@
-//! The directory for unpacked hosts and built modules. It can be deleted between runs.
+//! The directory for the unpacked code of hosts, and for built WebAssembly modules. It can be deleted between runs.
 //!
 //! Several `quipu` processes may use it at once. Names therefore contain a hash of the content, and files appear
 //! by renaming.

@@ -1,4 +1,6 @@
 //! The writer of a chain: reads its last link and adds new ones by compare-and-swap.
+//!
+//! A *proposal* is a tally that a node asks to put into the chain.
 
 use std::sync::Arc;
 use std::time::Duration;
