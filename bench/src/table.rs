@@ -1,4 +1,6 @@
 //! The results as Markdown tables with aligned columns.
+//!
+//! A *peer* is another library with which Quipu is compared. A *task* is the work that one row measures.
 
 use std::fmt::Write as _;
 

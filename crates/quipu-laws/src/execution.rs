@@ -2,6 +2,9 @@
 //!
 //! A *script* is a list of [`Step`]s. A replica *knows* the operations that it made or received; they are its *visible*
 //! operations. *Bottom* is the empty state, the least element of the lattice.
+//!
+//! A *tag* is the number by which a script refers to the delta of an edit. The *specification* computes the expected
+//! value from the known operations. The *oracle* is a reference implementation whose state the type carries along.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! Shrinks a failing script to a shorter and simpler one that still fails.
+//!
+//! A *script* is the list of steps of an execution. The *alphabet* is the type's operations, the simplest first.
 
 use crate::erased::Operation;
 use crate::step::Step;

@@ -16,6 +16,8 @@ pub(crate) const FIRST_CONSTANT: u16 = 256;
 /// Fields of type `u8` named `to`, `from`, `at` and `cell` are registers. A `to` of type `u32` is the index of the
 /// instruction to jump to. `x`, `y` and `z` are operands: registers or constants. `index` selects a constant, an
 /// upvalue or a nested function.
+///
+/// A *cell* is a shared box that holds a local variable which a closure has captured.
 #[derive(Clone, Copy, Debug)]
 #[repr(align(8))]
 pub(crate) enum Op {
@@ -263,6 +265,7 @@ pub(crate) struct Proto {
     pub(crate) names: Box<[OperandName]>,
     /// The name of the program. Empty for functions that this crate defines in Lua.
     pub(crate) source: Rc<str>,
+    /// Counts the prototype's bytes as used memory until it is dropped.
     pub(crate) size: Charge,
 }
 

@@ -7,6 +7,8 @@
 //! An *element* is a value in the array, a *node* has any other numeric key, and an *entry* has a key that is not a
 //! number. A *field* is an entry whose key is a string.
 //!
+//! A string remembers one index among the entries, its *cached position*. A lookup tries that index first.
+//!
 //! - `parts.rs`: the storage. `nodes.rs`: numeric keys outside the array. `sizing.rs`: the rehash and the length.
 
 mod nodes;
@@ -105,8 +107,8 @@ impl Table {
         }
     }
 
-    /// Returns a field of this table, following the metamethod `index` through at most `depth` tables.
-    /// Returns `None` if the lookup needs the slow path, such as a metamethod call.
+    /// Returns a field of this table, following `__index` through at most `depth` tables. `index` is the name of
+    /// that metamethod. Returns `None` if the lookup needs the slow path, such as a metamethod call.
     pub(crate) fn inherited(&self, key: &Text, index: &Text, depth: usize) -> Option<Value> {
         let parts = self.0.parts.borrow();
         match parts.field(key) {

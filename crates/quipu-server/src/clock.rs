@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use quipu_site::{MonotonicTime, Now, WallTime};
 
-/// Returns the host's wall clock, in milliseconds since 1970. It can be wrong, so a site uses its store's time.
+/// Returns the system's wall clock, in milliseconds since 1970. It can be wrong, so a site uses its store's time.
 #[expect(clippy::disallowed_methods, reason = "the server is the store's clock")]
 pub(crate) fn wall() -> u64 {
     let since = SystemTime::now()

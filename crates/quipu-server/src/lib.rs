@@ -156,7 +156,8 @@ pub struct Ready {
     pub http: Vec<String>,
 }
 
-/// Runs a server until SIGINT or SIGTERM. Calls `ready` once it listens, and `log` with later messages.
+/// Runs a server until SIGINT, SIGTERM or `SHUTDOWN`. Calls `ready` once it listens, and `log` with later messages.
+/// Returns at once, without calling `ready`, if the keys are sharded and the server holds no range.
 ///
 /// # Errors
 /// [`StartError`] if the server cannot start, or cannot save its latest changes.

@@ -1,4 +1,6 @@
 //! The mechanisms that the study compares, and the built-in node that implements each.
+//!
+//! The *store* of a mechanism is the leader node, which holds the counters and the locks.
 
 use std::fmt;
 use std::str::FromStr;

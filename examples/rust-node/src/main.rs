@@ -68,6 +68,7 @@ impl Counter {
         }
     }
 
+    /// Sends this node's count to all peers, and sets the timer for the next round.
     fn gossip(&self, cx: &mut Cx<'_>) {
         let peers: Vec<NodeId> = cx.peers().cloned().collect();
         for peer in &peers {

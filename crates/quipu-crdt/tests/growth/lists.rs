@@ -1,4 +1,7 @@
 //! Lists in documents, filled in different orders.
+//!
+//! The *path* of an item is its position identifier, which names the runs that it is nested in. `path!` is unrelated:
+//! it addresses a value in the document.
 
 use quipu_crdt::{Causal, Document, Json, Lattice, path};
 

@@ -1,4 +1,6 @@
 //! Sets: the elements after the known adds and removes.
+//!
+//! A command is *in force* unless a later command that undoes it had seen it.
 
 use std::collections::BTreeSet;
 

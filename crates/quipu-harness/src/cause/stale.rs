@@ -1,5 +1,8 @@
 //! Finds the answers of a service from which a node computed a read of a counter or register, and whether they were
 //! stale.
+//!
+//! Times such as `received` and `replied` are positions in the trace. An RPC's `held` is the key's value in the state
+//! from which it was served, and `latest` is the value in the newest state.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,7 @@ use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Validity};
 use crate::history::{Answer, MistakeKind, Operation, Options};
 
-/// Explains a request that a failed check counts as unserved.
+/// Explains a request whose error or missing answer has made a check fail, or has left its verdict unknown.
 pub(super) fn explain_failed_check(
     options: &Options,
     timeline: &Timeline<'_>,
@@ -105,7 +105,8 @@ fn is_explained(timeline: &Timeline<'_>, op: &Operation) -> bool {
             .any(|mistake| mistake.node == node && !is_symptom(mistake.kind))
 }
 
-/// A node, and the positions between which it was killed or paused. The end is `usize::MAX` if it never came back.
+/// A node, and the positions in the trace between which it was killed or paused. The end is `usize::MAX` if it never
+/// came back.
 type Outage = (u16, usize, usize);
 
 fn outages(timeline: &Timeline<'_>) -> Vec<Outage> {

@@ -7,11 +7,11 @@ use quipu_maelstrom::{from_json, to_json};
 use quipu_node::{MicroOperation, Value};
 use serde::{Deserialize, Serialize};
 
-/// The request of a client's operation, independent of any protocol. Scripts and saved runs store it.
+/// The request of a client's operation, independent of any protocol. Scripted and saved runs store it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
-    /// Add a delta to the counter.
+    /// Add a number to the counter.
     Add(i64),
     /// Add an element to the set.
     AddElement(u64),

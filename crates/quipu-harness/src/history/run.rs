@@ -98,8 +98,8 @@ impl Run {
             .is_none_or(|known| known.iter().any(|known| known == name))
     }
 
-    /// The number of messages among nodes and services per operation. `None` if they were not counted, or if there was
-    /// no operation.
+    /// The number of messages per operation, between nodes and between nodes and services. `None` if they were not
+    /// counted, or if there was no operation.
     pub fn messages_per_operation(&self) -> Option<f64> {
         if !self.knows_server_messages() {
             return None;

@@ -102,8 +102,8 @@ struct Results {
 }
 
 impl Recorded {
-    /// Reads a history. `path` is its file, the directory of a run, a store (for its latest run), an archive, or `-`
-    /// for stdin.
+    /// Reads a history. `path` is its file, the directory of a run, a directory of runs such as Maelstrom's `store`
+    /// (for its latest run), an archive, or `-` for stdin.
     pub fn load(path: &Path, overrides: &OptionOverrides) -> Result<Self, FileError> {
         let mut source = Source::find(path)?;
         Self::from_source(&mut source, overrides)

@@ -1,4 +1,7 @@
 //! The interface that every workload implements.
+//!
+//! A client's *view* is its knowledge from its earlier operations. `Incarnations` has the times at which nodes were
+//! dead, restarted or paused, and at which the network was partitioned.
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Request};

@@ -3,6 +3,11 @@
 //! An operation is *open* between its invocation and its completion. An open operation that will complete occupies one
 //! of 128 *slots*, so that a set of them fits in a `u128`. Indeterminate operations never complete, and are counted in
 //! [`Pool`]s instead.
+//!
+//! A *configuration* is one possible state after the events so far: the register's value, the writes and swaps that
+//! can still take effect (*available*), and the operations that must take effect before they complete (*required*).
+//! Its value is *unseen* if no later operation observes it. It *dominates* another configuration if it allows every
+//! continuation that the other allows.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::subject::Subject;
 
-/// The quiet time in seconds after which nodes that still disagree count as wrong. It allows twelve rounds of the tick
-/// of Maelstrom's tutorial.
+/// The quiet time in seconds after which nodes that still disagree count as wrong. It allows twelve rounds of gossip at
+/// the interval of Maelstrom's tutorial.
 const MAX_QUIET_TIME: f64 = 60.0;
 
 /// The number of bisections. They determine the needed time to about 10 %.

@@ -1,4 +1,7 @@
 //! The test runs of a task: one seed with its explanation, many seeds, and the shortest failure.
+//!
+//! The *subject* is the node under test. The *deadline* is the end of the task's quiet time. A run is *late* if it
+//! fails, but passes with a longer quiet time.
 
 use std::ops::ControlFlow;
 
@@ -223,7 +226,7 @@ pub fn shortest_failure(
     }))
 }
 
-/// Shrinks a run until a limit is reached, the node's source fails, or `watch` breaks.
+/// Shrinks a run until a limit is reached, the node's code raises an error, or `watch` breaks.
 fn shrink_within_limits(
     subject: &Subject,
     failing: ScriptedRun,

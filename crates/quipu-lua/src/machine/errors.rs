@@ -8,7 +8,7 @@ use crate::text::Text;
 use crate::thread::{Continuation, Protection};
 use crate::value::{Status, Value};
 
-/// The steps for the text of an error.
+/// The cost of building an error message, in steps.
 const ERROR_STEPS: usize = 16;
 
 /// An error that a program has raised, or the reason why it was stopped.

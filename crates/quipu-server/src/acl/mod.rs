@@ -45,7 +45,7 @@ pub(crate) struct Users {
     by_name: BTreeMap<String, User>,
 }
 
-/// The permission checks for scripts that a home runs for clients of other sites.
+/// The permission checks for scripts and blocking commands that a home runs for clients of other sites.
 struct ScriptGuard {
     users: Arc<Users>,
     renames: Arc<Renames>,
@@ -96,7 +96,8 @@ impl Acl {
         self.read_version != Some(site.metadata_version())
     }
 
-    /// Reloads the users from a site. If `provisional` is given, it replaces the stored users.
+    /// Reloads the users from a site. `provisional` has the configured users while they are in effect instead of the
+    /// stored ones, for example while the site loads. The site is not changed.
     pub(crate) fn read(
         &mut self,
         site: &Site,

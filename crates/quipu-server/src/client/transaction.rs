@@ -44,7 +44,7 @@ impl Transaction {
         self.stage = TransactionStage::Queueing(Vec::new());
     }
 
-    /// Stops queueing, and returns the commands. Fails if one could not be queued.
+    /// Stops queueing, and returns the commands. Fails if one could not be queued, or no transaction is open.
     pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, TransactionError> {
         match std::mem::take(&mut self.stage) {
             TransactionStage::Queueing(queue) if !self.has_queue_error => Ok(queue),
@@ -90,7 +90,8 @@ impl Transaction {
         self.commands().any(|(command, _)| command.writes)
     }
 
-    /// Adds a command to the queue, if a transaction is open.
+    /// Adds a command to the queue, if a transaction is open. Fails if the queue would exceed [`MAX_QUEUED`], or if a
+    /// command that begins a batch is not the first.
     pub(super) fn push(
         &mut self,
         command: &'static CommandSpec,

@@ -294,7 +294,7 @@ fn invalid(error: &serde_json::Error) -> Problem {
     )
 }
 
-/// Returns the query as an object. A name that is repeated has a list of its values.
+/// Returns the query as an object. A name that is repeated has a list of its values. `token` is left out.
 fn query(uri: &Uri) -> Value {
     let mut map = Map::new();
     for pair in uri

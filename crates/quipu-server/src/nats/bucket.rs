@@ -58,7 +58,7 @@ pub(crate) struct Bucket {
     author: Option<String>,
     loading: Mutex<Option<Object>>,
     saving: Mutex<Option<Upload>>,
-    /// True if this session has found or written a complete snapshot.
+    /// True if a complete snapshot was found or written on this connection.
     had_snapshot: Cell<bool>,
     /// The unfinished snapshots, and the time since which they have not changed.
     unfinished: RefCell<(ChunkCounts, Instant)>,
@@ -177,7 +177,7 @@ impl Bucket {
         self.load_more().await
     }
 
-    /// Returns the next part of the snapshot that [`Bucket::load`] has opened.
+    /// Returns the next part of the snapshot that [`Bucket::load`] has opened, or `None` if none is open.
     pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
         let mut loading = self.loading.lock().await;
         let Some(object) = &mut *loading else {

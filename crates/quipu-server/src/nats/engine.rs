@@ -1,6 +1,8 @@
 //! The connection to NATS JetStream, which executes a site's requests to the shared log.
 //!
 //! The log is one stream with a subject for each site. A *position* is a sequence number in that stream.
+//!
+//! A *session* is one connection to NATS. After an error, a new session replaces it.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -36,7 +38,8 @@ const DEFAULT_NAME: &str = "quipu";
 /// The timeout of requests while a session begins.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Interval of the pings that close the socket of a session which has ended with unsent bytes.
+/// Interval of the client's pings. The client closes its socket if they stay unanswered. Otherwise a silent socket
+/// with unsent bytes would stay open after its session has ended.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Maximum number of messages that wait to be written to the socket. Their senders also limit the bytes.
@@ -534,7 +537,7 @@ impl Engine {
         self.backlog.set(backlog);
     }
 
-    /// Returns true while the messages that arrive are several seconds old.
+    /// Returns true while the messages that arrive are several seconds old. Returns false if none arrive.
     pub(crate) fn is_behind(&self) -> bool {
         self.backlog.get().is_behind(monotonic())
     }

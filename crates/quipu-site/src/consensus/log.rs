@@ -1,4 +1,7 @@
 //! The persistent state of a voter: its term, its vote and the unapplied entries.
+//!
+//! A *position* is the term and the index of an entry. The index is the number of the last change in the entry's frame,
+//! so indexes grow but are not consecutive. A *record* is a change of this state, encoded for the WAL.
 
 use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
@@ -20,7 +23,7 @@ const ENTRY_OVERHEAD: usize = 128;
 pub(crate) struct RaftEntry {
     pub(crate) position: Position,
     pub(crate) previous: Position,
-    /// The group's clock when the entry was made.
+    /// The leader's clock when the entry was made.
     pub(crate) time: WallTime,
     /// The new voters, if the entry changes them.
     pub(crate) voters: Option<Vec<Voter>>,
@@ -128,7 +131,8 @@ impl RaftLog {
         self.owner.map(|owner| owner.group)
     }
 
-    /// Finishes the replay, and attaches the unapplied entries to the last entry that the store has applied.
+    /// Finishes the replay, and attaches the unapplied entries to the last entry that the store has applied. Discards
+    /// the replayed state if it belongs to another Raft group or directory id.
     pub(super) fn resume(
         &mut self,
         group: ReplicaId,

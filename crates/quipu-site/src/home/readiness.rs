@@ -1,6 +1,8 @@
 //! The conditions under which a home decides, and moves of homes.
 //!
-//! A home must know all earlier decisions. It can lack some after a power cut, a restore or a forced move.
+//! A home must know all earlier decisions. It can lack some after a power cut, a restore or a *forced move*: one that
+//! an operator makes without the previous home. A data directory is *behind* if it may lack arbitrarily many changes
+//! that other sites have, as after a restore.
 //!
 //! - **After a start, a home waits for the changes in each linked site's first heartbeat,** without a timeout.
 //! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then
@@ -124,7 +126,8 @@ impl Handover {
 }
 
 impl Readiness {
-    /// Returns the readiness of a site that has read its directory. `is_new` is true if that was empty.
+    /// Returns the readiness of a site that has read its directory. `is_new` is true if that was empty. Also restores
+    /// the clock lag that the site had before its restart.
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
         let is_alone =
             members::others(store).is_empty() && (is_new || replica.settings().peers.is_empty());
@@ -148,6 +151,8 @@ impl Readiness {
         }
     }
 
+    /// Records that the data directory is behind, so the site stops deciding. Tells the store that it may lack fencing
+    /// tokens that were issued, and drops pending forced moves.
     pub(crate) fn mark_behind(&mut self, store: &mut Store) {
         self.is_behind = true;
         self.is_ready = false;
@@ -300,7 +305,7 @@ impl Readiness {
     }
 
     /// Moves this site's homes to the linked member that has confirmed most of its WAL and has a correct clock, and
-    /// returns that member.
+    /// returns that member. Returns `None` if this site has no home, may lack decisions, or finds no such member.
     pub(crate) fn hand_over(
         &self,
         store: &mut Store,
@@ -338,7 +343,8 @@ impl Readiness {
             && !replica.clock().is_unverified()
     }
 
-    /// Returns true if some commands may need a request: another site is a home, or this site cannot decide yet.
+    /// Returns true if some commands may have to be forwarded or to wait: another site is a home, or this site cannot
+    /// decide yet. Returns false on a read replica.
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
         (store.homes.has_others()
@@ -381,6 +387,7 @@ impl Readiness {
         }
     }
 
+    /// Returns the state of each site that is a home, by its name.
     pub(crate) fn states<'a>(
         &self,
         store: &'a Store,
@@ -446,7 +453,8 @@ impl Readiness {
     }
 
     /// Returns true if this site knows every source of missing changes. It does not while the shared log is
-    /// unreachable, or while a backup without other members may still be dialled by sites that joined later.
+    /// unreachable, or while a site restored from a backup without other members may still be dialled by sites that
+    /// joined after the backup.
     fn knows_sources(&self, others: &[NodeName], is_early: bool, sources: Sources<'_>) -> bool {
         if sources.replica.uses_shared_log() {
             return sources.is_shared_log_open;

@@ -3,6 +3,8 @@
 //! A retention limit or a purge leaves a gap. Only a newer snapshot closes it, and only a site that has all
 //! changes may write that: one that had read the messages, or that has caught up with every other member
 //! since. Until then, no new site serves clients.
+//!
+//! A *position* is the sequence number of a message. A *session* is one connection to the engine.
 
 use super::show;
 use crate::protocol::{IN_SYNC, Now, WallTime};
@@ -12,7 +14,8 @@ use crate::replication::Peers;
 const LOST: &str = "the shared log has lost messages that no snapshot covers: waiting for a snapshot from a site with all \
     changes (start or forget the members that are down)";
 
-/// Time for which a site waits for links, and for the usual writer to save the snapshot, in milliseconds.
+/// Time for which a site waits before it closes a gap, in milliseconds. Meanwhile links can form, and the site that
+/// normally saves snapshots can close it.
 const REPAIR_DELAY: u64 = 3000;
 
 /// The messages that the engine has removed, and their effect on this site.
@@ -58,7 +61,8 @@ impl Loss {
     }
 
     /// Records that there is a gap. Returns true if the site must read the shared log again: a new session
-    /// finds the newest snapshot, and appends the lost frames that this site has.
+    /// finds the newest snapshot, and appends the lost frames that this site has. Otherwise reports the gap to the
+    /// operator.
     pub(super) fn on_gap(&mut self, cx: &mut Cx<'_>) -> bool {
         if self.has_missed() && self.reread < self.until {
             self.reread = self.until;
@@ -82,7 +86,8 @@ impl Loss {
         self.read < self.until
     }
 
-    /// Returns true if this site may write a snapshot that closes a gap. `is_first` marks the usual writer.
+    /// Returns true if this site may write a snapshot that closes a gap. `is_first` is true for the site that
+    /// normally saves snapshots: see `Peers::is_first_on_shared_log`.
     pub(super) fn may_close_gap(&self, is_first: bool, peers: &Peers, cx: &Cx<'_>) -> bool {
         let Some(since) = self.since else {
             return false;

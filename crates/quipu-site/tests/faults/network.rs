@@ -1,4 +1,7 @@
 //! The network between the sites, and its faults.
+//!
+//! A *cut* is a direction of a link that drops all messages. *Sabotage* changes or drops messages to violate an
+//! assumption of the protocol on purpose. The *class* is the fault class of the run.
 
 use quipu_crdt::NodeName;
 use quipu_site::{Input, Message};

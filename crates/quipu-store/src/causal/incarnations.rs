@@ -185,7 +185,7 @@ impl History {
         is_valid.then_some(snapshot)
     }
 
-    /// Returns the time of a change, rounded down, or 0 if it was made in format 4.
+    /// Returns the time of a change, rounded down to its interval in [`Times`], or 0 if it was made in format 4.
     pub(crate) fn time(&self, dot: Dot) -> u64 {
         self.times.of(dot)
     }
@@ -242,7 +242,7 @@ impl History {
     }
 
     /// Converts a [wire id](Self::wire_id) to a dot. Returns `None` if this store does not know the change. For the
-    /// dot of a counter's sum, that happens only with corrupt data.
+    /// dot of a counter's increments, that happens only with corrupt data.
     pub(crate) fn known_dot(&self, (id, number): (ReplicaId, u64)) -> Option<Dot> {
         let incarnation = self.find(id)?;
         let is_known = (1..=self.known(incarnation)).contains(&number);
@@ -550,7 +550,7 @@ impl History {
 
     /// Copies the source's known and stable changes. Call [`Self::follow_times`] first.
     ///
-    /// The versions that other incarnations had seen are not copied: a draft folds no sums, and each frame
+    /// The versions that other incarnations had seen are not copied: a draft folds no increments, and each frame
     /// carries those versions.
     pub(crate) fn follow(&mut self, source: &Self, me: Incarnation) {
         for at in (0..source.ids.len()).filter(|at| *at != usize::from(me)) {

@@ -82,7 +82,7 @@ impl Frame {
         bytes.encode(header);
         bytes.append(changes);
         bytes.push(increments);
-        // The WAL, the disk thread, each link and the flush history all keep the frame for a while.
+        // The WAL, the disk thread, each link and the store's `RecentFrames` all keep the frame for a while.
         bytes.share_tail();
         Self::of(header, bytes)
     }
@@ -151,7 +151,7 @@ impl Frame {
 }
 
 /// Returns the stored name of the key of each change in a frame, and true if the frame contains a flush. Names may
-/// repeat. Stops at corrupt bytes.
+/// repeat. A change of metadata has the name of the reserved key. Stops at corrupt bytes.
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let mut keys = Vec::new();
     let mut has_flush = false;

@@ -1,4 +1,6 @@
 //! The commands on whole databases: `DBSIZE`, `FLUSHDB`, `FLUSHALL`, `MOVE` and `SWAPDB`.
+//!
+//! Each database has a *namespace*, a number that determines the prefix of its stored names. `SWAPDB` exchanges two.
 
 use super::keys::rename_key;
 use crate::database::{DATABASES, Database, RESERVED, key_at};

@@ -59,7 +59,7 @@ impl Object {
 
     /// Returns the bounds of the values that the expiry `until` hides: a time, and for some
     /// incarnations the change number after which their values stay. Uses only numbers where they
-    /// suffice, because another site may have forgotten the times.
+    /// suffice, because another site may have dropped the times of old changes. The time is then [`NEVER`].
     pub(crate) fn bounds_of_hidden(
         &self,
         until: u64,
@@ -71,7 +71,7 @@ impl Object {
         let bounds = RefCell::new(BTreeMap::new());
         self.has(&|dot| {
             if written.at(dot) >= until {
-                // Pending increments get numbers after the known ones.
+                // Increments in the open frame get numbers after the known ones.
                 let before = history.known(dot.incarnation()).min(dot.number() - 1);
                 let mut bounds = bounds.borrow_mut();
                 let bound = bounds.entry(dot.incarnation()).or_insert(before);
@@ -149,7 +149,8 @@ impl Object {
         true
     }
 
-    /// Returns the sum to which an incarnation's next increment adds.
+    /// Returns the entry of a counter to which an incarnation's next increment adds, or `None` if that starts a new
+    /// entry, as after a mark.
     pub(crate) fn own_increments(
         &self,
         at: &Target<'_>,
@@ -161,7 +162,7 @@ impl Object {
         is_after_mark.then(|| increments.clone())
     }
 
-    /// Returns true if `test` is true for one of the changes that wrote the content.
+    /// Returns true if `test` is true for one of the changes that wrote the content, including the values set aside.
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.strings().any(|string| string.has(test)) || self.all_parts().any(|part| part.has(test))
     }

@@ -1,4 +1,6 @@
-//! The translation of the source's stream commands.
+//! The translation of stream commands from the *source*: the Redis whose commands a migration replays.
+//!
+//! A translation of `None` means that the command runs as it is.
 //!
 //! Since Redis 8.2, a trim can say what happens to the entries that consumer groups still reference: `KEEPREF`,
 //! `DELREF` or `ACKED`.
@@ -96,7 +98,7 @@ pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
         return Some(Translation::default());
     }
 
-    // Clients may have added newer entries here.
+    // Clients may have added newer entries here. `LATE` lets `XADD` accept an ID below the last one.
     let mut add = Translation::of(&[&[b"XADD", call.key, b"LATE"], options.rest].concat());
     add.calls[0].entry_id = parse_id(new, 0).ok();
     add.divergence = options.has_producer.then_some(PRODUCER_IDS);
@@ -171,7 +173,7 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
             None => before.saturating_sub(is(mode, "silent").into()),
         };
 
-        // A claim would remove the reference to a removed entry.
+        // `XCLAIM` would remove the reference to a removed entry.
         if stream.has_entry(id) {
             let claim: [&[u8]; 11] = [
                 b"XCLAIM",

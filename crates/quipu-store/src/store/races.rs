@@ -7,7 +7,8 @@
 //!
 //! - `claims.rs`: the claims of this site's replies. `detect.rs`: their comparison with a received frame.
 //! - `expiry.rs`: TTLs that arrive after this site has written to their key.
-//! - `survivors.rs`: writes that a removal leaves. Only these can be from before the start.
+//! - `survivors.rs`: this site's writes that survive a received removal. As an exception, these can be from before the
+//!   start.
 //! - `tally.rs`: the races that were found. `prefix.rs`: the key prefix under which a race is counted.
 
 mod claims;

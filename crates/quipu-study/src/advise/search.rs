@@ -52,6 +52,8 @@ trait Nodes: Clone {
 
 /// Searches for a schedule that breaks `invariant` under a model of `mechanism`. With `None`, the model is a plain CRDT
 /// whose nodes check their local state before they act.
+///
+/// For read-your-writes, any mechanism is modelled as a user who stays at one node.
 pub fn find_counterexample(invariant: Invariant, mechanism: Option<Mechanism>) -> Search {
     match (invariant, mechanism) {
         (Invariant::NonNegative, None) => search(

@@ -1,4 +1,5 @@
-//! `quipu demo`: tests every workload with its built-in node. `quipu demo --sites`: three servers to play with.
+//! `quipu demo`: tests every workload with its built-in node, except those that only servers can run.
+//! `quipu demo --sites`: three servers to play with.
 
 use std::sync::Arc;
 

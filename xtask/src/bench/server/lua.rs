@@ -15,6 +15,7 @@ const MAX_RATIO: f64 = 1.5;
 /// The CPU time for which a program is repeated in each round, in seconds. The kernel counts in hundredths.
 const DURATION: f64 = 0.3;
 
+/// Runs the benchmark, prints its table, and returns the missed targets.
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let programs = PROGRAMS
         .split("\n--- ")

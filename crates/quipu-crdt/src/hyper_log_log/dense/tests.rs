@@ -1,4 +1,7 @@
 //! Compares registers packed into words with registers in a list.
+//!
+//! A *block* packs 32 registers into three words. A *lane* is the index of a register in its block. The lanes i and
+//! 16 + i keep their upper bits in the same nibble.
 
 use alloc::vec::Vec;
 
@@ -51,7 +54,7 @@ fn a_register_is_raised_and_joined_independently_of_its_neighbours() {
     }
 }
 
-/// Raises the registers that share a group of bits. A higher one in one half must not hide the other half.
+/// Raises the registers that share a nibble. A higher one in one half must not hide the other half.
 #[test]
 fn both_halves_of_a_block_are_compared() {
     for lane in 0..16 {

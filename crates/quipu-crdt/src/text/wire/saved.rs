@@ -3,6 +3,9 @@
 //! A saved text opens without its history. The digest shows that the bytes are those that were saved. The
 //! visible text is one of the columns. Everything else is read when it is first needed, with all checks.
 //!
+//! The *full encoding* is that of `full.rs`. It consists of *columns*, each a sequence of bytes of one kind. The
+//! *history* is the ids, origins and deletions of the characters. *Pending* changes wait for missing ones.
+//!
 //! ```text
 //! byte 0         3
 //! bytes 1...8    the XXH3 digest of the rest, the lowest byte first
@@ -169,7 +172,7 @@ fn open(encoded: &[u8]) -> Result<Whole, Malformed> {
     let visible = core::str::from_utf8(text).map_err(|_| Malformed::BadText)?;
 
     if !pending.is_empty() || text.len() > Span::MAX_BYTES {
-        // The unplaced changes may have visible text.
+        // The pending changes may have visible text.
         return Ok(read(encoded)?.into());
     }
 

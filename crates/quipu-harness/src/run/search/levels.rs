@@ -1,4 +1,5 @@
-//! The breadth-first search through all executions of one program.
+//! The breadth-first search through all executions of one *program*: a sequence of adds and reads for each node's
+//! client.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -75,7 +75,7 @@ pub struct Bounds {
     pub nodes: usize,
     /// The maximum number of client operations: 2 to [`MAX_OPERATIONS`].
     pub operations: usize,
-    /// The maximum number of RPCs to the services that are given up in an execution.
+    /// The maximum number of RPCs in an execution whose answer is lost, so that the node gives up waiting.
     pub lose: u8,
     /// The maximum number of timers that fire in an execution. A node that waits for a further one waits forever.
     pub timers: u8,
@@ -151,7 +151,7 @@ pub struct Counterexample {
 pub enum Unsearchable {
     /// The bounds exceed those of a search.
     Bounds,
-    /// The node sends messages to peers, or persists records.
+    /// The node sends peers other messages than those of `chain`, or persists records.
     NotOverAStore,
     /// The node asks a service other than `seq-kv` and `lin-tso`.
     OtherService,
@@ -163,7 +163,7 @@ pub enum Unsearchable {
     TooManyValues,
     /// A node asks more than 64 RPCs in an execution.
     TooManyRpcs,
-    /// The nodes have more histories than the search supports.
+    /// The nodes have more distinct sequences of inputs, or the search has more paths, than it can number.
     TooManyHistories,
 }
 

@@ -1,4 +1,8 @@
 //! Experiments on counters that replicate by messages.
+//!
+//! Each plays scenes on a `Stage`, which holds the node under test and the task's options. A *tick* is the period of a
+//! node's timer. A *delta* is the number in an `add` request. The adds have deltas that can be recognised in the nodes'
+//! messages, alone or in sums (*amounts*).
 
 use std::collections::BTreeSet;
 

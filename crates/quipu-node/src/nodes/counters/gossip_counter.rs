@@ -125,6 +125,8 @@ impl Node for GossipCounter {
 
 /// Encodes a slot of this node: the incarnation, the sum of increments and the sum of decrements, as 8 little-endian
 /// bytes each. The sums are running totals, so the latest record of an incarnation supersedes the earlier records.
+///
+/// For a counter under a key, the key takes the place of the incarnation.
 pub(super) fn encode(replica: ReplicaId, (added, taken): (u64, u64)) -> Record {
     Record(
         [replica.incarnation, added, taken]

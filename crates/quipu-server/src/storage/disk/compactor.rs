@@ -42,6 +42,7 @@ pub(super) struct Compactor {
 }
 
 impl Compactor {
+    /// Creates the compactor. The directory's newest snapshot, if any, covers the WAL before the position `snapshot`.
     pub(super) fn new(directory: Directory, snapshot: Option<u64>, disk: &Disk) -> Self {
         Self {
             dir_writer: DataDirWriter::new(directory, snapshot),
@@ -82,7 +83,7 @@ impl Compactor {
             CompactorJob::Snapshot(SnapshotStep::Part(part)) => {
                 self.dir_writer.add_part(&part);
                 lock(&self.state.status).queued_snapshot_bytes -= part.len();
-                // The next chunk can be made.
+                // The queue has room again, so wake the task that makes the next part.
                 self.state.progress.send_modify(|_| {});
             }
             CompactorJob::Snapshot(SnapshotStep::End(position)) => {

@@ -1,4 +1,7 @@
-//! An expiry that arrives after the times of older changes are forgotten, because its site was not a member.
+//! An expiry from a site that was not a member, and that therefore arrives late.
+//!
+//! A store drops (*forgets*) the times of old changes when it removes expired keys. It then cannot tell from their
+//! times which values such an expiry hides.
 
 use super::*;
 

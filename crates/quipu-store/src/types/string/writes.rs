@@ -1,4 +1,6 @@
 //! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference: an edit, or a patch.
+//!
+//! To *raise* an event is to send a keyspace notification. The *sums* of a string are the increments of a counter.
 
 use std::borrow::Cow;
 
@@ -34,6 +36,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let is_plain = store.keys.is_missing_or_plain(key);
     let has_expired = !is_plain && store.last_passed_expiry(key) > 0;
 
+    // The rank carries the home's epoch during a coordinated command, and is 0 otherwise.
     let rank = store.prepare_rank(key);
     // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
     // would overrule it.
@@ -70,7 +73,7 @@ pub(crate) fn set_bit(
     (old, length): (bool, usize),
 ) -> bool {
     let byte = (at / 8) as usize;
-    // Sums and edits lie on top of the bits, and would hide this one.
+    // A read applies sums and edits after the single bits, so they would hide this one.
     let is_covered = store.get(key).is_some_and(|content| match content {
         Content::Object(object) => object.scalar.has_sums() || object.scalar.is_edited(),
         _ => true,
@@ -149,7 +152,7 @@ pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
             .is_none_or(|object| object.scalar.has_sums())
     };
     if store.get(key).is_some_and(has_sums) {
-        // Increments lie on top of edits, so the number becomes a written value first.
+        // A read applies increments after edits, so the number becomes a written value first.
         let number = store
             .string(key)
             .ok()

@@ -21,7 +21,7 @@ fn synced_sites(commands: &str) -> Sites {
 }
 
 /// Lets the first site remove its expired fields and keys, as if some members had been absent from `since` on, and
-/// returns their number. The sites then exchange their changes.
+/// returns their number. With 0, no member is absent. The sites then exchange their changes.
 fn remove_expired(sites: &mut Sites, since: u64) -> usize {
     let version = sites.stores[0].version();
     let now = sites.stores[0].now();

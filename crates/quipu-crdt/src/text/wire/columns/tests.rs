@@ -1,4 +1,5 @@
-//! Tests of columns, and of packed ones that are corrupt or expand too much.
+//! Tests of columns, the byte sequences in the encoding of a text, and of compressed (*packed*) ones that are corrupt
+//! or expand too much.
 
 use super::*;
 
