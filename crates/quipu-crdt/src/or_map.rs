@@ -123,7 +123,8 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         Ok(delta)
     }
 
-    /// Removes a key, resets its value as known here, and returns the delta.
+    /// Removes a key, resets its value as known here, and returns the delta. The store of the delta is empty, and
+    /// `writer` records the removed dots.
     pub fn remove<Q: Ord + ?Sized>(&mut self, writer: &mut Writer<'_>, key: &Q) -> Self
     where
         K: Borrow<Q>,
@@ -136,7 +137,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         Self::default()
     }
 
-    /// Removes all keys that are known here and returns the delta.
+    /// Removes all keys that are known here and returns the delta, as [`Self::remove`] does for one key.
     pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
         writer.forget_all(&self.index.dots());
         *self = Self::default();
@@ -154,8 +155,8 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
 
         for (span, owner) in gone {
             self.index.remove(span);
-            // These dots belong to another key. The change used a read context from that key, so they are removed from
-            // that key as well.
+            // These dots belong to another key. The change has removed them, for example with a context that was read
+            // from that key, so they must leave that key's value too.
             if owner != *key {
                 // The live dots are enough as the context of this side, because the join adds no new dots.
                 let seen = self

@@ -44,6 +44,7 @@ struct Shared {
     deadline: Duration,
 }
 
+/// One connection of the pool, with its handles of JetStream and of the stream.
 struct Session {
     client: Client,
     context: Context,
@@ -96,7 +97,8 @@ impl Nats {
             .await
     }
 
-    /// Reads, then writes on condition that nothing was written since.
+    /// Adds `delta` to an integer: reads it, then writes the sum on condition that nothing was written since. A missing
+    /// key counts as 0.
     async fn add_at_revision(&self, key: &str, delta: i64) -> Result<(), KvError> {
         let subject = subject(key);
         let deadline = self.deadline();

@@ -59,7 +59,7 @@ impl Future for Pause {
 }
 
 impl Factory {
-    /// Counts steps. Awaiting the result suspends the task if the meter is out of fuel.
+    /// Counts steps. Awaiting the result suspends the task if the machine is out of fuel.
     #[inline]
     pub(crate) fn work(&self, steps: usize) -> Pause {
         self.0.add_steps(steps);
@@ -68,9 +68,9 @@ impl Factory {
 
     /// Asks the machine to call a function, and returns its first result. The arguments are replaced by `nil`.
     ///
-    /// `held_bytes` is the size of the task's own buffers, which counts as used during the call. A collection can run
-    /// meanwhile and does not see into the task, so every table that the task holds must also be an argument of the
-    /// library call.
+    /// `held_bytes` is the size of the task's own buffers, which counts as used during the call. A garbage collection
+    /// can run meanwhile and does not see into the task, so every table that the task holds must also be an argument of
+    /// the library call.
     pub(crate) async fn call(
         &self,
         function: &Value,

@@ -65,13 +65,13 @@ impl Rng {
         }
     }
 
-    /// A uniformly distributed span in `[0, 2 * mean)`.
+    /// A uniformly distributed duration in `[0, 2 * mean)`.
     pub fn uniform(&mut self, mean: Duration) -> Duration {
         let bound = u64::try_from(mean.as_nanos().saturating_mul(2)).unwrap_or(u64::MAX);
         Duration::from_nanos(self.below(bound))
     }
 
-    /// An exponentially distributed span with the given mean.
+    /// An exponentially distributed duration with the given mean.
     pub fn exponential(&mut self, mean: Duration) -> Duration {
         let factor = -libm::log(1.0 - self.fraction());
         Duration::try_from_secs_f64(mean.as_secs_f64() * factor).unwrap_or(mean)

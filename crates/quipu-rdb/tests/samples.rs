@@ -26,6 +26,8 @@ fn samples() -> BTreeMap<String, Vec<u8>> {
         .collect()
 }
 
+/// Returns the values of an RDB file, each raw and decoded. A large collection comes in several pieces. A value that
+/// cannot be decoded is `None`.
 fn read(file: &[u8]) -> Result<Vec<(Piece, Option<Value>)>, Error> {
     let mut reader = Reader::new(Input::new(file))?;
     let mut values = Vec::new();

@@ -81,6 +81,7 @@ impl Host {
         Self::open(store, Settings::new(name), 7)
     }
 
+    /// Creates a site on a store. It overrides `settings.chunk` with 100 bytes.
     pub(crate) fn open(store: Store, settings: Settings, seed: u64) -> Self {
         let site = Site::open(
             store.into(),
@@ -137,6 +138,7 @@ impl Host {
         )
     }
 
+    /// Executes a command on the store directly, whatever the key's home is.
     pub(crate) fn call(&mut self, line: &str) -> Reply {
         call(&mut self.store, Database::STORED, line)
     }
@@ -232,6 +234,7 @@ impl Host {
         self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
     }
 
+    /// Receives frames of other sites directly, without a link.
     pub(crate) fn learn(&mut self, frames: impl IntoIterator<Item = Frame>) {
         frames
             .into_iter()
@@ -274,6 +277,7 @@ pub(crate) fn write(store: &mut Store, line: &str) -> Vec<Frame> {
     store.take_frames().collect()
 }
 
+/// Returns the task of one command, whose first argument is its key.
 pub(crate) fn task(line: &str) -> Task {
     let args: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
     Task {

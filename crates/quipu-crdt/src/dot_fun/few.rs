@@ -1,5 +1,7 @@
-//! The representation for few values: a sorted list of dots and values. One entry is stored inline, so that
-//! the delta of one change, and a register without siblings, allocate nothing.
+//! The representation for few values: a sorted list of dots and values. One entry is stored inline, so that the delta
+//! of one change, and a register without siblings, allocate nothing.
+//!
+//! A *page* is a range of 64 counters of one replica. A [`Word`] is a set of dots on one page, as bits.
 
 use core::num::NonZeroU64;
 

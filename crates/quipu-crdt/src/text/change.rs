@@ -74,7 +74,7 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Sorts runs by id. All callers share this one copy of the sort.
+    /// Sorts runs by id. Callers use this function so that the generic sort is instantiated only once.
     pub(super) fn sort(runs: &mut [Self]) {
         runs.sort_unstable_by_key(|run| run.id);
     }

@@ -161,7 +161,8 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
     );
 }
 
-/// A row of the table: its name, the field `a` before, the changes of Alice and Bob, and the field after.
+/// A row of the table "Concurrent changes" in the documentation of `Document`: its name, the field `a` before, the
+/// changes of Alice and Bob, and the field after.
 type Row = (&'static str, Json, Change, Change, Option<Json>);
 
 fn rows_of_objects() -> Vec<Row> {

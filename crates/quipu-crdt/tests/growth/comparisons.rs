@@ -9,7 +9,7 @@ thread_local! {
     static COMPARED: Cell<u64> = const { Cell::new(0) };
 }
 
-/// A number that counts how often two of its type are compared.
+/// A number that counts how often two of its type are compared for equality.
 #[derive(Clone, Debug, Eq, PartialOrd, Ord)]
 struct Counted(u64);
 

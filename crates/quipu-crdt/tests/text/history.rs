@@ -84,11 +84,13 @@ impl Editor {
         reverted.unwrap()
     }
 
+    /// Undoes a step, if there is one, and returns the whole text.
     fn undo(&mut self) -> String {
         self.revert(Direction::Undo);
         self.shown()
     }
 
+    /// Redoes a step, if there is one, and returns the whole text.
     fn redo(&mut self) -> String {
         self.revert(Direction::Redo);
         self.shown()

@@ -19,7 +19,8 @@ const DEADLINE: Duration = Duration::from_millis(500);
 /// More replies than any operation needs.
 const MAX_REPLIES: u64 = 24;
 
-/// The time for which the observer waits for an operation with an unknown outcome to take effect.
+/// The time for which the *observer*, a second client without faults, waits for an operation with an unknown outcome to
+/// take effect.
 const PENDING_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The longest time until a client must be usable again.
@@ -30,6 +31,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 enum Operation {
     Write,
     Swap,
+    /// An add with one of the engine's own mechanisms, such as `INCRBY`.
     Own(Own),
 }
 

@@ -11,8 +11,8 @@ use crate::check::AcceptableSums;
 
 /// Explains the first wrong final read that is based on answers of a service.
 ///
-/// The explanation is verified: the newest state, plus what was overwritten, minus what was done twice, must be an
-/// acceptable sum.
+/// Lost updates and repeated adds are verified causes if the service's newest state, plus what was overwritten, minus
+/// what was done twice, is an acceptable sum. Otherwise they are possible causes.
 pub(super) fn find(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,

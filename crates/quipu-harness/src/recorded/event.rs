@@ -20,7 +20,7 @@ pub(super) struct Event {
     pub kind: EventKind,
     /// The client's process. `None` for the nemesis.
     pub process: Option<u32>,
-    /// The function's name.
+    /// The kind of operation, such as `read`: Jepsen's `:f`.
     pub function: String,
     pub value: Value,
     pub error: Value,
@@ -121,7 +121,7 @@ impl Event {
             .ok_or_else(|| missing("a function `f`"))?
             .to_owned();
 
-        // Some histories have no times. Their order then counts, and steps of a microsecond show it on the page.
+        // Some histories have no times. Their order then counts, and steps of a microsecond show it in the HTML report.
         let nanos = get("time").as_int().unwrap_or(1000 * index as i128);
         Ok(Self {
             line,

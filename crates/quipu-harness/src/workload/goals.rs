@@ -213,7 +213,8 @@ impl Meter<'_> {
         }
     }
 
-    /// Turns the read check `name` into a goal. The goal is unmeasured if the check had nothing to examine.
+    /// Turns the check `name` of `Checked::reads` into a goal. The goal is unmeasured if the check had nothing to
+    /// examine.
     fn goal_from_check(&self, name: &'static str, demand: &str) -> Goal {
         match self
             .checked
@@ -239,7 +240,8 @@ impl Meter<'_> {
         }
     }
 
-    /// Turns the read check `name`, which is present only if it has violations, into a goal. `noun` names a violation.
+    /// Turns the check `name` of `Checked::reads`, which is present only if it has violations, into a goal. `noun`
+    /// names a violation.
     fn goal_from_violations(&self, name: &'static str, demand: &str, noun: &str) -> Goal {
         let check = self.checked.reads.iter().find(|check| check.name == name);
         let violations = check.map_or(0, |check| check.violations);
@@ -335,7 +337,8 @@ impl Meter<'_> {
         }
     }
 
-    /// Reports the largest message between nodes, which shows whether they send their whole state.
+    /// Reports the size of the largest message among nodes and services, which shows whether nodes send their whole
+    /// state. `None` if no such message was recorded.
     fn message_size(&self) -> Option<Goal> {
         let between_nodes = self
             .sent_messages()

@@ -1,4 +1,7 @@
 //! Histories of sets with removal, registers, carts, stocks and texts, with a known verdict.
+//!
+//! A reply *names* changes: it gives the unique ids, such as `"a"`, of the change that it made and of those that it
+//! removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,6 +117,7 @@ fn done() -> Outcome {
     Outcome::Ok(Reply::AddOk)
 }
 
+/// A successful reply that names the added and the removed changes.
 fn changed(added: &[&str], removed: &[&str]) -> Outcome {
     let names = |names: &[&str]| names.iter().map(|name| Arc::from(*name)).collect();
     let change = Change {

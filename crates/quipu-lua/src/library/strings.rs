@@ -78,6 +78,7 @@ fn char(call: &mut Call<'_>) -> Result<(), Error> {
     call.push_text(text)
 }
 
+/// Always fails: functions cannot be dumped.
 fn dump(call: &mut Call<'_>) -> Result<(), Error> {
     Err(call.error("unable to dump given function"))
 }

@@ -35,7 +35,8 @@ fn record(text: &str) -> Record {
     Record(text.into())
 }
 
-/// Writes three frames, of one, two and one records, and returns all records.
+/// Writes three frames, of one, two and one records, and returns all records. A *frame* of this file holds the records
+/// that are synced together.
 fn write_sample(directory: &Directory) -> Vec<Record> {
     let (mut file, recovered) = directory.open().expect("no file is no error");
     assert_eq!(recovered, []);

@@ -1,4 +1,4 @@
-//! Tests of the session, without clock, threads or streams.
+//! Tests of `Session`, which runs one node on the lines of Maelstrom's protocol, without clock, threads or streams.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -46,6 +46,7 @@ impl World {
         );
     }
 
+    /// Delivers a message with this body from the client c5.
     fn request(&mut self, at_ms: u64, body: &str) {
         self.line(
             at_ms,

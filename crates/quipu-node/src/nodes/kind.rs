@@ -61,7 +61,7 @@ pub enum NodeKind {
     StaleTxn,
     /// [`TransactionLog`]
     Txn,
-    /// [`TransactionLog`] with late checks
+    /// [`TransactionLog`] that checks for conflicts too late, so that the writes of refused transactions stay visible
     DirtyTxn,
     /// [`lossy`](super::lossy())
     Lossy,
@@ -150,7 +150,8 @@ impl NodeKind {
         }
     }
 
-    /// A summary in one line: behaviour, and the failure rate in Maelstrom's stock g-counter test.
+    /// A summary in one line: the behaviour and, for a faulty counter, the failure rate in Maelstrom's default
+    /// g-counter test.
     pub const fn summary(self) -> &'static str {
         match self {
             Self::Echo => "returns the payload of each request",
@@ -257,7 +258,7 @@ impl NodeKind {
             .or_else(|| Self::serving(workload).next())
     }
 
-    /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
+    /// The safeguards that can be left out with [`Settings::without`]. The same as [`Self::remedies`].
     pub const fn safeguards(self) -> &'static [Safeguard] {
         self.remedies()
     }

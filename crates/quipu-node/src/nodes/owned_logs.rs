@@ -184,8 +184,8 @@ impl OwnedLogs {
         }
     }
 
-    /// Appends a message to a log and persists it. Does nothing if the message is a duplicate or this node is not the
-    /// owner.
+    /// Appends a message to a log, persists it, and answers its client if that waits here. Does nothing if the message
+    /// is a duplicate or this node is not the owner.
     fn append(&mut self, cx: &mut Cx<'_>, key: Arc<str>, message: Value, id: (u64, u64)) {
         if self.offsets_by_id.contains_key(&id) || owner(cx.nodes(), &key) != cx.me() {
             return;

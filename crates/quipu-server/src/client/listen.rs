@@ -52,7 +52,7 @@ pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), Star
     Ok((all, port))
 }
 
-/// Listens on the ordinary port, or on the next free one.
+/// Listens on the port without TLS. If it is in use and `or_next_port` is set, takes the next free one.
 fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
     let last = if config.or_next_port {
         config.port.saturating_add(MAX_EXTRA_PORTS)

@@ -99,13 +99,13 @@ pub(crate) struct Session {
     reply_mode: ReplyMode,
     /// True if the running command has written push messages, which `CLIENT REPLY` does not suppress.
     has_messages: bool,
-    /// The request for the element that the client waits for.
+    /// The request of the blocking command, such as `BLPOP`, for which the client waits.
     request: Option<HomeRequest>,
     /// The non-blocking commands that were forwarded to a home, and the replies that must wait for theirs.
     forwarder: Forwarder,
     /// The progress of a command that runs at the home of each range, while it waits for one of them.
     each_home: Option<EachHome>,
-    /// The home to which the running command goes. It stays until the next command is planned.
+    /// The home to which the running command goes. It stays until the next command is routed.
     destination: Option<Destination>,
     /// True after `READONLY`: reading commands run here, even if their keys have a home.
     reads_here: bool,
@@ -178,7 +178,8 @@ impl Session {
         self.is_authorized
     }
 
-    /// Returns true if the client uses RESP2 and has subscriptions. It can then only receive messages.
+    /// Returns true if the client uses RESP2 and has subscriptions. It may then call only the commands that Redis
+    /// allows a subscriber.
     #[inline]
     pub(super) fn is_resp2_subscriber(&self) -> bool {
         !self.out.is_resp3 && !self.subscriptions.is_empty()
@@ -358,7 +359,8 @@ impl Session {
         self.report_state();
     }
 
-    /// Returns the shard of a range for a command. The client's replies then wait for its WAL.
+    /// Returns the shard of a range for a command. The client's replies then wait for its WAL. Sets the shard's time if
+    /// the previous command used another shard.
     #[inline]
     pub(super) fn use_shard<'a>(
         &mut self,

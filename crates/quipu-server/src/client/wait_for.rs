@@ -36,7 +36,7 @@ pub(crate) enum WaitFor {
     /// This site has all changes of a version.
     Version(VersionVector),
 
-    /// The command with this request number has its element.
+    /// The blocking command with this request number, such as `BLPOP`, has its outcome.
     Element(u64),
     /// The save with this number has ended.
     Saved(u64),
@@ -94,7 +94,7 @@ impl WaitFor {
             return None;
         }
 
-        // A link notifies the home.
+        // Wakes the links, so that the cancellation is sent to the home.
         shard.notify_progress();
         Some(if shard.site.awaits_elected_home(number) {
             LATE_ELECTED_ANSWER
@@ -140,6 +140,7 @@ impl WaitFor {
     }
 }
 
+/// Returns true if a shard has all changes of a version, and is not loading.
 fn knows(shard: &Shard, version: &VersionVector) -> bool {
     !shard.site.is_loading() && shard.site.knows(version)
 }

@@ -29,7 +29,8 @@ const MAX_JOINED: usize = 64 << 10;
 /// cannot keep a request open by sending a few bytes at a time.
 const BYTES_PER_SECOND: usize = 1 << 10;
 
-/// Reads a whole body, and counts it as the client's input. A token has a `max_body` of its own, in bytes.
+/// Reads a whole body, and counts it as the client's input. `max_body` is the limit for a request with an access token,
+/// in bytes. [`MAX_BODY`] applies in any case.
 pub(super) async fn read_body(
     mut body: Body,
     max_body: Option<usize>,

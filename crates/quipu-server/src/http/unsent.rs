@@ -19,8 +19,11 @@ const KEY_OVERHEAD: usize = 64;
 /// A key, and the kind of events that a reader has requested for it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
+    /// The key's value.
     Value(Vec<u8>),
+    /// The changes of the CRDT state under the key.
     State(Vec<u8>),
+    /// The pages that are viewing the key.
     Presence(Vec<u8>),
 }
 
@@ -41,7 +44,7 @@ pub(super) struct Unsent {
     /// The changed keys, oldest first, so that a busy key does not hold back the others.
     queue: VecDeque<Subject>,
     queued: BTreeSet<Subject>,
-    /// The data of events that need no read.
+    /// The text of events that are complete without reading a key, such as presence messages and errors.
     ready: VecDeque<String>,
     /// Bytes that the names and the data take.
     size: usize,
@@ -50,6 +53,7 @@ pub(super) struct Unsent {
 }
 
 impl Unsent {
+    /// Queues a changed key, unless it is queued already.
     pub(super) fn add(&mut self, changed: Subject) {
         if self.queued.insert(changed.clone()) {
             self.size += changed.size();
@@ -57,12 +61,13 @@ impl Unsent {
         }
     }
 
+    /// Queues the text of a complete event.
     pub(super) fn add_data(&mut self, data: String) {
         self.size += KEY_OVERHEAD + data.len();
         self.ready.push_back(data);
     }
 
-    /// Adds the existing keys that begin with a prefix.
+    /// Schedules a scan for the existing keys that begin with a prefix. [`Self::next`] runs it.
     pub(super) fn add_prefix(&mut self, prefix: &[u8]) {
         self.scans.push((pattern(prefix), Text(b"0".to_vec())));
     }
@@ -75,7 +80,7 @@ impl Unsent {
         self.size > MAX_BACKLOG
     }
 
-    /// Takes the data of the events that need no read.
+    /// Takes the text of the events that are complete without reading a key.
     pub(super) fn take_ready(&mut self) -> VecDeque<String> {
         self.size -= self
             .ready

@@ -41,7 +41,7 @@ pub(crate) struct Consumer {
     subject: String,
     inbox: String,
     messages: Subscriber,
-    /// The position of the last message.
+    /// The position of the last message: its sequence number in JetStream's stream.
     position: u64,
     /// The number of messages that this consumer has received.
     delivered: u64,
@@ -209,6 +209,7 @@ impl Consumer {
     }
 }
 
+/// Returns a transient error of reading.
 fn interrupted(reason: &str) -> NatsError {
     NatsError::new(format!("{CANNOT_READ}: {reason}")).with_kind(FailureKind::Transient)
 }

@@ -112,7 +112,8 @@ impl HeldMessages {
         senders
     }
 
-    /// Drops the messages of a site whose link has broken. It may have crashed, and lost their writes.
+    /// Drops the messages of a site whose link has broken, and disconnects their subscribers. The site may have
+    /// crashed, and lost their writes.
     pub(crate) fn discard(&mut self, from: NodeName, channels: &Channels) {
         if let Some(mut queue) = self.queues.remove(&from) {
             queue.drop_until(u64::MAX, channels);

@@ -17,8 +17,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 const FAILED: &str = "cannot reach the other servers";
 
-/// Sends and receives announcements. The first shard sends them. The other shards also send them while this server's
-/// announcements do not arrive.
+/// Sends and receives announcements. The first shard sends them. The other shards also send them while this server does
+/// not receive its own announcements back from NATS.
 pub(crate) async fn exchange(
     shard: ShardHandle,
     session: Rc<NatsSession>,

@@ -200,7 +200,7 @@ impl WaitingClients {
 }
 
 impl Drop for WaitingClients {
-    /// Wakes the clients, because their range has moved away and no result will come.
+    /// Wakes the clients of forwarded requests, because their range has moved away and no result will come.
     fn drop(&mut self) {
         for (client, _) in self.forwarded.values() {
             client.buffers.set(Buffer::Results, 0);

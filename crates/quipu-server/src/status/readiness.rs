@@ -32,7 +32,8 @@ pub(crate) enum NotReady {
     NoHomeForAnyKey,
 }
 
-/// Fails if the server is not ready for clients. With `needs_home`, the home of all keys must be available too.
+/// Fails if the server is not ready for clients. With `needs_home`, the default home, that of the empty prefix, must be
+/// available too. A witness and a read replica ignore `needs_home`.
 pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotReady> {
     let Server { shards, global, .. } = server;
     let first = shards.first();

@@ -1,4 +1,4 @@
-//! Single steps of an elected home. `tests/faults` searches their combinations.
+//! Single scenarios of an elected home, such as a failover. `tests/faults` searches their combinations.
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};
 
@@ -94,6 +94,7 @@ impl Cluster {
         }
     }
 
+    /// Passes an input to a site, and delivers all messages that follow from it.
     fn step(&mut self, at: usize, input: Input<'_>) {
         let mut queue = std::collections::VecDeque::new();
         queue.extend(
@@ -134,6 +135,7 @@ impl Cluster {
         (0..self.hosts.len()).filter(leads).collect()
     }
 
+    /// Submits a request at a site, without running the cluster. Returns the site and the number of the request.
     fn ask(&mut self, at: usize, task: Task) -> (usize, u64) {
         let now = self.hosts[at].now;
         (at, self.hosts[at].site.submit_request(task, now).unwrap())
@@ -620,7 +622,7 @@ fn the_first_leader_continues_its_clock_as_a_fixed_home_also_after_a_restart() {
     for line in ["SET lock oslo NX PX 1500", "QUIPU.HOME * AUTO"] {
         assert_eq!(cluster.hosts[2].call(line), Reply::Status("OK".into()));
     }
-    // A start restores the lag only at a home.
+    // A start restores the clock lag only at a home.
     assert!(!cluster.hosts[2].store.restore_lag());
     cluster.run(500);
     assert_eq!(cluster.decide(0, "SET lock paris NX"), Some(Reply::Null));

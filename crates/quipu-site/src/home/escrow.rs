@@ -20,7 +20,8 @@ use crate::protocol::{EXTENDED_MESSAGES, Message, MonotonicTime, Task};
 use crate::replica::Cx;
 use crate::replication::{MAX_SILENCE, Peer, Peers};
 
-/// A stock is *busy* if a round follows the previous one within this time, in milliseconds. Its site then prefetches.
+/// A stock is *busy* if a round follows the previous one within this time, in milliseconds. Its site then requests more
+/// units than its buyers need.
 const BUSY_WINDOW: u64 = 10_000;
 
 /// The stocks for which this site has buyers.
@@ -79,11 +80,12 @@ pub(super) struct Verdict {
 }
 
 impl Escrow {
+    /// Records that a stock has a buyer, so that [`Self::advance_round`] begins rounds for it.
     pub(super) fn add_buyer(&mut self, stock: &[u8]) {
         self.rounds.entry(stock.to_vec()).or_default();
     }
 
-    /// Drops the state of a stock that has no buyers, unless it has recently been busy.
+    /// Drops the state of a stock that has no buyers, unless its latest round began within [`BUSY_WINDOW`].
     pub(super) fn expire(&mut self, stock: &[u8], now: MonotonicTime) {
         if self
             .rounds

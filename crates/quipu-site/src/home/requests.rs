@@ -2,6 +2,10 @@
 //!
 //! A request has two ids. The host knows it by its *number*. It gets a *serial number* when it is first sent, and homes
 //! deduplicate by that one.
+//!
+//! Here, an *outbox* is the [`RequestQueue`] of one home. A *recall* withdraws the requests of all blocked clients when
+//! the site stops. A key is *watched by version* if the home searches the frames that this site had not seen for
+//! changes of it: see `watch.rs`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +32,8 @@ const TIMEOUT: u64 = 10_000;
 /// Size of a message at which further requests wait for the next one, in bytes.
 const MAX_BATCH: usize = 1 << 20;
 
-/// Maximum size of all [previews](Previews), in bytes. Beyond it, results contain the full replies of reads.
+/// Maximum size of all [previews](Previews), in bytes. A preview is this site's own reply to a read, which the home's
+/// result leaves out if it is the same. Beyond this size, results contain the full replies of reads.
 const MAX_PREVIEWS: usize = 64 << 20;
 
 /// Time after which a request is sent again, in milliseconds.
@@ -230,7 +235,7 @@ impl Requests {
         );
     }
 
-    /// Sends the due requests to a home that reads this format.
+    /// Sends a home that reads this format one message with due requests, up to [`MAX_BATCH`].
     pub(super) fn send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
         let Some(outbox) = self.outboxes.get_mut(&home) else {
@@ -301,7 +306,8 @@ impl Requests {
         Some((number, task.map(Arc::unwrap_or_clone)))
     }
 
-    /// Ends the requests whose results have arrived in the frames of their homes.
+    /// Ends the requests whose results have arrived in the frames of their homes. If the store has a new incarnation,
+    /// first ends all open requests with an unknown outcome.
     pub(super) fn take_results(&mut self, blocked: &mut Blocked, cx: &mut Cx<'_>) {
         if self.incarnation != Some(cx.store.id()) {
             // A snapshot has replaced the store, and the results would go to the previous incarnation.

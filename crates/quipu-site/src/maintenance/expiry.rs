@@ -16,7 +16,8 @@ use crate::shared_log::{KEEPALIVES, SharedLog};
 /// Maximum number of expired keys removed at a time. They are already hidden, so clients do not notice the delay.
 const MAX_EXPIRED: usize = 1000;
 
-/// Removes a batch of expired keys whose TTL no member can extend. Returns true if there may be more.
+/// Removes a batch of expired keys whose TTL no member can extend. Returns true if there may be more. Does nothing at a
+/// read replica, or while the clock is unverified.
 pub(crate) fn expire(
     store: &mut Store,
     replica: &Replica,

@@ -1,4 +1,7 @@
 //! Saving a snapshot beside the shared log, and removing the messages that an older one covers.
+//!
+//! A [`Mark`] is the position and the checksum of a message in the shared log. The *flush count* of the store grows
+//! with each flush of all keys and each merge, both of which move keys to other cells.
 
 use quipu_crdt::{ReplicaId, VersionVector, wire};
 use quipu_store::Cursor;
@@ -60,6 +63,7 @@ enum SaveStep {
 }
 
 impl Saver {
+    /// Makes a snapshot due at this site, because the shared log lacks changes that the WAL no longer has.
     pub(super) const fn require(&mut self) {
         self.is_required = true;
     }
@@ -78,15 +82,17 @@ impl Saver {
         self.bytes_since_snapshot = 0;
     }
 
-    /// Returns true if this site should save a snapshot. `is_first` marks the site that usually saves them.
+    /// Returns true if this site should save a snapshot. `is_first` marks the site that usually saves them: the first
+    /// by name among the linked sites that use the shared log.
     pub(super) fn is_due(&self, is_first: bool, cx: &Cx<'_>) -> bool {
         let has_grown =
             self.bytes_since_snapshot > cx.replica.settings().snapshot_after.max(self.size);
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }
 
-    /// Begins a snapshot that ends at the message `begin`, if given, or finishes the unfinished snapshot. `newest` is
-    /// the position of the newest complete snapshot, and the shared log has the WAL up to `known`.
+    /// Begins a snapshot that ends at the message `begin`, if given, or finishes the unfinished snapshot. Cancels that
+    /// one instead if a newer one is complete, unless it is required. `newest` is the position of the newest complete
+    /// snapshot, and the shared log has the WAL up to `known`.
     pub(super) fn tick(
         &mut self,
         begin: Option<Mark>,

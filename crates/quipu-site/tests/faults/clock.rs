@@ -1,5 +1,5 @@
-//! The classes with a wrong clock. One host at a time has a clock that is far off, while sites are cut off, killed and
-//! stopped.
+//! The fault classes with a wrong clock. One machine at a time has a clock that is far off, while sites are cut off,
+//! killed and stopped.
 //!
 //! No site may act on that clock: nothing expires early, no TTL is wrong afterwards, and the site does not become the
 //! home.
@@ -28,7 +28,8 @@ const BEGIN: u64 = 100_000_000;
 type ExpiringKey = (String, u64);
 
 impl World {
-    /// Sets the time of a site, as its server does before commands.
+    /// Sets the time of a site, as its server does before commands. In the other fault classes, the site trusts its
+    /// clock without comparing it.
     pub(crate) fn set_time(&mut self, at: usize) {
         let now = self.clocks(at);
         if self.class.event == Event::WrongClock {
@@ -101,8 +102,8 @@ impl World {
         self.trace(|| format!("the clock of s{at} is ahead by {clock_offset}"));
     }
 
-    /// Restarts a site, with or without a hand-over. `wrong` is the site whose clock may be wrong. The network is
-    /// healed first, because a site without a link cannot verify its clock.
+    /// Restarts a site, with or without a hand-over. `wrong` is the site whose clock may be wrong; if it restarts, it
+    /// gets a new wrong clock. The network is healed first, because a site without a link cannot verify its clock.
     fn restart_with_clock(
         &mut self,
         at: usize,

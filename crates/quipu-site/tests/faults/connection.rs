@@ -1,4 +1,4 @@
-//! A client's connection to a site. It drives the shipped [`Forwarder`], as a session of the server does.
+//! A client's connection to a site. It drives the real [`Forwarder`], as the server does for each connection.
 
 use std::collections::VecDeque;
 

@@ -22,7 +22,7 @@ const SKEW: i64 = 2_000;
 /// Time by which a lock can end too early, because the clock of a home catches up, in milliseconds.
 const DRIFT: u64 = 5;
 
-/// Takes a lock, as some libraries do. Arguments end with spaces, so the script has none.
+/// Takes a lock, as some libraries do. Command lines are split at spaces, so the script uses tabs.
 const LOCK: &str = "if\tredis.call('EXISTS',KEYS[1])==0\tthen\treturn\tredis.call('SET',KEYS[1],ARGV[1],'PX',ARGV[2])\tend";
 
 /// Releases a lock if it is still the client's.
@@ -174,7 +174,7 @@ impl World {
         self.trace(|| format!("s{at} stops"));
     }
 
-    /// Executes one to three commands of clients.
+    /// Runs one to three random actions of clients at a site, unless it is loading.
     pub(crate) fn use_home(&mut self, site: usize) {
         if self.site(site).is_loading() {
             return;
@@ -182,7 +182,7 @@ impl World {
         (0..self.rng.usize(1..4)).for_each(|_| self.call_home(site));
     }
 
-    /// Executes one random command.
+    /// Runs one random action of a client, such as a command or a disconnection.
     fn call_home(&mut self, site: usize) {
         let line = match self.rng.u8(..48) {
             44.. => return self.count_batch(site),
@@ -287,7 +287,7 @@ impl World {
     }
 
     /// Submits a command as a client: runs it locally, forwards it to its home, or blocks. With `watched`, it is a
-    /// transaction that watches that key.
+    /// transaction that watches that key. A command that cannot be forwarded is dropped.
     pub(crate) fn submit_command(&mut self, at: usize, line: &str, watched: Option<&str>) {
         let now = self.clocks(at);
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();

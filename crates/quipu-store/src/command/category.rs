@@ -35,7 +35,7 @@ pub const fn find(name: &str) -> Option<Categories> {
     }
 }
 
-/// Returns the categories with these names. In a table, an unknown name fails the compilation.
+/// Returns the categories with these names. Panics on an unknown name, which in a constant fails the compilation.
 pub const fn named(names: &[&str]) -> Categories {
     match names {
         [] => 0,

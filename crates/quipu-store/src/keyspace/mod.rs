@@ -496,7 +496,7 @@ impl Keyspace {
             is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
 
             if author.dot.incarnation() != me {
-                // Without times, no expiry hides only a part of a key.
+                // If the history has no write times, an expiry hides all values of a key, never only the older ones.
                 let passed = if history.times.latest() == 0 {
                     0
                 } else {

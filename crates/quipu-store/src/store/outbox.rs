@@ -35,7 +35,8 @@ impl Outbox {
         self.sealed.extend(frames);
     }
 
-    /// Returns the encoded size of the changes that the host has not taken yet. Pending increments do not count.
+    /// Returns the encoded size of the changes that the host has not taken yet. The increments of the open frame do not
+    /// count, because they are encoded only when it is sealed.
     #[inline]
     pub fn uncommitted_bytes(&self) -> usize {
         let sealed = if self.sealed.is_empty() {
@@ -46,7 +47,8 @@ impl Outbox {
         self.changes.len() + sealed
     }
 
-    /// Returns the memory of the changes that the host has not taken yet, without shared values.
+    /// Returns the memory of the changes that the host has not taken yet, without the values that they share by
+    /// reference counting.
     pub fn unsent_memory(&self) -> usize {
         let sealed: usize = self.sealed.iter().map(|frame| frame.bytes.memory()).sum();
         self.changes.memory() + sealed

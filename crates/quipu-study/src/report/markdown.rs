@@ -1,4 +1,4 @@
-//! The report as Markdown, with pictures and series in files beside it.
+//! The report as Markdown, with its pictures as SVG files and its tables as CSV files beside it.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use crate::sweep::Section;
 use crate::table::{Table, TablePart};
 
 /// The report as Markdown. With `has_files`, it has pictures, excerpts of the long tables, and links to the files.
-/// Without, it has the whole tables instead.
+/// Without, it has no pictures, and the tables that are `shown` in full.
 pub(super) fn page(report: &Report, has_files: bool) -> String {
     let mut text = format!("# {}\n\n", super::TITLE);
     for section in &report.conclusions {
@@ -54,7 +54,7 @@ fn add_section(text: &mut String, section: &Section, has_files: bool) {
     }
 }
 
-/// Appends a table's caption, the link to its file, and the part of it that `README.md` shows.
+/// Appends a table's caption, the link to its file, and the part of it that the report's `README.md` shows.
 fn add_abridged_table(text: &mut String, table: &Table) {
     let Table { name, caption, .. } = table;
     let label = match table.readme_part {

@@ -1,4 +1,4 @@
-//! The readable encoding: runs by id, and deletions.
+//! The encoding of a text in human-readable formats: runs by id, and deletions.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -29,6 +29,7 @@ struct ReadableRun {
     left: Option<(ReplicaId, u32)>,
     right: Option<(ReplicaId, u32)>,
     text: Option<String>,
+    /// The number of characters of a deleted run whose text is no longer stored. A run has either this or `text`.
     dropped: Option<u32>,
 }
 

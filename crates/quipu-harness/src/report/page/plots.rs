@@ -1,4 +1,6 @@
 //! The data of the plots, binned so that its size does not grow with the run.
+//!
+//! A *function* is a kind of operation, such as `read`: Jepsen's `:f`.
 
 use std::collections::BTreeMap;
 

@@ -69,7 +69,7 @@ impl Host {
         })
     }
 
-    /// Sends a command.
+    /// Sends a command of the lock-step protocol.
     pub(super) fn send(&mut self, command: &[u8]) {
         // Writing fails only if the host has ended or hangs. Reading its answer detects both.
         let _ = self.stdin.write_all(command);
@@ -99,7 +99,7 @@ impl Host {
         Received::Bytes(count)
     }
 
-    /// Takes the bytes that are waiting on the host's real stderr, up to a megabyte. Does not block.
+    /// Takes the bytes that are waiting on the stderr of the host's process, up to a megabyte. Does not block.
     pub(super) fn take_stderr(&mut self) -> Vec<u8> {
         let mut bytes = Vec::new();
         // The expected error is `WouldBlock`. The bytes before it are kept.

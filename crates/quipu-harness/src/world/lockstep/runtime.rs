@@ -201,7 +201,8 @@ impl Runtime {
         self.variables.push((name, value));
     }
 
-    /// Returns the command that starts a host. `seed` is the seed of its first `start`.
+    /// Returns the command that starts a host. `seed` is the seed of the first `start`, the protocol's command that
+    /// starts a node.
     pub fn command(&self, seed: u64) -> Command {
         let mut command = Command::new(&self.executable);
         command.args(&self.arguments);
@@ -215,7 +216,7 @@ impl Runtime {
         command
     }
 
-    /// True if a host accepts another `start` after any complete answer.
+    /// True if one host can run several nodes in turn: it accepts another `start` command after any complete answer.
     pub const fn is_reusable(&self) -> bool {
         self.is_reusable
     }

@@ -20,7 +20,8 @@ pub struct ProcessConfig<P = Launch> {
     pub node_count: u16,
     /// The names of the nodes in messages.
     pub names: NodeNames,
-    /// The network between them. In real time its `hop` should be zero: processes take their own time.
+    /// The network between them. In real time its `hop`, the processing time that is added to each delivery, should be
+    /// zero: processes take their own time.
     pub network: NetworkConfig,
     /// Consistency model of `seq-kv`.
     pub seq_kv: SeqKvModel,

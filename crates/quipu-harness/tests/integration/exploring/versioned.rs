@@ -1,4 +1,4 @@
-//! The short solution of challenge 4. Each test covers one of its rules.
+//! The node `versioned`, the short solution of challenge 4 (the counter). Each test covers one of its rules.
 
 use quipu_harness::history::{NemesisKind, Options, SeqKv};
 use quipu_node::nodes::BuiltIn;

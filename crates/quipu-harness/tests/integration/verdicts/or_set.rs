@@ -1,4 +1,6 @@
 //! `or-set`: sets that lose, keep or invent elements, or send wrong replies.
+//!
+//! Each add has a unique id, its *name*. A reply lists the names that it has created and removed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -158,7 +160,7 @@ fn wrong_removes() -> Vec<Case> {
     ]
 }
 
-/// The mark of a removed element, stored among the removed names.
+/// The tombstone of a whole element, which is stored among those of names.
 fn removal_mark(element: &Value) -> String {
     format!("never {element}")
 }

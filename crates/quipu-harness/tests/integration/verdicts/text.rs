@@ -29,7 +29,8 @@ fn nodes_get_their_verdicts() {
     );
 }
 
-/// A correct text. The name of each character is a position between its neighbours, so the store keeps them in order.
+/// A correct text. The *name* of a character is its id and its key in the store. It sorts between the names of the
+/// character's neighbours, so the store keeps the characters in order.
 fn text(store: &mut Store, request: &Request) -> Reply {
     let names: Vec<Arc<str>> = store.live.keys().cloned().collect();
     let char = |name: &Arc<str>| {

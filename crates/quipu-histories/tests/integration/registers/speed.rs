@@ -1,4 +1,4 @@
-//! Steps of the search on long histories.
+//! The cost of the linearizability search on long histories, in the steps that `check_within` counts.
 
 use quipu_histories::register::{Verdict, check_within};
 

@@ -27,8 +27,9 @@ pub struct Quorum {
     pending: BTreeMap<u64, Entry>,
     /// At the leader: the position of the newest change.
     position: u64,
+    /// At the leader: the operations that it has received, so that it ignores their duplicates.
     applied: Deduplicator,
-    /// The number of records written since the start.
+    /// At the leader: the number of records written since the start.
     records_written: u64,
     /// At the leader: the position of each change that is not durable here yet, by the number of its record.
     unsynced: BTreeMap<u64, u64>,
@@ -42,6 +43,7 @@ pub struct Quorum {
 #[derive(Debug)]
 struct ClientOp {
     from: ReplyTo,
+    /// The key and the delta. A delta of 0 is a read.
     count: Count,
     /// True for an `add` without a key, whose reply carries no value.
     is_unkeyed_add: bool,

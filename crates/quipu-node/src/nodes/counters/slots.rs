@@ -128,7 +128,8 @@ impl Slots {
         }
     }
 
-    /// Updates `floors` with the slots that were read, and returns the sum of the newest values.
+    /// Updates `floors` with the slots that were read, and returns the sum of the newest values. Without
+    /// [`Safeguard::Floors`], the values that were read count even if they are older.
     fn update_floors_and_sum(&mut self, cx: &Cx<'_>, mut seen: Vec<Option<Link>>) -> i128 {
         // The scan skips this node's slot, which the writer knows.
         let me = cx.nodes().iter().position(|node| node == cx.me());

@@ -1,6 +1,6 @@
 //! `/v1/socket`: one WebSocket for all tabs of a browser.
 //!
-//! Each tab has a *channel* with a token and watched keys of its own. A request of a channel becomes an HTTP
+//! Each tab has a *channel* with an access token and watched keys of its own. A request of a channel becomes an HTTP
 //! request and takes the same path through the server, so both transports have the same rights and limits.
 //!
 //! - `lines.rs`: the syntax. `channels.rs`: the requests. `worker.rs`: clients for work that may wait long.
@@ -41,7 +41,7 @@ const MAX_MESSAGE: usize = 64 << 10;
 /// The size of the read buffer of an idle socket. The library's default would take 128 kB for each.
 const READ_BUFFER: usize = 2 << 10;
 
-/// The number of chunks that wait for the socket. Their bytes count as the client's response.
+/// The number of chunks that wait for the socket. Their bytes count towards the client's [`Buffer::Response`].
 const QUEUED_CHUNKS: usize = 4;
 
 /// An empty line, which shows the client that the connection works.
@@ -86,7 +86,8 @@ pub(super) async fn serve(
     }
 }
 
-/// Executes requests until the client leaves, breaks the protocol or is idle for too long.
+/// Executes requests until the client leaves, breaks the protocol or is idle for too long. A client that watches keys
+/// may be idle for any time, unless it has sent an incomplete line.
 async fn read(
     mut reader: impl Stream<Item = Result<Message, Error>> + Unpin,
     mut channels: SocketChannels,

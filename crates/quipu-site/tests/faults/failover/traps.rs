@@ -1,5 +1,5 @@
-//! Traps: scripted sequences of faults that a random search rarely finds. Each sets up the situation that one rule
-//! exists for.
+//! Traps: scripted sequences of faults that a random search rarely finds. Each sets up the situation that one safety
+//! rule of failover exists for.
 //!
 //! A trap checks nothing itself. It gives up if a run takes another course. Random faults follow it.
 
@@ -9,7 +9,7 @@ use super::clients::Work;
 use super::cluster::{Cluster, TICK};
 use super::nemesis::Fault;
 
-/// A sequence of faults. It gets the leader.
+/// A sequence of faults. Its second argument is the index of the leader.
 pub(super) type Trap = fn(&mut Cluster, usize) -> Result<(), Interruption>;
 
 /// The longest time for which a trap waits for its next step, in milliseconds.
@@ -224,6 +224,7 @@ fn others<const N: usize>(
     others.try_into().map_err(|_| Interruption::Diverged)
 }
 
+/// Returns the election status of a site, or the default if the site is down or has none.
 fn status(cluster: &Cluster, at: usize) -> ElectionStatus {
     cluster.machines[at]
         .site

@@ -1,4 +1,6 @@
 //! Tests of the pairs of concurrent commands that are races, and of those that are not.
+//!
+//! An *update* is a write that needs an existing value: `SET XX` or `HSETEX FXX`.
 
 use super::RaceKind::{
     self, Add, Count, Delete, Expiry, Increment, Overwrite, Push, Remove, Revive, Swap,
@@ -157,7 +159,7 @@ fn an_update_that_survives_a_removal_is_a_race() {
             "{one} and {other}"
         );
 
-        // Format 6 removes no updates.
+        // Before format 7, an update survives a concurrent removal even without the increment.
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(crate::testing::old_store);
         say(&mut paris, before);
         pass(&mut paris, &mut tokyo);
@@ -280,6 +282,8 @@ fn a_site_finds_a_ttl_that_arrives_after_its_own_write() {
     }
 }
 
+/// A store *forgets* the write times of old changes when it removes expired keys. It then cannot tell which of these
+/// changes a late TTL hides.
 #[test]
 fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() {
     const START: u64 = 1_000_000;

@@ -94,7 +94,8 @@ fn every_write_command_raises_an_event() {
     assert_eq!(missing, [""; 0], "add them to events.txt");
 }
 
-/// Returns three members of a cluster with these classes of events. `*` includes remote writes.
+/// Returns three members of a cluster with these classes of `notify-keyspace-events`. `*` includes remote writes. The
+/// first is the home, and the prefix `strong:` has the mode `strong`.
 fn sites(filters: [&str; 3]) -> [Store; 3] {
     let names = ["paris", "tokyo", "oslo"];
     let mut stores = names.map(crate::testing::old_store);

@@ -1,4 +1,7 @@
 //! The compact encoding of the increments that one incarnation has made on a counter.
+//!
+//! Here, an incarnation is its index in the store, and a *change number* is the counter of a dot. Increments are
+//! *pending* until their frame is sealed and they get their number.
 
 use crate::causal::{Dot, Incarnation};
 

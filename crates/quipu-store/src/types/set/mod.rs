@@ -52,8 +52,8 @@ pub(crate) struct Member<'a> {
     additions: Additions,
 }
 
-/// A member's additions in a [block](Block). Encoding 0 is a single addition by the origin's
-/// incarnation, and encoding 1 a list.
+/// A member's additions in a [block](Block). Dots are stored relative to the block's [`Origin`]. Encoding 0 is a single
+/// addition by the incarnation of that origin, and encoding 1 a list.
 impl Packed for Additions {
     fn origin(&self) -> Origin {
         Origin {

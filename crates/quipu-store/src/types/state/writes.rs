@@ -1,4 +1,7 @@
 //! The writes of states: joins, settlements, copies and restored dumps.
+//!
+//! A *settlement* replicates a site's whole state to end a *dispute*: different contents under one id, after two
+//! clients have written with the same writer ID.
 
 use quipu_crdt::dynamic::{AnyError, AnyState};
 use quipu_crdt::wire::DecodeError;

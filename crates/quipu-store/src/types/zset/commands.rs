@@ -28,7 +28,8 @@ use crate::types::{Few, distinct_names};
 
 const NOT_A_NUMBER: ErrorReply = ErrorReply::new("ERR resulting score is not a number (NaN)");
 
-/// Replaces the content of a key with a sorted set, raises `event`, and replies with the length.
+/// Replaces the content of a key with a sorted set, raises `event`, and replies with the length. Without members, it
+/// removes the key instead.
 pub(crate) fn store_scores(
     store: &mut Store,
     key: &[u8],
@@ -326,7 +327,8 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
-        // The table can have many members without a score. A scan begun on a large set gets all members, too.
+        // A small set can be in a table with many members without a score. It is returned in one page, even if the scan
+        // began while the set was large.
         Some((set, Some(_))) if set.is_small() => (
             0,
             scan.restarted()
@@ -425,7 +427,7 @@ pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     reply(out, NullArray)
 }
 
-/// `BZPOPMIN key ... timeout` and `BZPOPMAX`.
+/// `BZPOPMIN key ... timeout` and `BZPOPMAX`. It never blocks here: the reply is null if all keys are empty.
 pub(crate) fn blocking_pop(
     store: &mut Store,
     args: Args<'_>,
@@ -441,7 +443,7 @@ pub(crate) fn blocking_pop(
     reply(out, NullArray)
 }
 
-/// `BZMPOP timeout numkeys key ... MIN|MAX [COUNT count]`.
+/// `BZMPOP timeout numkeys key ... MIN|MAX [COUNT count]`. It never blocks here, and only validates the timeout.
 pub(crate) fn bzmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     seconds(args[0])?;
     zmpop(store, &args[1..], out)

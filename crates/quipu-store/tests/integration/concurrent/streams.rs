@@ -104,7 +104,7 @@ fn sites_never_choose_the_same_id() {
         sites.heal();
     }
 
-    // The first site counted as Redis does until it knew the other one.
+    // The first site used the sequence numbers 0, 1, ... as Redis does, until it knew the other one.
     assert_eq!(
         (&*known[0], &*known[2]),
         (&*format!("{BEGIN}-0"), &*format!("{BEGIN}-1"))

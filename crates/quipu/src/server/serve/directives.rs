@@ -123,7 +123,8 @@ pub(super) fn translate(name: &str, value: &str) -> Option<String> {
     }
 }
 
-/// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown.
+/// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown. An empty value counts
+/// as the matching value of a directive in [`FIXED`].
 pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
     if let Some((_, fixed_value, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
         let is_met =

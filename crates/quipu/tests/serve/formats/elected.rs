@@ -19,7 +19,8 @@ const VOTERS: [(&str, &str); 3] = [
     ("oslo", "--witness"),
 ];
 
-/// Records the directories of all voters, and the fencing token of the lock.
+/// Records the directories of all voters, and the fencing token of the lock. `set` is the directory with the fixtures
+/// of one format.
 pub(super) fn record(set: &Path) {
     let mut sites = start_voters(None);
     until_elected(&sites);

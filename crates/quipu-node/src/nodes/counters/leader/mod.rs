@@ -101,6 +101,7 @@ pub struct Leader {
 #[derive(Debug)]
 struct Op {
     from: ReplyTo,
+    /// The key and the delta. A delta of 0 is a read.
     count: Count,
     /// True for an `add` without a key, whose reply carries no value.
     is_unkeyed_add: bool,
