@@ -1,4 +1,5 @@
-//! Measures the heap of one library in one recorded session. The benchmark runs this program. To run it alone:
+//! Measures the heap of one library in one recorded text-editing session. The benchmark runs this program. To run it
+//! alone:
 //!
 //! ```sh
 //! cargo run --release --bin quipu-bench-heap -- yrs sveltecomponent

@@ -92,8 +92,8 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         Ok(delta)
     }
 
-    /// Removes an element and returns the delta. Adds that are not known here stay. The store of the delta is
-    /// empty, and its context holds the removed dots.
+    /// Removes an element and returns the delta. Adds that are not known here stay. The returned store is always
+    /// empty: the removed dots are recorded in `writer`, and become the context of the delta.
     pub fn remove<Q: Eq + Hash + ?Sized>(&mut self, writer: &mut Writer<'_>, element: &Q) -> Self
     where
         T: Borrow<Q>,
@@ -227,7 +227,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         }
     }
 
-    /// Builds the index if the store has rows, and drops it otherwise.
+    /// Builds the index if the elements are stored in pages, and drops it if they are a list.
     #[inline(never)]
     fn rebuild_index(&mut self) {
         let elements = &self.elements;

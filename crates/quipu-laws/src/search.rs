@@ -5,6 +5,9 @@
 //! same identity must be equal; this law is checked on every new path to an identity. Each join, edit and delivery
 //! between two identities therefore runs only once. The search is breadth-first in the number of deliveries.
 //!
+//! The *alphabet* is the list of operations to try, from [`Subject::alphabet`]. To *pull* is to join the whole state of
+//! another replica. A pull counts as a delivery.
+//!
 //! Every pair of replicas that can exist at the same time is checked against the laws of two states. Every global
 //! state is joined in all orders, and each result is checked against the specification.
 //!

@@ -181,7 +181,8 @@ impl Weights {
         self.rewind + self.copy > 0
     }
 
-    /// The weights in the order in which [`draw`] numbers the kinds. Without `pulls`, no step joins whole states.
+    /// The weights in the order in which [`draw`] numbers the kinds. `pulls` is false for a type that cannot join
+    /// whole states. `pull`, `restore` and `group` then have the weight 0.
     fn kinds(&self, pulls: bool) -> [usize; KINDS] {
         let pulls = |weight| if pulls { weight } else { 0 };
         [

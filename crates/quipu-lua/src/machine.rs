@@ -2,6 +2,8 @@
 //!
 //! The interpreter does not recurse: calls, metamethods, `pcall` and coroutines are entries of an explicit stack.
 //! So a program can be paused between any two instructions, and endless recursion only fills that stack.
+//!
+//! A *frame* here is a call frame. The *meter* counts the machine's memory, and its steps outside instructions.
 
 mod calls;
 mod errors;
@@ -42,7 +44,8 @@ pub struct Machine {
     parents: Vec<Parent>,
     /// The library call to poll in place of the next instruction.
     paused: Option<Box<Paused>>,
-    /// The function of every thread's sentinel frame. Bound functions share its prototype.
+    /// The empty function in the bottom frame of every thread. Partial applications, which `bind` creates, share its
+    /// prototype.
     idle: Rc<Closure>,
     /// The values that the host keeps between programs.
     kept: Vec<Value>,

@@ -2,6 +2,8 @@
 //!
 //! A [`WatchedNode`] wraps each node of `quipu-node` and sees everything that it receives and sends. The nodes
 //! themselves therefore need no instrumentation.
+//!
+//! The *home* is the node that acts as the store or the leader, and grants the locks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

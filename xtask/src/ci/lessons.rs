@@ -1,6 +1,8 @@
 //! Step `lessons`: runs every lesson of `quipu learn`, and checks its text and the generated pages.
 //!
 //! Each confidence interval in the text is recomputed here from its counts, by an independent implementation.
+//!
+//! The *site* here is the website that `quipu learn --pages` writes.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -21,7 +21,7 @@ impl core::error::Error for NoWeight {}
 
 impl<U: Unit> Amount<U> {
     /// Splits the amount into equal parts that add up exactly. If it is not divisible, the first parts are
-    /// one minor unit larger.
+    /// one minor unit further from zero.
     pub fn split(self, parts: NonZeroU32) -> impl ExactSizeIterator<Item = Self> {
         let count = u128::from(parts.get());
         let share = self.minor.unsigned_abs() / count;

@@ -1,7 +1,8 @@
 //! Map keys of the user's own types.
 //!
-//! JSON writes every key as text. Its reader turns `"7"` back into a number if the type asks for one, but serde's
-//! buffer does not. So keys are read through a deserializer that always makes this conversion.
+//! JSON writes every key as text. Its reader turns `"7"` back into a number if the type asks for one, but not if serde
+//! has buffered the input, as for `#[serde(flatten)]`. So keys are read through a deserializer that always makes this
+//! conversion.
 
 use core::fmt;
 use core::marker::PhantomData;

@@ -105,7 +105,7 @@ impl Operation {
         }
     }
 
-    /// The names of the changes that the operation added and removed, if it succeeded and its reply lists them.
+    /// The id of the change that the operation made, and the ids of those that it removed, if its reply lists them.
     pub const fn change(&self) -> Option<&Change> {
         match &self.outcome {
             Outcome::Ok(Reply::Changed(change)) => Some(change),

@@ -234,7 +234,7 @@ impl Exploration {
         }
     }
 
-    /// Messages between nodes and services per operation, over all runs.
+    /// Messages per operation, over all runs. It counts those between nodes, and those between nodes and services.
     pub fn messages_per_operation(&self) -> f64 {
         if self.operations == 0 {
             0.0

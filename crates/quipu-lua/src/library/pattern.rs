@@ -130,8 +130,8 @@ impl<'a> Matcher<'a> {
         Ok(self.advance()?.map(|end| end.map(|end| (self.begin, end))))
     }
 
-    /// Continues the search until it ends or the meter is out of fuel. Returns the end of the match, or `None` if there
-    /// is no match.
+    /// Continues the search until it ends or the fuel is used up. Returns the end of the match, or `None` if there is
+    /// no match.
     fn advance(&mut self) -> Result<Poll<Option<usize>>, TaskError> {
         while self.begin <= self.text.len() {
             let cursor = self.paused.take().unwrap_or_else(|| self.begin_attempt());
@@ -219,8 +219,8 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Continues the current attempt until it ends or the meter is out of fuel. Returns the end of the match, or `None`
-    /// if the attempt fails.
+    /// Continues the current attempt until it ends or the fuel is used up. Returns the end of the match, or `None` if
+    /// the attempt fails.
     fn run(&mut self, (mut s, mut p): Cursor) -> Result<Poll<Option<usize>>, TaskError> {
         while !self.factory.0.is_out_of_fuel() {
             self.factory.0.add_steps(1);

@@ -1,4 +1,6 @@
 //! The errors that a session writes to its log. None of them ends the session.
+//!
+//! A [`Session`](crate::Session) is a node together with its runtime.
 
 use std::fmt;
 use std::str::Utf8Error;

@@ -1,4 +1,4 @@
-//! Tests of the loop with real streams and the real clock.
+//! Tests of `run`, the stdin/stdout loop, with real streams and the real clock.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

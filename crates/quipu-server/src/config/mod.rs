@@ -144,7 +144,7 @@ pub enum PreviousSite {
 /// A policy for syncing writes to the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fsync {
-    /// Replies wait until the disk has the changes. One sync serves all clients of a turn.
+    /// Replies wait until the disk has the changes. One sync serves the writes of many clients.
     Always,
     /// Replies wait until the operating system has the changes, which are on disk a second later. A power
     /// failure can lose changes of the last second that no other site had.
@@ -193,7 +193,7 @@ impl fmt::Display for Fsync {
 }
 
 impl Config {
-    /// Returns true if only programs on this machine can connect.
+    /// Returns true if all `bind` addresses are loopback addresses. The HTTP addresses are not considered.
     pub(crate) fn is_local(&self) -> bool {
         self.bind.iter().all(IpAddr::is_loopback)
     }
@@ -278,7 +278,8 @@ impl Config {
         self.failover.role == Some(Role::Witness)
     }
 
-    /// Returns true if other machines can reach this server, and it has neither a secret nor a use for one.
+    /// Returns true if other machines can reach this server, and it is configured without a secret, peers, a shared
+    /// log or ranges.
     pub(crate) fn is_single_without_secret(&self) -> bool {
         let is_single = self.peers.is_empty() && self.shared_log.is_none() && self.ranges.is_none();
         is_single && !self.is_local() && is_missing(self.secret.as_deref())

@@ -154,7 +154,8 @@ pub struct SharedLog {
 
 impl SharedLog {
     /// Returns the address under which the members of the cluster know a site. It includes the `direct`
-    /// address, because a cluster can switch between links and the shared log. Read replicas have none.
+    /// address, because a cluster can switch between links and the shared log. For a read replica, it is only
+    /// the prefix [`ON_SHARED_LOG`].
     pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
         if self.only_reads {
             ON_SHARED_LOG.to_owned()

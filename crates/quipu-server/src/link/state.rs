@@ -1,4 +1,7 @@
 //! One link to another site: the messages that wait, the bytes in flight, and the signals of both ends.
+//!
+//! A *batch* here is the bytes of one write. Each traffic [`Class`] has its own queue, large messages are sent in
+//! *chunks*, and the *window* limits the unacknowledged bytes.
 
 use std::io;
 use std::rc::Rc;
@@ -272,8 +275,9 @@ impl Link {
         }
     }
 
-    /// Queues a published message for the site `name`. If the queue is busy, a message without a known receiver is
-    /// skipped. If it is at its limit, the message is dropped and recorded as missed.
+    /// Queues a published message for the site `name`. From [`BUSY`] queued bytes on, a message without a known
+    /// receiver is skipped. So is one on a shard channel, if the site's release has no signals. If the queue is at its
+    /// limit, the message is dropped and recorded as missed.
     pub(super) fn publish(
         &mut self,
         name: NodeName,
@@ -569,6 +573,7 @@ impl EndedLink {
         }
     }
 
+    /// Returns true if no missed message remains to be reported to the other site.
     pub(super) fn has_reported_all(&self) -> bool {
         self.missed.is_empty()
     }

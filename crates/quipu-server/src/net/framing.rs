@@ -64,7 +64,8 @@ pub(crate) async fn receive<T: DeserializeOwned>(
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// Receives the encoded content of a message.
+/// Receives the encoded content of a message. Fails if it exceeds `max_length` bytes, or if no byte arrives for
+/// [`SILENCE_TIMEOUT`].
 pub(crate) async fn receive_bytes(
     reader: &mut (impl AsyncRead + Unpin),
     max_length: usize,

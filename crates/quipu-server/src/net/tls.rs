@@ -222,7 +222,7 @@ fn system_authorities() -> RootCertStore {
     roots
 }
 
-/// Returns the server name (SNI) for an address. Proxies can route by it.
+/// Returns the server name (SNI) for an address. Proxies can route by it. An invalid name becomes `127.0.0.1`.
 pub(crate) fn name_of(address: &str) -> ServerName<'static> {
     let host = address
         .rsplit_once(':')

@@ -155,8 +155,10 @@ pub(crate) async fn read_all(
     }
 }
 
-/// Commits, asks this site for messages if the link has room or a heartbeat is due, and takes the next batch for the
-/// peer `name`. Fails if the link was closed.
+/// Takes the next batch for the peer `name`. Fails if the link was closed.
+///
+/// If the link has room or a heartbeat is due, this first commits and asks this site for messages, unless a script is
+/// paused.
 fn next_batch(
     shard: &mut Shard,
     global: &mut Global,

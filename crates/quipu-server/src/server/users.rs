@@ -1,4 +1,7 @@
 //! The users of a server, which are kept in its stores, and the check of their permissions.
+//!
+//! A site's *configured* users come from its ACL file or `user` lines. They are *pending* until the store is ready for
+//! them, and *provisional* if they are in effect meanwhile. See `configured_users.rs`.
 
 use quipu_site::{Site, TopicKind};
 use quipu_store::{CommandSpec, ErrorReply};
@@ -9,7 +12,7 @@ use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
 
-/// The first format in which `FLUSHALL` leaves the reserved key.
+/// The first format in which `FLUSHALL` does not remove the reserved key.
 const MIN_FORMAT: u8 = 5;
 
 /// The error for a change of users while the site's provisional users are in effect.
@@ -163,8 +166,8 @@ impl Server {
         }
     }
 
-    /// Reloads the users from the first shard, and gives every shard the new guard for scripts. Disconnects the clients
-    /// whose user no longer exists, or may no longer use a channel that they subscribe to.
+    /// Reloads the users from the first shard, and gives every shard new permission checks for forwarded scripts.
+    /// Disconnects the clients whose user no longer exists, or may no longer use a channel that they subscribe to.
     pub(crate) fn reload_users(&mut self) {
         let Self {
             acl,

@@ -23,6 +23,7 @@ impl ShardElection<'_> {
             .map_or("", |leader| leader.as_str())
     }
 
+    /// Returns the names of all voters, including the witnesses.
     pub(super) fn voters(&self) -> Vec<&str> {
         voter_names(&self.status.voters, |_| true)
     }
@@ -31,6 +32,7 @@ impl ShardElection<'_> {
         voter_names(&self.status.voters, |voter| voter.is_witness)
     }
 
+    /// Returns the number of reachable voters beyond a majority. It is negative without a majority.
     pub(super) fn spare_voters(&self) -> isize {
         spare_voters(&self.shard.site, &self.status)
     }

@@ -44,6 +44,7 @@ impl RaftRole {
     /// A follower that knows no leader.
     pub(super) const LEADERLESS: Self = Self::Follower { leader: None };
 
+    /// Becomes a pre-candidate, and keeps a running campaign for the current term. Panics if the site is the leader.
     pub(super) fn begin_pre_vote(&mut self, ballot: Ballot) {
         let candidacy = match std::mem::replace(self, Self::LEADERLESS) {
             Self::Follower { .. } => None,
@@ -57,7 +58,8 @@ impl RaftRole {
         };
     }
 
-    /// Abandons a running pre-vote, and returns to the previous role.
+    /// Abandons a running pre-vote. The site becomes a candidate again if it was one, or else a follower that knows no
+    /// leader.
     pub(super) fn end_pre_vote(&mut self) {
         if let Self::PreCandidate { candidacy, .. } = self {
             *self = candidacy.take().map_or(Self::LEADERLESS, Self::Candidate);

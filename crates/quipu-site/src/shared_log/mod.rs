@@ -12,6 +12,9 @@
 //! - **Messages are removed only if the previous snapshot covers them.** Online sites can then read on.
 //! - **The shared log belongs to the cluster that its first message names,** even if two sites race.
 //!
+//! A *session* is one connection to the engine, which is replaced after an error. A *payload* is a header followed by
+//! frames, and can take several messages. A site *announces* a snapshot that it has saved in its next header.
+//!
 //! Read replicas append nothing, are not members and have no links. Nobody knows them, so there can be many.
 //!
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
@@ -224,7 +227,8 @@ impl SharedLog {
             .tick(begin, self.covered(), self.progress.confirmed_offset(), cx);
     }
 
-    /// Advances and returns the WAL position from which frames must be kept, because the engine could still lose them.
+    /// Returns the WAL position from which frames must be kept, because the engine could still lose them. Once in
+    /// [`SYNCED_AFTER`], it also advances that position for the following calls.
     pub(crate) fn update_needed_offset(&mut self, cx: &mut Cx<'_>) -> WalOffset {
         if cx.replica.is_read_replica() {
             // The directory can be a member's that will write again, whose last frames the shared log lacks.
@@ -322,6 +326,8 @@ impl SharedLog {
         }
     }
 
+    /// Appends the fence, unless the site is a read replica. `first` and `last` are the positions of the log's oldest
+    /// and newest message, and `own` that of this site's last one. Starts over if the log lacks the last message read.
     fn begin_session(&mut self, first: u64, last: u64, own: u64, cx: &mut Cx<'_>) {
         self.reset_progress(cx.now);
         if !(first..=last).contains(&self.read.position) {

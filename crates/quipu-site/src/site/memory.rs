@@ -70,7 +70,7 @@ impl Site {
     }
 
     /// Returns the rank of the next key to evict. A server with several ranges evicts from the one with the lowest
-    /// rank.
+    /// rank. It is `u64::MAX` while the search for a key goes on, and `None` if nothing can be evicted.
     pub fn eviction_rank(&mut self) -> Option<u64> {
         self.store.eviction_rank()
     }

@@ -297,6 +297,7 @@ impl File for OpenFile {
         Err(io::Error::other("a sync has failed"))
     }
 
+    /// Returns the file's identity, which differs in each copy of the disk.
     fn mark(&self) -> io::Result<u128> {
         Ok(self.disk.0.borrow().number << 64 | self.node as u128)
     }

@@ -3,6 +3,10 @@
 //! A command removes the changes that it [covers](Change::covers) and [had seen](had_seen). Every other change is
 //! *live*, and counts exactly once. A pair `(usize, &Operation)` is an operation with its index in the history. Content
 //! is compared as text, in which `-` stands for a missing value.
+//!
+//! A key's first letter gives its kind: `h` is a hash, `z` a sorted set, `q` a list, `s` a set, `b` a bitmap, `l` a
+//! long string, `p` a `HyperLogLog`, `o` a counter with idempotency ids, and `e` a counter with an expiry. An `x` key
+//! has an expiry and values that are never used twice; `expiry.rs` checks it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -331,6 +335,7 @@ impl History {
 }
 
 impl Operation {
+    /// Returns true for an increment or a [`Change::Write`], the only changes that give an `e` key a value.
     const fn is_content(&self) -> bool {
         matches!(self.change, Change::Step(..) | Change::Write(..))
     }

@@ -30,7 +30,7 @@ pub(crate) enum Sabotage {
     StripsSeen,
 }
 
-/// Each sabotage with the class of faults in which it matters, and the number of seeds within which a loss must appear.
+/// Each sabotage with the fault class in which it matters, and the number of seeds within which a run must fail.
 const SABOTAGES: [(Sabotage, &str, u64); 8] = [
     (
         Sabotage::ReusesIncarnation,

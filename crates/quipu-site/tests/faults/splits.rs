@@ -5,7 +5,8 @@ use crate::world::World;
 
 impl World {
     /// Partitions the even sites from the odd ones, and lets each half forget the other. If they are already
-    /// partitioned, heals the network with a chance of one in three.
+    /// partitioned, heals the network with a chance of one in three. No partition begins while a site is down or
+    /// loading.
     pub(crate) fn split_or_heal(&mut self) {
         if !self.cuts.is_empty() {
             if self.rng.u8(..3) == 0 {

@@ -1,4 +1,5 @@
-//! The index of the keys whose hashes have fields with expiries. It finds the fields to hide, remove or release.
+//! The index of the keys whose hashes have fields with expiries. It finds the fields to hide or remove, and those
+//! whose held TTL must become a real one.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +71,8 @@ impl FieldIndex {
         &self.with_hidden
     }
 
-    /// Returns the keys with a field whose expiry is [held](crate::causal::HELD) for a followed Redis.
+    /// Returns the keys with a field whose expiry is [held](crate::causal::HELD) while the commands of a Redis are
+    /// replayed.
     pub(crate) const fn with_held(&self) -> &BTreeSet<u32> {
         &self.with_held
     }

@@ -344,7 +344,7 @@ pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(
 /// Translates a part of a [split](split_by_key) command. The result depends on the current content, so run it before
 /// the next translation.
 ///
-/// This also begins the replay, and forgets the recorded changes of clients to a key that the command replaces.
+/// This also begins to record the changes of clients, and forgets those of a key that the command replaces.
 pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -> Translation<'a> {
     store.replay.begin();
     let [_, key, rest @ ..] = args else {

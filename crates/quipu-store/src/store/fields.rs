@@ -2,6 +2,8 @@
 //!
 //! A field is *timed* if its expiries follow the rules of keys, as they do since format 7. It is *untimed* if it has
 //! an expiry of format 6.
+//!
+//! A write *retains* an expiry by repeating it, so that a concurrent removal does not leave the value without one.
 
 use std::borrow::Cow;
 
@@ -149,6 +151,7 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: 
     change(store, key, field, FieldChange::Expiry(expiry));
 }
 
+/// Writes an expiry of format 6. It replaces those that this site has seen, but only retained ones if `is_retained`.
 fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, is_retained: bool) {
     let scalar = store
         .keys
@@ -189,6 +192,8 @@ pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
     }
 }
 
+/// Like [`refresh`], for an untimed field. Removes it if it has expired. In format 6, a site with peers also retains
+/// the expiry, or [`NEVER`] in place of a passed one.
 fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
     let Some(until) = stored_expiry(store, key, field).filter(|until| *until < HELD) else {
         return;

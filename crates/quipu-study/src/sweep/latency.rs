@@ -1,4 +1,6 @@
 //! The sections on latency and durability: the cost of an add by round trip, number of replicas and fsync time.
+//!
+//! A *law* is the cost model's prediction. The *control* is the mechanism `blind`, which protects no update.
 
 use std::time::Duration;
 

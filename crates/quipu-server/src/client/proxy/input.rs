@@ -85,7 +85,7 @@ impl<'a> InputUnit<'a> {
     }
 
     /// Removes the unit's replies from the front of `replies`, and returns them. Some are missing if `replies` ends
-    /// early.
+    /// early. Push messages among them are discarded.
     pub(super) fn take_replies<'b>(&self, replies: &mut &'b [u8]) -> Vec<&'b [u8]> {
         let mut taken = Vec::new();
         while taken.len() < self.calls.len() && !replies.is_empty() {
@@ -115,6 +115,7 @@ impl<'a> ParsedCall<'a> {
         }
     }
 
+    /// Returns the command's original name, even if it was renamed. It is empty if there is no `spec`.
     pub(super) fn name(&self) -> &'static str {
         self.spec.map_or("", |spec| spec.name)
     }

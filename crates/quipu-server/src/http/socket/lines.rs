@@ -1,6 +1,8 @@
-//! The lines of a socket. They form one stream of text, which WebSocket messages may cut anywhere.
+//! The lines of a WebSocket. They form one stream of text, which WebSocket messages may cut anywhere.
 //!
 //! A request is `CHANNEL ID VERB ARGUMENTS`. `docs/server/websocket.md` describes the verbs.
+//!
+//! A *channel* belongs to one browser tab, and has its own token and watched keys. Several tabs can share a socket.
 
 /// The part of an overlong line that is kept, in bytes. It has room for the channel and the id.
 const KEPT_PREFIX: usize = 32;

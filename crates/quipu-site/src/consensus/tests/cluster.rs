@@ -22,6 +22,7 @@ pub(super) struct TestSite {
 #[derive(Default)]
 pub(super) struct Wire {
     pub(super) is_silent: bool,
+    /// True if entries and frames are delayed, while heartbeats still arrive.
     pub(super) holds_entries: bool,
     /// Heartbeats and entries, each with its time of arrival.
     pub(super) queues: [VecDeque<(u64, Vec<u8>)>; 2],
@@ -151,6 +152,8 @@ impl TestCluster {
         self.propose_with(at, None, 0)
     }
 
+    /// Proposes an entry at a leader, with new `voters` if given, and `padding` additional bytes. Its index can skip up
+    /// to two numbers. Panics if the proposal is refused.
     pub(super) fn propose_with(
         &mut self,
         at: usize,
@@ -186,7 +189,8 @@ impl TestCluster {
         })
     }
 
-    /// Adds a site to the voters or removes it, if the leader's rules allow a change now.
+    /// Adds a site to the voters or removes it, if the leader's rules allow a change now. Returns true if the change
+    /// was proposed.
     pub(super) fn toggle_voter(&mut self, leader: usize, site: usize) -> bool {
         let (site, mut voters) = (
             self.sites[site].host.me,
@@ -388,6 +392,8 @@ impl TestCluster {
         }
     }
 
+    /// If the site leads, asserts that its term has no other leader. A new leader of the latest term must also have all
+    /// committed entries.
     fn check_leader(&mut self, at: usize) {
         let raft = &self.sites[at].raft;
         if !raft.is_leader() {
@@ -414,6 +420,7 @@ impl TestCluster {
         }
     }
 
+    /// Applies an entry at a site, and asserts that all sites apply the same entries in the same order.
     fn apply(&mut self, at: usize, entry: RaftEntry) {
         let TestSite { raft, host, .. } = &mut self.sites[at];
         assert!(

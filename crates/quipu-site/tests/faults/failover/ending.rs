@@ -1,5 +1,7 @@
 //! The bootstrap at the start of a run, and the recovery and final checks at its end. Both wait until the cluster has
 //! converged.
+//!
+//! A *log* here is a key to which clients append, so that its value shows the order of their writes.
 
 use quipu_site::{Role, Site};
 use quipu_store::Reply;
@@ -242,7 +244,7 @@ fn check_idle(cluster: &mut Cluster) -> Result<(), String> {
     }
     members(cluster).into_iter().try_for_each(|at| {
         let site = cluster.site(at);
-        // A recall makes a site list all its requests, also those whose clients have gone.
+        // After this, `undrained_requests` lists all requests, also those whose clients have gone.
         site.recall_requests();
         let left = [
             (site.undrained_requests().count(), "open requests"),
@@ -279,7 +281,7 @@ fn flush_survivors(cluster: &mut Cluster, at: usize) -> Vec<usize> {
     numbers
 }
 
-/// Checks that the final content is equal at all sites, and explains all replies.
+/// Checks that the final content is equal at all sites, and consistent with all replies.
 fn check_content(cluster: &mut Cluster) -> Result<(), String> {
     for at in members(cluster) {
         for key in KEYS.into_iter().chain(CACHES) {

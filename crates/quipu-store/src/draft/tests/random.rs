@@ -1,4 +1,6 @@
 //! Random executions in which each task must have the replies of a store with all keys.
+//!
+//! `commands.txt` has the templates of the commands. A leading `?` marks one whose reply may come in any order.
 
 use std::collections::BTreeSet;
 
@@ -187,7 +189,8 @@ fn step(cluster: &mut Cluster, workload: &mut Workload, rng: &mut Rng) {
     }
 }
 
-/// Delivers everything, and lets the sites write out the values of patches that others lack.
+/// Delivers everything, and lets the sites write out the values of patches that others lack. Then asserts that the
+/// draft is empty, and that all sites have the same content.
 fn converge(cluster: &mut Cluster) {
     cluster.rest();
     for (name, _) in cluster

@@ -30,7 +30,7 @@ const MAX_EXTRA_STEPS: usize = 16;
 #[derive(Clone)]
 pub(crate) struct Group {
     pub(crate) name: Vec<u8>,
-    /// The creation time in milliseconds, above the 16 bits of the creating site's suffix. If two sites
+    /// The creation time in milliseconds, above 16 bits of a hash of the creating site's name. If two sites
     /// concurrently created the group, readers see the one with the greater birth.
     pub(crate) birth: u64,
     /// The change that created it.

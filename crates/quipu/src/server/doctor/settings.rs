@@ -198,7 +198,7 @@ fn evicts(site: &SiteStatus) -> bool {
     site.number("maxmemory") > 0 && site.text("maxmemory_policy") != "noeviction"
 }
 
-/// Returns true if the clients of any site use locks or queues.
+/// Returns true if the clients of any site have run one of [`LOCKS_AND_QUEUES`]. Any script counts.
 fn has_locks(survey: &Survey) -> bool {
     let mut fields = LOCKS_AND_QUEUES
         .split_whitespace()

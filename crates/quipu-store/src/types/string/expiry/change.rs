@@ -1,4 +1,6 @@
 //! The changes of a hash field with expiries. Each has the effect that its counterpart in `Change` has on a key.
+//!
+//! A field stores its expiries as *annotations*: special writes among those of its [`Scalar`]. See [`AnnotationKind`].
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -117,7 +119,7 @@ impl FieldChange<'_> {
     }
 }
 
-/// Removes the listed writes and folded sums, and the listed prefixes of entries.
+/// Removes the listed writes and folded sums, and each incarnation's increments up to its change in `increments`.
 fn free(field: &mut Scalar, values: &[WireId], increments: &[(WireId, Number)], history: &History) {
     let is_listed = |dot: Dot| values.contains(&history.wire_id(dot));
     field.take_all(|write| is_listed(write.dot));
