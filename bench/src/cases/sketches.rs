@@ -1,4 +1,7 @@
 //! `HyperLogLog`: estimates of the number of distinct elements.
+//!
+//! A [`Row`] of the results is a task that several libraries perform. A [`Sampler`] takes one measurement of it for one
+//! library.
 
 use std::hash::BuildHasherDefault;
 use std::hint::black_box;

@@ -4,9 +4,9 @@
 //! (bottom) slots are never stored. So each state has one representation, and states that know the same changes are
 //! equal.
 //!
-//! Two sorted vectors hold the ids and the values. Replicas that have exchanged states hold the same ids, and
-//! joining them is one pass over the values. A delta is a single slot, which is stored inline and allocates
-//! nothing.
+//! Two sorted vectors hold the ids and the values. Replicas that have exchanged states hold the same ids, and joining
+//! them is one pass over the values. A delta is a single slot, which is stored inline and allocates nothing. The *hint*
+//! is the index of the slot that was changed here last; a look-up tries it first.
 
 mod lists;
 

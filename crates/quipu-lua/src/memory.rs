@@ -1,4 +1,4 @@
-//! Accounting of memory and steps, and the cycle collector.
+//! Accounting of memory and steps, and the cycle collector. The *machine* is the virtual machine that runs the code.
 //!
 //! Values are reference-counted, so most memory is freed at once. Cycles of tables, captured variables and coroutines
 //! are not: a collection marks the objects that the machine can reach, and empties all others.

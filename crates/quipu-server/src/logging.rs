@@ -67,7 +67,8 @@ pub(crate) struct Logger {
     sink: Rc<dyn Fn(Level, String)>,
     /// The minimum level of a message. The loggers of all shards share it.
     level: Rc<Cell<Level>>,
-    /// The names that replace their hashes in messages. The loggers of all shards share them.
+    /// The site names that are too long for a `NodeName`, which holds a hash in their place. Messages show the full
+    /// names. The loggers of all shards share them.
     long_names: Rc<RefCell<SiteNames>>,
     /// The prefix of each message, if there are several ranges.
     prefix: String,

@@ -1,4 +1,6 @@
 //! The errors that calls from the page can cause. JavaScript receives their text.
+//!
+//! A *script* lists the timed requests and faults of one of the course's animated figures.
 
 use std::fmt;
 

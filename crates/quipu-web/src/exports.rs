@@ -31,7 +31,7 @@ pub fn conditions(given: &str) -> Result<String, JsError> {
     Ok(grade::conditions(&parse_options(given)?))
 }
 
-/// Runs one seed. `labels` has the `command` and the `files` that the page names.
+/// Runs one seed. `labels` is a JSON object with the `command` and the `files` that the run's HTML report mentions.
 #[wasm_bindgen]
 pub fn test(built_in: Option<String>, given: &str, labels: &str) -> Result<String, JsError> {
     let (subject, options) = prepare(built_in, given)?;
@@ -72,7 +72,8 @@ pub fn assess(task: &str) -> Result<String, JsError> {
     ))
 }
 
-/// Checks only the laws and trials of a task.
+/// Checks only the merge laws and the *trials* of a task: loads on the node's counters, each with goals such as a low
+/// latency.
 #[wasm_bindgen]
 pub fn examine(task: &str) -> Result<String, JsError> {
     to_json(&grade::assess_laws_and_trials(
@@ -81,7 +82,8 @@ pub fn examine(task: &str) -> Result<String, JsError> {
     ))
 }
 
-/// Runs a script on a cluster. An error of the learner's node does not discard what happened before it.
+/// Runs a *script* on a cluster: the timed requests and faults of one of the course's animated figures. An error of the
+/// learner's node does not discard what happened before it.
 #[wasm_bindgen]
 pub fn cluster(built_in: Option<String>, setup: &str) -> Result<String, JsError> {
     let subject = match built_in {

@@ -1,8 +1,8 @@
 //! An index from elements to their dots: a hash table of locations that does not hold the elements themselves.
 //!
-//! A location is a row and a counter in the store of the elements. Comparisons read the element there. A
-//! location also holds the element's hash, so that the table can grow, and skip nearly all other elements,
-//! without reading an element. An element with several dots has several locations.
+//! A *location* is a row and a dot's counter in the dot store, where a *row* holds the entries of one replica.
+//! Comparisons read the element there. A location also holds the element's hash, so that the table can grow, and skip
+//! nearly all other elements, without reading an element. An element with several dots has several locations.
 
 use core::borrow::Borrow;
 use core::hash::{BuildHasher, Hash};

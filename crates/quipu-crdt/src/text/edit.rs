@@ -1,6 +1,9 @@
 //! Local edits, and the splitting and merging of spans that local and remote edits share.
 //!
 //! A deletion only marks its spans as deleted. They stay in the tree as tombstones, with a visible size of zero.
+//!
+//! The spans are in the leaves of a B-tree. A [`Gap`] is a position between two characters, and the *cursor* is the
+//! span of the last edit. The *index of ids* maps each character to its leaf.
 
 use core::ops::Range;
 

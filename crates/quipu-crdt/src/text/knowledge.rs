@@ -1,5 +1,8 @@
 //! Operations on all the changes that a document knows, placed or pending: join, inclusion, difference, version and
 //! equality. [`Text`](super::Text) implements [`Lattice`] with them.
+//!
+//! A *document* is a [`Sequence`]. A change is *placed* once it has its position in the text, and *pending* while it
+//! waits for characters that it refers to.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
@@ -105,7 +108,8 @@ impl Sequence {
         parts
     }
 
-    /// The parts that another document may lack, given that it has the characters that `version` covers.
+    /// The parts that another document may lack, given that it has the characters that `version` covers. They include
+    /// all deletions, because a version does not count those.
     pub(super) fn since(&self, version: &VersionVector) -> Parts {
         let mut parts = Parts {
             runs: Vec::new(),

@@ -7,7 +7,9 @@ use serde_json::json;
 
 use super::subjects::StableRng;
 
-/// A segment as the first release writes it. Paths of segments are sorted as lists.
+/// One element of a list item's position, as the first release writes it: a rank as a whole number and fractional
+/// digits to the base 256, the dot that names the run, and the item's number in the run. A position is a *path* of
+/// segments, and paths are sorted as lists.
 type Segment = (i64, Vec<u8>, (&'static str, u64), i64);
 
 fn segment(rng: &mut StableRng) -> Segment {

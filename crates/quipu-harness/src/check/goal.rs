@@ -7,7 +7,7 @@ use super::{Checked, Finding, Validity};
 /// One demand of a challenge, with the value that a run achieved.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Goal {
-    /// Its name in the results. A goal that adopts an additional check has the name of that check.
+    /// Its name in the results. A goal that demands one of Quipu's additional checks has the name of that check.
     pub name: &'static str,
     /// The demand, for people: `median latency below 400 ms`.
     pub demand: String,

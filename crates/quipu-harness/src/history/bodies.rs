@@ -74,7 +74,8 @@ impl Bodies {
         Some(payload.any(|(key, value)| *key == digits || contains(value, element, &digits)))
     }
 
-    /// True if two messages have the same text, including their ids: the message was sent again.
+    /// True if two messages have the same text, including their ids: the message was sent again. False if either body
+    /// is not available as evidence.
     pub(crate) fn are_equal(&self, one: u64, other: u64) -> bool {
         self.evidence(one)
             .is_some_and(|body| self.evidence(other) == Some(body))

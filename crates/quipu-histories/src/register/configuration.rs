@@ -1,5 +1,7 @@
-//! A configuration of the search: the register's value, and the operations that have taken effect. `search.rs` defines
-//! *slot* and *pool*.
+//! A configuration of the search: the register's value, and the operations that have taken effect.
+//!
+//! An open operation that will complete occupies one of 128 *slots*. Indeterminate operations with the same action are
+//! interchangeable, and form a *pool*.
 
 /// The register's value in a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

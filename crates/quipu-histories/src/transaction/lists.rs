@@ -161,8 +161,9 @@ struct Read<'a> {
 }
 
 impl Read<'_> {
-    /// Checks the read against the list's order and its own transaction, and adds its wr and rw dependencies. Also
-    /// records it in `final_readers` and `updates` if it belongs there.
+    /// Checks the read against the list's order and its own transaction, and adds its wr and rw dependencies. Adds the
+    /// transaction to `final_readers` if it read the whole order, and to the candidates for lost updates if
+    /// [`Self::is_update`] holds.
     fn infer(&self, list: &mut List<'_>, write_index: &Writes, evidence: &mut Evidence) {
         let Self {
             transaction,

@@ -24,7 +24,7 @@ impl Elements {
         }
     }
 
-    /// Adds an element. The next `settle` sends it to the neighbours.
+    /// Adds an element. [`Gossip::settle`], which the node calls at the end of each step, sends it to the neighbours.
     pub(super) fn insert(&mut self, element: Value) {
         let Ok(()) = self
             .gossip

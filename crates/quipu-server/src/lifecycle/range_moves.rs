@@ -33,7 +33,8 @@ enum RangeMove {
     Release(u16),
 }
 
-/// Acquires and releases ranges according to the setting `hold`. `tasks` are those of each shard.
+/// Acquires and releases ranges according to the setting `hold`, and never returns. Also removes the members that have
+/// given up a range, and spawns [`merge_all`]. `tasks` has the background task of each shard, by range.
 pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, JoinHandle<()>>) {
     spawn(merge_all(Rc::clone(&server)));
     loop {

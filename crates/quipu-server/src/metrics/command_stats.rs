@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use quipu_store::CommandSpec;
 
-/// The number of a quick command's first calls that are all timed.
+/// The *warm-up* of a command: the number of its first calls, which are all timed.
 const WARM_UP_CALLS: u64 = 17;
 
-/// After the warm-up, one in this many calls is timed, because reading the clock costs a tenth of a quick command. The
-/// number is prime, so that it does not align with a client that repeats the same sequence of commands.
+/// After the warm-up, one in this many calls is timed, because reading the clock costs a tenth of a constant-time
+/// command. The number is prime, so that it does not align with a client that repeats the same sequence of commands.
 const SAMPLE_INTERVAL: u64 = 61;
 
 /// The maximum number of error codes that are counted.
@@ -158,12 +158,13 @@ impl CommandStats {
         }
     }
 
-    /// Returns the entries of all commands that were called.
+    /// Returns the entries of all commands that were called. The count of the latest command is complete only after
+    /// [`Self::flush_repeated`].
     pub(crate) fn commands(&self) -> impl Iterator<Item = &Calls> {
         self.commands.iter().flatten().map(|calls| &**calls)
     }
 
-    /// Returns the total number of error replies.
+    /// Returns the total number of error replies. Only the first [`MAX_ERROR_CODES`] different codes are counted.
     pub(crate) fn errors(&self) -> u64 {
         self.errors.values().sum()
     }
@@ -265,8 +266,8 @@ impl Calls {
         buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
-    /// Returns a cumulative histogram with bounds of 1, 2, 4, … microseconds, estimated from the timed calls. It runs
-    /// from the first non-empty bucket to the bucket that includes all calls.
+    /// Returns a cumulative histogram with bounds of 1, 2, 4, … microseconds, estimated from the timed calls. A bound
+    /// is left out if it has no more calls than the previous one.
     pub(crate) fn cumulative_histogram(&self) -> Vec<(i64, u64)> {
         let mut shown: Vec<(i64, u64)> = Vec::new();
         for micros in (0..40).map(|doublings| 1 << doublings) {

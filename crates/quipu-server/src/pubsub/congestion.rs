@@ -3,12 +3,14 @@
 //! The effect depends on the size of a link's Pub/Sub queue, plus the messages that the other site
 //! [holds](super::held):
 //!
-//! | from | effect |
+//! | from this size, in bytes | effect |
 //! |---|---|
 //! | [`BUSY`] | Messages without a known subscriber at the other site are not sent. |
 //! | [`FULL`] | Commands that can publish wait. If the link is stalled, messages are dropped instead. |
 //! | [`OVERLOADED`] | Such commands also wait at other sites, which could forward them to this one. |
 //! | [`MAX_QUEUE`] | Messages are dropped. Only a single script or transaction that publishes this much gets here. |
+//!
+//! A queue is *stalled* if its receiver does not read, or if its connection is down.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

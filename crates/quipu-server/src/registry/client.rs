@@ -33,7 +33,7 @@ pub(crate) struct Client {
     pending_input: Cell<usize>,
     /// The time for which the server has waited for the next command. `None` during a command, and over HTTP.
     idle_seconds: Cell<Option<u32>>,
-    /// The queue of messages to the client, once it has a session.
+    /// The queue of push messages to the client, once [`Self::open_queue`] has created it.
     messages: OnceCell<UnboundedSender<Push>>,
     state: Cell<ClientState>,
     block: Cell<Block>,
@@ -58,7 +58,7 @@ pub(crate) struct Profile {
     pub(crate) is_no_touch: Cell<bool>,
 }
 
-/// The state of a session, for `CLIENT LIST`.
+/// The subscriptions, transaction and protocol of a client's connection, for `CLIENT LIST`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ClientState {
     /// The numbers of channels, patterns and shard channels that the client is subscribed to.
@@ -86,7 +86,8 @@ pub(crate) enum Block {
 }
 
 impl Client {
-    /// Creates the client of a TCP connection. It gets its id and its budget when it is registered.
+    /// Creates the client of a TCP connection. Registration gives it its id, and the memory budget that all clients
+    /// share.
     pub(crate) fn new(socket: &TcpStream, peer: SocketAddr, user: &str, now: u64) -> Self {
         Self {
             address: peer.to_string(),

@@ -218,7 +218,8 @@ async fn supervise(
 
     session.finish();
     shard.with(|shard, global| {
-        // A killed process can still append as this session begins, so a duplicate name is logged later.
+        // A last append of this site's killed process can arrive while the session begins, and looks like a second site
+        // with the same name. So that error is logged only once the session is open.
         let has_worked = shard.site.shared_log_confirmed_offset().is_some();
         global.counters.shared_log_failures += u64::from(has_worked);
         let is_duplicate = has_worked && error.kind == FailureKind::DuplicateSite;

@@ -1,4 +1,8 @@
 //! The routing of requests to the leader: within its own site, over a link, or through one relay.
+//!
+//! A *relay* is a site that passes messages on to the leader. Each message travels in a numbered [`Envelope`]. A
+//! *session* is a site's sequence of envelopes without gaps. After a gap or a change of route, the site begins a new
+//! one and resends its open requests.
 
 use std::collections::BTreeMap;
 
@@ -65,6 +69,7 @@ impl Router {
         }
     }
 
+    /// Ends the session if it is lost, or if its next hop is the site `name`.
     pub(super) fn unlink(&mut self, name: NodeName) {
         self.session.end_if_broken(Some(name));
     }

@@ -1,9 +1,9 @@
 //! Sessions: the messages of one site to the leader, in order and without gaps.
 //!
 //! A home assumes that a link delivers every message in order until it ends. The route to a leader gives no such
-//! guarantee: it changes with elections, and can pass through a relay. Messages to the leader are therefore numbered.
-//! After a gap or a change of route, the site begins a new session and resends all open requests, as it does on a new
-//! link.
+//! guarantee: it changes with elections, and can pass through another site, a *relay*. Each message to the leader
+//! therefore travels in a numbered [`Envelope`]. After a gap or a change of route, the site begins a new session and
+//! resends all open requests, as it does on a new link.
 
 use std::collections::BTreeMap;
 
@@ -138,7 +138,8 @@ impl Sessions {
         arrival
     }
 
-    /// Ends a session whose site may be gone, so that its blocked clients get no elements. Returns it.
+    /// Ends one session whose site may be gone, and returns it. Its blocking pops must not take elements that no client
+    /// would receive.
     pub(super) fn end_silent(
         &mut self,
         peers: &Peers,
@@ -152,7 +153,7 @@ impl Sessions {
         })
     }
 
-    /// Ends a session that has used a link. Returns it.
+    /// Ends one session whose envelopes come from the site `link`, and returns it.
     pub(super) fn end_via(&mut self, link: NodeName) -> Option<(NodeName, Session)> {
         self.end_where(&|_, session| session.via == link)
     }

@@ -106,6 +106,7 @@ impl Audience {
         self.sites.insert(name, site);
     }
 
+    /// Ends the link to a site. Its last reported counts are kept.
     pub(crate) fn unlink(&mut self, name: NodeName) {
         if let Some(site) = self.sites.get_mut(&name) {
             *site = RemoteAudience {
@@ -190,7 +191,8 @@ impl Audience {
             .is_some_and(|site| site.counts.receivers(kind, channel) > 0)
     }
 
-    /// Returns true if a linked site has a receiver of a channel, or runs a release that does not report them.
+    /// Returns true if a site has last reported a receiver of a channel, or if its counts may be incomplete: its link
+    /// has ended, or its release does not report them. Returns false for an unknown site.
     pub fn may_receive(&self, site: NodeName, kind: TopicKind, channel: &[u8]) -> bool {
         self.has_receiver(site, kind, channel)
             || self
@@ -256,6 +258,7 @@ impl SubscriberCounts {
         self.0[kind as usize].keys().map(Vec::as_slice)
     }
 
+    /// Returns the number of subscribers of a channel, plus those of matching patterns unless it is a shard channel.
     fn receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
         let patterns = self.0[TopicKind::Pattern as usize].iter();
         let matching = patterns

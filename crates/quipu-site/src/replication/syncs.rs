@@ -48,7 +48,7 @@ impl Syncs {
         self.elsewhere = self.elsewhere.max(position);
     }
 
-    /// Returns true if the runtime should sync the WAL now.
+    /// Returns true if the host should sync the WAL now.
     pub fn is_due(&self, wal: &impl Wal) -> bool {
         self.here > WalOffset::ZERO && self.here > wal.synced()
     }
@@ -95,6 +95,7 @@ impl Syncs {
         }
     }
 
+    /// Records a peer's request, and requests an fsync of this site's whole WAL. `position` is in the peer's WAL.
     pub(crate) fn receive_request(&mut self, name: NodeName, position: WalOffset, wal: &dyn Wal) {
         self.links.entry(name).or_default().owed = Some((position, wal.end()));
         self.request_here(wal.end());

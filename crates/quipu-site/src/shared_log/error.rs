@@ -1,4 +1,6 @@
 //! The errors of loading a snapshot from the shared log.
+//!
+//! A snapshot arrives in *parts*: a head, chunks and an end.
 
 use std::fmt;
 

@@ -78,7 +78,7 @@ impl Rejoin {
     }
 
     /// Returns true if the peer sent its snapshot because this site was empty, but this site has since loaded another
-    /// site's snapshot.
+    /// site's snapshot. Returns false if the two sites [cannot merge](can_merge).
     pub(super) fn has_joined_since(&self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
         let was_empty = self.links.get(&name).is_some_and(|link| link.is_joining);
         was_empty && !cx.replica.is_loading() && can_merge(name, peers, cx)
@@ -308,7 +308,8 @@ impl Rejoin {
     }
 }
 
-/// Returns true if this site and a peer can agree on a merge.
+/// Returns true if this site and a peer can agree on a merge: both have a format with merges, and this site uses no
+/// shared log.
 fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
     let common = peers
         .get(name)

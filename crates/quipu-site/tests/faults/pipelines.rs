@@ -2,6 +2,9 @@
 //!
 //! This order relies on links that lose nothing until they end, as TCP connections do. So messages are delayed here,
 //! links end and sites stop, but no single message is lost. `order.rs` checks the history.
+//!
+//! A *log* is a list or a string to which clients append unique values, and an *access* is an append to a log or a read
+//! of it. `at` is the index of a site.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,7 +22,7 @@ use crate::world::World;
 /// A list from which clients pop.
 const QUEUE: &str = "xs:queue";
 
-/// Appends to a list. Arguments end with spaces, so the script has none.
+/// Appends to a list. Command lines are split at spaces, so the script has a tab instead.
 const APPEND: &str = "return\tredis.call('RPUSH',KEYS[1],ARGV[1])";
 
 /// The number of waiting commands at which a client sends no further ones.

@@ -37,7 +37,7 @@ pub(crate) struct Settings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Status {
     Solved,
-    /// The program passes, but with too few seeds.
+    /// The program passes a task, but with too few seeds. A challenge is solved with any number of seeds.
     Unconfirmed,
     Failed,
     DoesNotBuild,

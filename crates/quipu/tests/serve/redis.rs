@@ -360,7 +360,7 @@ fn collect_events(port: u16, commands: &[String]) -> Vec<String> {
     events.collect()
 }
 
-/// Sends a line of a script, and returns its reply. After a leading `~`, the tokens of the reply are sorted.
+/// Sends a line of a file of commands, and returns its reply. After a leading `~`, the tokens of the reply are sorted.
 fn call_script_line(client: &mut Client, line: &str) -> String {
     match line.strip_prefix('~') {
         Some(command) => sorted_tokens(&client.call(command)).join(" "),

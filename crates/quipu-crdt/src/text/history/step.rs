@@ -1,4 +1,4 @@
-//! One step of a history: the ids that it inserted and the text that it deleted.
+//! One step of an undo history: the ids that it inserted and the text that it deleted.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -207,7 +207,8 @@ impl UndoStep {
 }
 
 impl Reversal {
-    /// The anchor and the head of the selection in the changed text.
+    /// The anchor and the head of the selection in the changed text. An undo restores the recorded selection. A redo,
+    /// or an undo without one that resolves, gives a caret at the end of the edits.
     pub(super) fn selection(
         &self,
         direction: Direction,

@@ -30,7 +30,7 @@ struct Checks {
 /// The encoding of an input.
 #[derive(Clone, Copy, Debug)]
 pub enum Encoding {
-    /// Version, kinds and postcard; the envelope is added to the input.
+    /// The encoding of `wire`. The input is only its postcard part, and the [`envelope`] is added to it.
     Binary,
     /// JSON.
     Json,
@@ -125,7 +125,8 @@ impl Decoder {
     }
 }
 
-/// The bytes in front of a state: the version and the kinds.
+/// The bytes in front of a state: the version, and the *kinds*, which are the tags of the type and of those nested in
+/// it.
 pub fn envelope<T: Lattice + Encoded>() -> Vec<u8> {
     let mut kinds = Vec::new();
     T::kinds(&mut kinds);
@@ -141,10 +142,10 @@ fn from_binary<T: Lattice + Encoded>(bytes: &[u8]) -> Option<T> {
     wire::decode::<T>(&enveloped).ok()
 }
 
-/// Loads a saved text. Adds everything in front of its content, so that a fuzzer need not find the digest.
+/// Loads a saved text. Adds everything in front of its content, so that a fuzzer need not find the checksum.
 fn from_saved(bytes: &[u8]) -> Option<Text> {
     let mut saved = envelope::<Text>();
-    // The length includes the tag of the saved format, 3, and the 8 bytes of the digest.
+    // The length includes the tag of the saved format, 3, and the 8 bytes of the checksum.
     let length = postcard::to_allocvec(&(bytes.len() + 9)).expect("a number is always written");
     saved.extend(
         length

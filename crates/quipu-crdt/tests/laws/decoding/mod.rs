@@ -63,7 +63,8 @@ pub(crate) fn corruption<T: Lattice + Encoded>(name: &str) {
     }
 }
 
-/// Replays corrupt variants of a state in both encodings. `binary` must not include the envelope.
+/// Replays corrupt variants of a state in both encodings. `binary` must not include the [envelope](check::envelope),
+/// the header with the version and the type tags.
 pub(crate) fn corrupt_state<T: Lattice + Encoded>(binary: &[u8], json: &[u8]) {
     let decoder = Decoder::of::<T>();
     corrupted(binary).for_each(|input| replay(&decoder, Encoding::Binary, &input));

@@ -1,5 +1,5 @@
-//! The text and tables of the page. Most functions return the HTML of one section, or an empty string if the run has
-//! nothing to show there.
+//! The text and tables of a run's HTML report. Most functions return the HTML of one section, or an empty string if the
+//! run has nothing to show there.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -440,7 +440,7 @@ pub(super) fn plots(data: &PageData) -> String {
     )
 }
 
-/// Counts and latencies by function.
+/// Counts and latencies by *function*, which is Jepsen's term for the kind of an operation, such as `read`.
 pub(super) fn functions(data: &PageData) -> String {
     let mut rows = String::new();
     for (name, row) in function_rows(data)

@@ -26,7 +26,8 @@ fn nodes_get_their_verdicts() {
     );
 }
 
-/// A correct register. The context of a read is the list of the names that it showed.
+/// A correct register. Each write creates an entry of the [`Store`] with a unique *name*. The context of a read is the
+/// list of the names that it showed.
 fn register(store: &mut Store, request: &Request) -> Reply {
     match request {
         Request::Write { value, context } => {

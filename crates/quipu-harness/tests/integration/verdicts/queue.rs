@@ -85,7 +85,7 @@ fn job(reply: &Reply) -> Option<Value> {
     }
 }
 
-/// Every tenth job stays in the queue.
+/// A job that is handed out on every tenth request is also queued again.
 fn repeat(queue: &mut Queue, _: &Request, reply: Reply) -> Reply {
     if queue.count.is_multiple_of(10) {
         queue.jobs.extend(job(&reply));
@@ -93,7 +93,7 @@ fn repeat(queue: &mut Queue, _: &Request, reply: Reply) -> Reply {
     reply
 }
 
-/// Every tenth job is dropped.
+/// A job that is enqueued on every tenth request is dropped.
 fn lose(queue: &mut Queue, request: &Request, reply: Reply) -> Reply {
     if request.kind() == "enqueue" && queue.count.is_multiple_of(10) {
         queue.jobs.pop_back();

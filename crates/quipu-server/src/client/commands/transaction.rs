@@ -1,7 +1,8 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 //!
-//! A *batch* is a transaction that begins with `QUIPU.FROM`. That command advances the position of a source, and the
-//! rest of the transaction runs only if the position has changed. A retried batch thus runs once.
+//! A *batch* is a transaction that begins with `QUIPU.FROM`. That command advances the *position* of a source: the
+//! number of its last command that has run. The rest of the transaction runs only if the position has changed. A
+//! retried batch thus runs once.
 
 use quipu_store::{BatchErrors, CommandSpec, Output, SharedBytes};
 
@@ -110,7 +111,8 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
         session.forward_transaction(server, range, queue)?;
     } else {
         if writes {
-            // The home does the same for a forwarded transaction.
+            // Other sites can then report their concurrent writes to these keys as races. The home does the same for a
+            // forwarded transaction.
             let site = server.site_mut(range)?;
             for name in session.transaction().watched() {
                 site.announce_watched(name);

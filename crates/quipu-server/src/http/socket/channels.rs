@@ -1,7 +1,10 @@
-//! The channels of one socket, and their requests.
+//! The channels of one WebSocket, and their requests.
 //!
 //! Requests run in order, and the socket is not read meanwhile, so none of them waits in a queue. Only two
 //! kinds of work get a [worker](SocketWorker): watching keys, and an outbox, which may wait for its home.
+//!
+//! A channel's *watch* is the task that sends it the changes of its keys. A *comparison* requests the part of a state
+//! that the client's version lacks.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -355,8 +358,8 @@ impl SocketChannel {
         Ok(())
     }
 
-    /// Requests the changes of a state that `version` lacks. As with the keys of a stream, several comparisons count as
-    /// one request for the rate limit.
+    /// Requests the changes of a state that `version` lacks. As with the keys of an event stream, several comparisons
+    /// count as one request for the rate limit.
     async fn compare(
         &mut self,
         gateway: &Gateway,

@@ -1,4 +1,7 @@
 //! The clients of all sites, and the operator's commands. Each client checks its replies as they arrive.
+//!
+//! A *log* is a list or a string to which clients append unique values, and an *access* is an append to a log or a read
+//! of it. The *profile* of a run lists its sites, faults and client actions. `at` is the index of a site.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +31,7 @@ pub(super) const SCRIPTED: &str = "scripted";
 /// The TTL of a lock that outlasts the run, in milliseconds. Its elapsed part shows the clock on which locks expire.
 const LONG_TTL: i64 = 1_000_000;
 
-// Arguments end with spaces, so the scripts have tabs instead.
+// Command lines are split at spaces, so the scripts have tabs instead.
 const RUN: &str = "return\tredis.call(ARGV[1],KEYS[1],unpack(ARGV,2))";
 const IF_HOLDER: &str = "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call(ARGV[2],KEYS[1],unpack(ARGV,3))\tend";
 const INCREMENT: &str = "redis.call('INCR',KEYS[1])\treturn\tredis.call('PEXPIRE',KEYS[1],ARGV[1])";

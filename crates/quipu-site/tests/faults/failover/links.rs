@@ -118,7 +118,7 @@ impl Cluster {
         }
     }
 
-    /// Completes a handshake, if both sites can be reached and agree.
+    /// Completes a handshake at once, if both sites can be reached and agree. Does nothing if either end is still open.
     pub(super) fn connect(&mut self, at: usize, other: usize) {
         let pairs = [(at, other), (other, at)];
         let is_free = |(from, to): (usize, usize)| {
@@ -184,7 +184,8 @@ impl Cluster {
         }
     }
 
-    /// Sends a message to the site `name`, if they are linked. Votes are also recorded for the checks.
+    /// Sends a message to the site `name`, if they are linked. A vote is also recorded for the checks, and may schedule
+    /// a fault for the voter.
     pub(super) fn send(&mut self, from: usize, name: NodeName, message: Vec<u8>) {
         let Some(to) = self.machine_of(name) else {
             return;
@@ -334,6 +335,7 @@ impl Cluster {
         true
     }
 
+    /// Sends a closing packet, unless the sender has lost power.
     fn send_close(&mut self, from: usize, to: usize, connection: u64) {
         if self.machines[from].has_power {
             let delay = self.draw_latency();

@@ -12,7 +12,7 @@ use crate::causal::Incarnation;
 use crate::collections::{SimplePosition, Write};
 use crate::varint::{read, unzigzag, write, zigzag};
 
-// The encodings of a position in a chunk.
+// The encodings of a position in a chunk, which packs consecutive elements of a list into one allocation.
 
 /// The previous element's position, with the index increased by one.
 const SAME: u8 = 0;

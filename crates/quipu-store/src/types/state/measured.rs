@@ -103,8 +103,9 @@ impl MeasuredState {
     }
 
     /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. The size can be an
-    /// [estimate](SizeEstimate). A trial accepts a delta that does not make the state larger, so that a full state
-    /// can shrink.
+    /// [estimate](SizeEstimate). If the estimate may be far too high, the delta gets a *trial*: it is joined into a
+    /// copy, which is measured. A trial accepts a delta that does not make the state larger, so that a full state can
+    /// shrink. `now` is in milliseconds, and limits the rate of trials.
     ///
     /// A trial also updates the estimate, and assumes that an accepted delta is joined. So if the result is `None`,
     /// the caller must join the delta.

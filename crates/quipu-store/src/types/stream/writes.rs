@@ -68,7 +68,8 @@ fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
     });
 }
 
-/// Returns this site's suffix for the ids that it generates, or 0 if it knows no other site.
+/// Returns this site's *suffix*: a hash of its name, which fills the low bits of the sequence number in the ids that it
+/// generates. Returns 0 if it knows no other site.
 pub(crate) fn id_suffix(store: &Store) -> u64 {
     let me = store.id().node;
     let is_alone =
@@ -78,7 +79,8 @@ pub(crate) fn id_suffix(store: &Store) -> u64 {
 
 /// Writes a whole stream under a key without content.
 fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
-    // `numbers[n]` is the cursor of a group to which the first `n` entries were delivered.
+    // `numbers[n]` is the number of this site's latest change after the first `n` entries. It is the cursor of a group
+    // to which those entries were delivered.
     let mut numbers = vec![store.last_number()];
     for (id, texts) in &stream.entries {
         add_entry(store, key, *id, texts);

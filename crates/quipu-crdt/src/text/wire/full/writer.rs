@@ -1,4 +1,7 @@
 //! Writing the full encoding.
+//!
+//! A *piece* is a part of a run whose characters are adjacent in the text. Pieces are written in the order of the text,
+//! and refer to earlier ones on a stack. The parent module describes the format.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -19,7 +22,8 @@ const REACH: usize = 200;
 /// The number of following pieces that are scanned for a right origin before the index of leaves is used.
 const NEAR: usize = 16;
 
-/// Writes the full encoding. `write_column` writes a column with its largest compression factor.
+/// Writes the full encoding. `write_column` gets each column, and the maximum compression ratio that readers accept for
+/// it.
 pub(in super::super) fn write(
     sequence: &Sequence,
     write_column: impl Fn(&[u8], usize, &mut Vec<u8>),
@@ -276,7 +280,7 @@ impl Alternating {
     }
 }
 
-/// Writes deletions, then runs, each in full.
+/// Writes changes without a position in the text: deletions, then runs, each in full. Writes nothing if there are none.
 fn write_unplaced(deleted: &[IdRange], runs: &[Run], replicas: &[ReplicaId], to: &mut Vec<u8>) {
     if deleted.is_empty() && runs.is_empty() {
         return;
