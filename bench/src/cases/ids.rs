@@ -1,4 +1,4 @@
-//! Replica ids for our library and for the peers, and elements of sets.
+//! Replica ids for our library and for those that it is compared with, and elements of sets.
 
 use quipu_crdt::{NodeName, ReplicaId};
 
@@ -15,8 +15,8 @@ pub(crate) fn author(index: usize, bits: u32) -> u64 {
     fastrand::Rng::with_seed(index as u64).u64(1..) >> (u64::BITS - bits)
 }
 
-/// Returns `count` pseudo-random replica ids of 64 bits for the peers. Every call returns a prefix of the same
-/// sequence.
+/// Returns `count` pseudo-random replica ids of 64 bits for the other libraries. Every call returns a prefix of the
+/// same sequence.
 pub(crate) fn actor_ids(count: usize) -> Vec<u64> {
     let mut random = fastrand::Rng::with_seed(7);
     (0..count).map(|_| random.u64(1..)).collect()

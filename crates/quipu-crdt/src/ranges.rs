@@ -106,7 +106,7 @@ impl FromIterator<(u64, u64)> for Ranges {
     }
 }
 
-/// The bits for the numbers from `first` to `last`, which must be in one page.
+/// The bits for the numbers from `first` to `last`, as in `page_bits`. `first / 64` must equal `last / 64`.
 #[inline]
 pub(crate) const fn bits_between(first: u64, last: u64) -> u64 {
     (u64::MAX >> (63 - (last - first))) << (first % 64)

@@ -121,7 +121,7 @@ impl Thread {
         self.report_size();
     }
 
-    /// Reports the size of the stack to the meter.
+    /// Updates the bytes for which the thread's stacks count against the memory limit.
     #[inline]
     pub(crate) fn report_size(&mut self) {
         let values = self.stack.capacity() * size_of::<Value>();
@@ -132,7 +132,7 @@ impl Thread {
         );
     }
 
-    /// Adds everything that the thread refers to.
+    /// Appends the values that the thread refers to, as the garbage collector needs them.
     pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
         roots.extend(self.stack.iter().cloned());
         for frame in &self.frames {

@@ -55,7 +55,8 @@ pub(crate) const GENERATIONS: u8 = 6;
 /// The first format with consistency modes.
 pub const MODES: u8 = 6;
 
-/// The first format in which writes retain the expiry of their key.
+/// The first format in which a write repeats the expiry of its key, so that a concurrent removal does not leave the
+/// value without one.
 pub(crate) const RETAINED_EXPIRIES: u8 = 6;
 
 /// The first format in which fields of hashes have expiries.
@@ -67,17 +68,17 @@ pub(crate) const FIELD_BATCHES: u8 = 6;
 /// The first format in which keys can hold CRDT states of `quipu-crdt`.
 pub(crate) const STATES: u8 = 6;
 
-/// The first format whose reserved key has the long names of sites.
+/// The first format whose reserved key has the full names of sites that are too long for a `NodeName`.
 pub(crate) const LONG_NAMES: u8 = 7;
 
-/// The first format whose reserved key has the prefixes with suspended elections.
+/// The first format whose reserved key has the prefixes whose home was elected until too few sites were left.
 pub(crate) const SUSPENSIONS: u8 = 7;
 
 /// The first format in which a request to the leader carries the digests of the replies that the requesting site's
 /// own store gives to its reads.
 pub const PREVIEWS: u8 = 7;
 
-/// The first format in which the expiries of hash fields follow the rules of keys.
+/// The first format in which the expiries of hash fields merge by the same rules as those of keys.
 pub(crate) const TIMED_FIELDS: u8 = 7;
 
 /// The first format in which the winner of concurrent writes keeps its own expiry.

@@ -214,6 +214,7 @@ fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() 
             break;
         }
         typed += 1;
+        // A keystroke that is this expensive has made a site measure the size of the whole text.
         measured += usize::from(cost > 100 * usual);
     }
     assert!(

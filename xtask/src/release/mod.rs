@@ -1,4 +1,5 @@
-//! Builds, installs and records a release, and builds previous releases for the upgrade tests.
+//! Builds and installs a release, and records its API and samples of its stored data. Also builds previous releases for
+//! the upgrade tests.
 
 pub(crate) mod dist;
 pub(crate) mod packages;

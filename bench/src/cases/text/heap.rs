@@ -1,7 +1,7 @@
 //! Measures heap usage with a counting allocator.
 //!
 //! That allocator slows everything down, so it runs in the separate program `quipu-bench-heap`, which replays one
-//! session with one library and prints the result.
+//! recorded editing session with one library and prints the result.
 
 use std::hint::black_box;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The text and its twin.
+//! Compares the text with its *twin*, its executable specification in Coq.
 //!
 //! The twin is a tree: each character has a parent, and a side of it. The Rust type stores the two neighbours that a
 //! character had when it was inserted. They are computed from the tree here.

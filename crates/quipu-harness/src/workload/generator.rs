@@ -7,7 +7,7 @@ use super::{ClientView, rules};
 use crate::history::{Action, Delivery, Options, Workload};
 use crate::zipf::Zipf;
 
-/// One element in this many follows a gap.
+/// On average, one in this many elements of a set follows a skipped number.
 const GAP_EVERY: u64 = 4;
 
 /// Generates the operations of a workload.
@@ -81,12 +81,12 @@ impl Generator {
         }
     }
 
-    /// Draws the next operation of a client with this view.
+    /// Draws the next operation of a client. The workload may take its state in `client` into account.
     pub(crate) fn next_action(&mut self, client: &ClientView) -> Action {
         rules(self.workload).draw_for(client, self)
     }
 
-    /// One of many counters. The first is the most popular.
+    /// Draws the key of a counter by Zipf's law. The first is the most popular.
     pub(crate) fn popular_key(&mut self) -> u64 {
         self.popularity.draw(&mut self.rng)
     }

@@ -1,4 +1,7 @@
 //! A linearization of operations, rebuilt from the trace of a search.
+//!
+//! A *configuration* is one possible state of the search after the events so far. A value is *seen* as long as a read
+//! or a swap may still observe it. A *gap* is the stretch between two consecutive changes of the register.
 
 use std::collections::BTreeMap;
 

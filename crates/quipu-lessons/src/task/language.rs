@@ -1,4 +1,7 @@
 //! The languages in which a task can be solved, and their runtimes.
+//!
+//! A *runtime* here is the library on which a learner's node is written. A *starter* is the source file with which the
+//! learner begins.
 
 use std::fmt;
 

@@ -3,6 +3,8 @@
 //! No function here runs a Lua function to completion. A call pushes a frame together with its [`Continuation`], and
 //! returns to the interpreter loop. In this file, `at` is the stack position of the called function, `count` the number
 //! of arguments or results, and `then` the continuation. A `u8` position is a register of the innermost call instead.
+//!
+//! A *native* function is written in Rust. A *bound* function is a native one with some arguments already given.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -339,8 +341,8 @@ impl Machine {
         )
     }
 
-    /// Handles a task that has returned `Pending`. If it has requested a call through the mailbox, begins that call.
-    /// Otherwise it ran out of fuel, and is stored to be polled again.
+    /// Handles a task that has returned `Pending`. If it has left a function and its arguments in `Meter::mailbox`,
+    /// begins that call. Otherwise it ran out of fuel, and is stored to be polled again.
     fn park_task(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
         let at = paused.at + 1 + paused.count;
         let mut mailbox = self.shared.meter.mailbox.borrow_mut();
@@ -356,7 +358,8 @@ impl Machine {
         self.call(host, at, count, Continuation::Task(paused))
     }
 
-    /// Builds the [`Call`] for a native function, and sets `hides_location` for its duration.
+    /// Builds the [`Call`] for a native function. If `pcall` or `xpcall` calls it directly, sets `hides_location`, so
+    /// that its errors have no source location.
     #[inline]
     fn begin_native(
         &mut self,

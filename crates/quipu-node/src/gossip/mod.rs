@@ -19,6 +19,9 @@
 //! that the peer lacks. A node therefore relies on receipts and equal fingerprints alone; [`link`] and [`log`] state
 //! the two invariants.
 //!
+//! *Terms.* A *link* is the state of the exchange with one peer. A *step* is a node's handling of one event. A delta
+//! message covers the log positions after its `base`, up to and including `upto`.
+//!
 //! *Latency.* A node answers clients from its own state and never waits for gossip.
 //!
 //! *Cost.* In a star of n nodes, a change takes one message to the hub and at most n - 2 from it. All changes of one

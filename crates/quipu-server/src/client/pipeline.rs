@@ -31,8 +31,8 @@ pub(super) enum Stop {
     Yield,
     /// The client waits in a range for a condition, with a timeout in milliseconds. 0 means no timeout.
     Wait(u16, WaitFor, u64),
-    /// The client waits for the saves with these ranges and numbers. If the flag is true, it then receives their
-    /// files joined into one.
+    /// The client waits for saves, each given by its range and its sequence number there. If the flag is true, it then
+    /// receives their files joined into one.
     Saves(Vec<(u16, u64)>, bool),
     /// A script has paused, and must be resumed in this range.
     Script(u16, Box<Script>),

@@ -5,6 +5,8 @@
 //!
 //! Keepalives are sent only while the process uses the CPU. A process that is stopped, waits for a hung disk or
 //! loops for ever falls silent, and is replaced.
+//!
+//! A *batch* is the bytes that a link's task sends in one write.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,6 @@
 //! A link's queues, one for each traffic class. The classes take turns, and large messages go in chunks.
+//!
+//! A *batch* is the bytes of one write to the link. The *window* is the link's limit on unacknowledged bytes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -92,6 +94,7 @@ impl SendQueues {
         !self.by_class[class as usize].messages.is_empty()
     }
 
+    /// Returns true if no message is ready to be sent. Unstamped and unacknowledged messages do not count.
     pub(crate) fn is_empty(&self) -> bool {
         self.by_class.iter().all(|queue| queue.messages.is_empty())
     }
@@ -101,6 +104,7 @@ impl SendQueues {
         self.by_class[class as usize].memory
     }
 
+    /// Returns the memory of all classes, in bytes. It includes unstamped and unacknowledged Pub/Sub messages.
     pub(crate) fn memory(&self) -> usize {
         self.by_class.iter().map(|queue| queue.memory).sum()
     }

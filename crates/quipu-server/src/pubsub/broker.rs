@@ -1,4 +1,7 @@
 //! The receivers of published messages: this server's subscribers, and the other servers of its cluster.
+//!
+//! A *route* is the feed to another server of a sharded cluster. A *strong channel* has the mode `strong`. Shards and
+//! read replicas cannot honour that mode, and treat the channel as an ordinary one.
 
 use std::rc::Rc;
 

@@ -2,6 +2,9 @@
 //!
 //! A site sends one batch at a time, and waits until NATS has processed it. Sites do not know their read replicas, so a
 //! read replica cannot slow a publisher down. A read replica that misses a batch disconnects its subscribers.
+//!
+//! A *batch* is one NATS message, which carries several published messages or a part of a large one. A *session* is one
+//! connection to NATS, which is replaced after an error.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -40,7 +43,7 @@ const PART_TIMEOUT: u64 = 60_000;
 
 const FAILED: &str = "cannot pass on published messages";
 
-/// One part of a run of length-prefixed messages. A run that fits into one batch is both first and last.
+/// One part of a sequence of length-prefixed messages. If the whole sequence fits, its batch is both first and last.
 #[derive(Serialize, Deserialize)]
 struct PublishedBatch<'a> {
     site: &'a str,

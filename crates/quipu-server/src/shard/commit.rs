@@ -368,7 +368,8 @@ impl Shard {
         self.free_frames();
     }
 
-    /// Stores this site's long name if it may write, and passes all long names to the logger.
+    /// Stores this site's long name if it may write, and passes all long names to the logger. A name is *long* if a
+    /// `NodeName` can hold only its hash.
     fn share_long_names(&mut self, config: &Config) {
         let may_write = !self.site.is_clock_unverified() && self.accepts_writes(config);
         if may_write && let Some(name) = &config.site {

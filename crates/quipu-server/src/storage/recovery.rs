@@ -78,7 +78,7 @@ pub(crate) fn recover(
         notes.push(OPEN_METRICS_WARNING.to_owned());
     }
     if is_torn {
-        // Opening the writer truncates the torn tail, so the mark must come first.
+        // Opening the writer truncates the torn tail, so first record that other sites may have the lost changes.
         if let Err(error) = data_dir::mark_behind(&files, true)
             && !is_disk_full(&error)
         {
@@ -135,8 +135,8 @@ fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
     Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
 }
 
-/// Returns the directory ids, with `new` as the id if the directory needs a new one. Writes the manifest first if it is
-/// missing, because an id without a manifest counts as corruption.
+/// Returns the directory ids whose shares of stocks the site may use. A directory that needs a new id gets `new`.
+/// Writes the manifest first if it is missing, because an id without a manifest counts as corruption.
 fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,

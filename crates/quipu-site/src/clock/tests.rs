@@ -1,4 +1,6 @@
 //! Tests of sites whose host clocks jump, drift or differ.
+//!
+//! The *founder* is the first site, which bootstraps the cluster.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -75,6 +77,7 @@ impl Cluster {
         cluster
     }
 
+    /// Adds a site whose clock is `lead` ms ahead, links it to all others, and runs the cluster for two seconds.
     fn join(&mut self, lead: i64, format: u8) {
         let at = self.hosts.len();
         let site = open(
@@ -195,7 +198,8 @@ impl Cluster {
         self.hosts[at].site.call(line)
     }
 
-    /// Checks that the time of all sites is ahead by `lead`, and that these sites ignore their hosts' clocks.
+    /// Checks that the time of all sites is ahead by `lead`, and that exactly the sites in `wrong` ignore their hosts'
+    /// clocks.
     #[track_caller]
     fn expect(&mut self, lead: i64, wrong: &[usize]) {
         for at in 0..self.hosts.len() {

@@ -1,4 +1,7 @@
 //! Log replication: the leader proposes an entry, the voters accept and acknowledge it, and each one commits it.
+//!
+//! A *stream* is the leader's sending state for one follower. A *probe* is an append without entries, which a follower
+//! rejects if it has lost an entry. A follower *holds* the entries that it has received but cannot accept yet.
 
 use quipu_crdt::NodeName;
 use quipu_store::{Position, Term, Voter};
@@ -245,7 +248,7 @@ impl Raft {
 
     /// Commits the latest entry that a majority has acknowledged.
     pub(super) fn advance_commit(&mut self) {
-        // The missing entries may have changed the voters.
+        // The store lacks some committed entries, which may have changed the voters.
         if self.log.has_gap() {
             return;
         }

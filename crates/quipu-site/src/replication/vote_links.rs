@@ -13,7 +13,9 @@ use crate::replica::{Replica, members};
 pub(crate) struct VoteLinks(BTreeMap<NodeName, Hello>);
 
 impl VoteLinks {
-    /// Begins a link, unless there is one. Returns true if it is new.
+    /// Begins a link, unless there is one. Returns true if it is new, and an error if the other end is refused.
+    ///
+    /// For a new link, a witness also writes the site's cluster and address to `store`.
     pub(crate) fn link(
         &mut self,
         theirs: &Hello,

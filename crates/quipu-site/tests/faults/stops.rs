@@ -19,8 +19,8 @@ fn a_former_home_does_not_answer_a_cancellation() {
 const MAX_DRAIN: u64 = 60_000;
 
 impl World {
-    /// Recalls the requests of a site that stops, waits for their results, and closes the site to new requests. Returns
-    /// true if none remains, and false if the home of one is not linked.
+    /// Withdraws the requests of the blocked clients of a site that stops, waits for the results of all its requests,
+    /// and closes the site to new ones. Returns true if none remains, and false if the home of one is not linked.
     pub(crate) fn drain(&mut self, at: usize) -> bool {
         self.site(at).recall_requests();
         self.trace(|| format!("s{at} recalls its requests"));
@@ -45,8 +45,8 @@ impl World {
         });
     }
 
-    /// Runs rounds until `is_reached`. Records a violation that names `wait_for` if that takes longer than
-    /// [`MAX_DRAIN`].
+    /// Advances the time, runs the sites and delivers their messages until `is_reached`. Records a violation that names
+    /// `wait_for` if that takes longer than [`MAX_DRAIN`].
     fn run_until(&mut self, wait_for: &str, is_reached: impl Fn(&mut Self) -> bool) {
         let limit = self.now + MAX_DRAIN;
         while !is_reached(self) {

@@ -2,6 +2,8 @@
 //!
 //! The clients append to logs and read them. `order.rs` checks the history. There are no power cuts, after
 //! which a home may repeat decisions.
+//!
+//! A *log* here is a list or a string that only grows. An *access* is one append to it, or one read.
 
 use std::collections::BTreeMap;
 
@@ -236,7 +238,7 @@ impl World {
 
     /// Waits until no site has an open request, not even one whose client has gone.
     fn await_requests(&mut self) -> Result<(), String> {
-        // A recall affects only blocked clients, but it lets a site list all its requests.
+        // `recall_requests` withdraws only those of blocked clients, but `undrained_requests` lists none without it.
         self.running()
             .into_iter()
             .for_each(|at| self.site(at).recall_requests());

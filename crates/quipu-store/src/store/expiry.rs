@@ -3,6 +3,9 @@
 //! A site may write to an expired key before all sites know that it has expired. It first marks the key, so
 //! that every site can tell new values from old ones. The old values are kept as long as some site may have
 //! extended their TTL.
+//!
+//! An *absent* site is a member without a link to any other site. It blocks the removal of expired values, except of
+//! those that it cannot have received.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -28,7 +31,7 @@ pub(super) struct ExpirySweep {
 impl ExpirySweep {
     /// Returns at most `max` keys whose expiry or cleanup time is after `since` and up to `until`, and that `is_due`
     /// accepts with that time. If `since` is above 0, the search stops at the first rejected key of each index, and
-    /// the next call with the same `since` resumes there.
+    /// the next call with the same `since` resumes there. The cleanup time is that of [`Object::cleanup_time`].
     pub(super) fn find(
         &mut self,
         keys: &Keyspace,
@@ -143,7 +146,7 @@ impl FieldSweep {
 pub(super) struct FieldSweeps {
     /// The searches for expired fields: with all members, and without the absent ones.
     pub(super) expired: [FieldSweep; 2],
-    /// The search for expiries that are [held](crate::causal::HELD) for a followed Redis.
+    /// The search for expiries that are [held](crate::causal::HELD) while the site replicates from a Redis.
     pub(super) held: FieldSweep,
 }
 

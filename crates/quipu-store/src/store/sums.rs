@@ -2,6 +2,8 @@
 //!
 //! A removal names the sums that its author had seen, so that concurrent increments stay. A fold replaces the
 //! sums of a site's earlier incarnations by one, so that restarts do not make counters grow.
+//!
+//! Values are *set aside* if an expiry hides them while the key shows newer ones.
 
 use std::borrow::Cow;
 
@@ -104,7 +106,7 @@ impl<'a> SumReader<'a> {
         )
     }
 
-    /// Returns false if no sums can be folded yet.
+    /// Returns false if no sums can be folded yet, because the changes that every member has are not known.
     pub(crate) const fn can_fold(&self) -> bool {
         !self.known_by_all.is_empty()
     }

@@ -1,4 +1,7 @@
 //! The sections on contention: the cost of an add when other users change the same counter.
+//!
+//! The *law* is the prediction of the cost model. The *home* is node `n0`: the store, the leader or the hub of the
+//! gossip. *Users* are clients.
 
 use std::time::Duration;
 

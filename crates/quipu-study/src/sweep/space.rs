@@ -169,8 +169,8 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     }
 }
 
-/// Measures a G-Counter, a PN-Counter and a shared register side by side. The register is a number at the home, which
-/// is updated either by a read and a plain write, or by compare-and-swap.
+/// Measures a G-Counter, a PN-Counter and a shared register side by side. The register is a number at the *home*, node
+/// `n0`. It is updated either by a read and an unconditional write, or by compare-and-swap.
 fn counters_and_register(sweep: &mut Sweep<'_>) -> Table {
     let mut table = Table::new(
         "counters-and-register",
@@ -281,7 +281,8 @@ fn can_decrease() -> (&'static str, &'static str) {
     )
 }
 
-/// The percentage of adds that succeed at a node that is cut off: for the CRDT, the plain write and compare-and-swap.
+/// The percentage of adds that succeed at a node that is cut off: for the CRDT, the unconditional write and
+/// compare-and-swap.
 fn served_in_partition(sweep: &mut Sweep<'_>, setup: &Setup) -> [f64; 3] {
     use quipu_harness::history::TimedFault;
     use quipu_sim::{Fault, Partition};

@@ -139,7 +139,7 @@ impl Sites {
     }
 }
 
-/// Measures the latency and the throughput of `SET NX PX`.
+/// Measures the latency and the throughput of `SET NX PX`, and prints them. Returns the missed targets.
 pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
     let columns = [
         "home, round trip, client",
@@ -313,6 +313,7 @@ const PLAIN_WRITES: [PlainWrites; 3] = [
 ];
 
 /// Measures the CPU time and the instructions of plain writes with an elected home, relative to a fixed home.
+/// Prints them, and returns the missed targets.
 pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
     ensure_programs(&[("valgrind", "valgrind")])?;
     let rows: Vec<_> = PLAIN_WRITES

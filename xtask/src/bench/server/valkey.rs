@@ -125,6 +125,7 @@ struct Run {
     cpu: [f64; 3],
 }
 
+/// Runs the selected workloads, and prints the results. Returns the missed targets.
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let workloads: Vec<_> = WORKLOADS
         .iter()

@@ -1,4 +1,6 @@
-//! One run of one queue: its sites, workers and producers, and the faults.
+//! A *trial*: one run of a job queue package, such as `rq`, with its sites, workers, producers and faults.
+//!
+//! The *script* is the program that uses the package. Its arguments make it a worker or a producer.
 
 use std::collections::BTreeMap;
 use std::fs;

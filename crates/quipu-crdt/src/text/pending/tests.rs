@@ -1,9 +1,10 @@
-//! Invariants of waiting changes: they have one representation, and each run waits for one character.
+//! Invariants of the changes that wait for missing characters: they have one representation, and each run waits for
+//! one character.
 
 use super::*;
 
 impl Pending {
-    /// Panics if runs or ranges could be longer, or if `waiting` does not match the runs.
+    /// Panics if two runs or two deleted ranges could be merged, or if `waiting` does not match the runs.
     pub(in crate::text) fn assert_sound(&self) {
         let runs: Vec<&Run> = self.runs.values().collect();
         assert!(

@@ -1,4 +1,5 @@
-//! Tests of the choice of the encoding, and of the ways in which formats pass bytes.
+//! Tests of the choice between a text's delta and full encodings, and of decoding bytes that serde passes as a slice or
+//! as a sequence.
 
 use alloc::string::ToString;
 use alloc::vec;

@@ -3,6 +3,9 @@
 //! Each participant has a vertical line, its *lane*. Time runs down, and messages are arrows. The diagram has its own
 //! background and follows the reader's colour scheme, so it fits any page. `columns` and `rows` compute the layout, and
 //! `arrows` draws the messages. Lengths are in pixels.
+//!
+//! A *break* is a long span without events, which is not drawn to scale. An *observation* is an event at a service: it
+//! changed, or showed its state.
 
 use std::fmt::Write;
 
@@ -58,7 +61,7 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
     for flight in &flights {
         arrows::reserve(&canvas, flight, &mut labels);
     }
-    // The decisive message has the first choice of a position for its label.
+    // The decisive message, in which the mistake shows, has the first choice of a position for its label.
     for is_decisive in [true, false] {
         for flight in flights
             .iter()

@@ -1,4 +1,4 @@
-//! The page that lists all runs of a store.
+//! The page that lists all runs of a *store*, which is Jepsen's name for the directory of results.
 
 use std::fmt::Write;
 

@@ -1,4 +1,6 @@
 //! The goals of challenge 4: the counter is stateless, uses `seq-kv`, and does not return stale values.
+//!
+//! In an extra run, *rounds* follow the load. Each round sends adds and then reads every node.
 
 use quipu_node::Service;
 use quipu_sim::{Endpoint, Fault};

@@ -28,7 +28,7 @@ impl Program {
         }
     }
 
-    /// The program's runtime.
+    /// The command line and environment that start a host of the program.
     pub const fn runtime(&self) -> &Runtime {
         &self.runtime
     }

@@ -1,7 +1,7 @@
 //! `CLUSTER`: describes the ranges and their holders in the terms of Redis Cluster.
 //!
-//! The preferred holder of a range is reported as its master. A *standby* is a server that is the preferred holder of
-//! no range, and is reported as a replica.
+//! The *preferred holder* of a range is the one to which this server sends clients. It is reported as the range's
+//! master. A *standby* is a server that is the preferred holder of no range, and is reported as a replica.
 
 use super::{OK, Response, Result, array, integer, map, text};
 use crate::client::session::Session;

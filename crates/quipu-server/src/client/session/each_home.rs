@@ -34,9 +34,11 @@ impl Session {
         self.each_home.is_some()
     }
 
-    /// Runs a command at the home of each range. It stops for each result, and is then called again.
+    /// Runs a command at the home of each range. Whenever it forwards the command, it postpones it with
+    /// `Stop::Drain` and returns `Ok`. It is called again once the result has arrived.
     ///
-    /// A change of the functions runs only in the first range, from which the server copies it to the others.
+    /// A `FUNCTION` command that changes libraries runs only in the first range, from which the server copies the
+    /// change to the others.
     pub(in crate::client) fn run_at_each_home(
         &mut self,
         server: &mut Server,

@@ -79,7 +79,8 @@ impl Flushes {
         }
     }
 
-    /// Checks the final members of both sets. `alive` has the incarnations that still run, and so have lost no write.
+    /// Checks `survivors`, the final members of both sets. `alive` has the incarnations that still run, and so have
+    /// lost no write.
     pub(super) fn check(&self, survivors: &[usize], alive: &[ReplicaId]) -> Result<(), String> {
         let flushes = || {
             self.commands

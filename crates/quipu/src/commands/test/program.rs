@@ -140,7 +140,8 @@ impl ProgramFlags {
         Launch::new(bin, self.args.clone()).map_err(Exit::usage)
     }
 
-    /// The program's file name and arguments, if there is a program. A project is named by the learner's file.
+    /// The program's file name and arguments, if there is a program. For the generated entry point of a course
+    /// exercise, it is the path of the learner's source file instead.
     pub(crate) fn label(&self) -> Option<String> {
         let bin = self.bin.as_ref()?;
         // A Go package may be given as `.`.

@@ -1,4 +1,7 @@
 //! Recognizes the language of the program that `--bin` names.
+//!
+//! *The protocol* is the lock-step protocol, by which the harness steps a program in virtual time. A *shim* is code
+//! that is preloaded into an unchanged program, and speaks the protocol for it.
 
 use std::path::{Path, PathBuf, absolute};
 
