@@ -1,4 +1,6 @@
 //! Rows of the tables: a task, the libraries that perform it, and the targets for ours.
+//!
+//! A *peer* is another library that performs the same task.
 
 use crate::Error;
 use crate::measure::Meter;

@@ -166,7 +166,8 @@ impl CausalContext {
         self.hint = at;
     }
 
-    /// The context with the dots of these spans, which may come in any order.
+    /// The context with the dots of these spans, which may come in any order. A span is a replica with the first and
+    /// the last number of a range of its dots.
     pub(crate) fn of_spans(spans: impl IntoIterator<Item = Span>) -> Self {
         let mut context = Self::default();
         spans.into_iter().for_each(|span| context.insert_span(span));

@@ -27,7 +27,7 @@ pub struct Load {
     pub clients: usize,
     /// The time during which the clients start additions.
     pub duration: Duration,
-    /// The seed for pauses.
+    /// The seed for the clients' random backoff.
     pub seed: u64,
 }
 
@@ -229,7 +229,7 @@ mod tests {
 
     const CLIENTS: usize = 4;
 
-    /// Runs a load whose replies pass through `wire`. The final count is read over another connection.
+    /// Runs a load whose replies pass through `wire`, a fault injector. The final count is read without faults.
     fn measured(mechanism: Mechanism, wire: &Wire) -> Measured {
         let memory = Memory::new(&Settings::default());
         let load = Load {

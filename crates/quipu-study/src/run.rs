@@ -38,7 +38,8 @@ pub struct Plan {
 /// The result of a run. The load phase is the time from `began` to `stopped`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History {
-    /// The users' operations in the order of their start, without the initial stocking and the final reads.
+    /// The users' operations in the order of their start, without the initial stocking, the final reads, and those
+    /// that the end of the run interrupted.
     pub operations: Vec<Operation>,
     /// The start of the load phase, after the initial stocking.
     pub began: Time,
@@ -141,7 +142,7 @@ impl Plan {
 
 /// The users as workers of the harness.
 ///
-/// A worker has one request in flight at a time. With an open pace, users do not wait for answers, so each user has
+/// A worker has one request in flight at a time. In an open loop, users do not wait for answers, so each user has
 /// several workers at each node.
 struct Users<'a> {
     load: &'a Load,

@@ -107,7 +107,7 @@ impl Sequence {
     }
 
     /// The size of the visible text before a character, and the character's own size, which is `None` if it is deleted.
-    /// Returns `None` if the character is not placed.
+    /// Returns `None` if the character has no position in this text yet.
     fn start_and_size(&self, character: Dot) -> Option<(Measure, Option<Measure>)> {
         let id = Id {
             replica: character.replica,

@@ -1,4 +1,5 @@
-//! Invariants of documents: after any change, each part is checked against the others.
+//! Invariants of a text's data structure, the *document*. After any change, its parts are checked against each other:
+//! the tree of spans, the index by id, the cursor and the pending changes.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -55,7 +56,8 @@ impl Sequence {
         self.assert_index(&spans);
     }
 
-    /// Panics if neighbours in a leaf could be one span. After deleted text was dropped, visible ones may be.
+    /// Panics if neighbours in a leaf could be one span. This need not hold after `without_deleted_text`, which can
+    /// leave visible spans unmerged.
     fn assert_spans_merged(&self) {
         for leaf in self.tree.leaves_in_order() {
             let spans = &self.tree.leaf(leaf).spans;
@@ -82,7 +84,7 @@ impl Sequence {
         }
     }
 
-    /// Checks that every number that has a position is found in its leaf, and that no other number is found.
+    /// Checks that the index finds the leaf of every character in the tree by its id, and finds none for other ids.
     fn assert_index(&self, spans: &BTreeMap<(u32, u32), (u32, usize)>) {
         for (number, replica) in self.replicas.in_order() {
             let mut at = 1;

@@ -1,4 +1,7 @@
 //! Recorded editing sessions: the sequential ones end with the recorded text, the concurrent ones converge.
+//!
+//! A *trace* is the recording of a session, and an *agent* one of its users. A *transaction* has the edits that an
+//! agent made at once. Each is a *patch*: a deletion and an insertion at one position.
 
 use quipu_crdt::text::{Edit, Offset, Unit};
 use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};

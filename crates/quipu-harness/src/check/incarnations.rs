@@ -147,7 +147,8 @@ impl Incarnations {
         !starts.iter().any(|start| from <= *start && *start <= to)
     }
 
-    /// For each operation, the last read of its node that ended before it began, in the same incarnation of the node.
+    /// For each operation, the index of the last successful read of its node that ended before it began, in the same
+    /// incarnation of the node.
     pub(crate) fn last_reads(&self, history: &[Operation]) -> Vec<Option<usize>> {
         let mut last: BTreeMap<u16, usize> = BTreeMap::new();
         let mut before = vec![None; history.len()];

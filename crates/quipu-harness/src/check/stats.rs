@@ -83,7 +83,7 @@ impl Stats {
 
     /// The check `stats`, which is invalid if a kind of operation never succeeded. It is only unknown if there were few
     /// such operations, and all were refused or interrupted: a register may simply not have existed yet. Maelstrom
-    /// fails such a run too.
+    /// fails the run even then.
     pub(crate) fn finding(&self) -> Finding {
         let without_success = || self.by_function.iter().filter(|(_, counts)| counts.ok == 0);
         let never_succeeded: Vec<_> = without_success().map(|(name, _)| *name).collect();
@@ -156,7 +156,8 @@ const SERVED_WITHIN: Duration = Duration::from_secs(1);
 /// The number of served requests and of all requests, and then the indices of the unserved operations.
 type Served = ((u64, u64), Vec<usize>);
 
-/// Returns the number of requests that a client with this rate would have sent while it waited too long.
+/// Returns the number of requests that a client with this rate would have sent in the part of `waited` beyond
+/// [`SERVED_WITHIN`].
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -1,4 +1,4 @@
-//! The record of all messages of a run: `messages.jsonl`.
+//! The log of all messages of a run: `messages.jsonl`.
 
 use std::io::{self, Write};
 
@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use super::page::from_trace;
 use crate::history::Run;
 
-/// A message in the record. Times are in nanoseconds, on the clock of the history.
+/// A message in the log. Times are in nanoseconds, on the clock of the history.
 #[derive(Serialize)]
 struct Recorded<'a> {
     id: u64,
@@ -17,7 +17,9 @@ struct Recorded<'a> {
     dest: &'a str,
     /// delivered, duplicated, lost, or `on its way` when the run ended.
     fate: &'static str,
+    /// The times of arrival: several if the message was duplicated.
     received: &'a [u64],
+    /// The reason why the message was lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     lost: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,7 @@
 //! The scopes of the search, compared with each other on histories with many indeterminate operations.
+//!
+//! A [`Scope`] is the set of linearizations that a search considers. `Narrow` is a beam search, and `Generous` lets
+//! indeterminate operations repeat. Their outcome is *certain* if it also holds for the full search.
 
 use fastrand::Rng;
 

@@ -297,7 +297,8 @@ impl Running {
     }
 
     /// Converts a message to an event, and closes the RPC that it answers, if any. Returns `None` for an answer to no
-    /// pending RPC. A malformed request or a second `init` is answered with an error in `out`, and rejected.
+    /// pending RPC. A malformed request or a second `init` is answered with an error in `out`, and rejected. A request
+    /// whose deadline has passed is rejected without an answer.
     fn decode_event(
         &mut self,
         arrived: Time,

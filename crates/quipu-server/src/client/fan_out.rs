@@ -70,7 +70,7 @@ pub(super) fn with_range_restored<T>(
 }
 
 /// Calls a function with each shard, and returns the results or the first error. An error does not skip the other
-/// shards. The client's reply then waits for all shards.
+/// shards. The client's reply then waits for the WALs of all shards.
 pub(super) fn in_each_shard<T>(
     server: &mut Server,
     session: &mut Session,

@@ -30,7 +30,7 @@ const MAX_COMMANDS: usize = 100;
 /// The largest number of a command. JavaScript represents it exactly.
 const MAX_POSITION: u64 = (1 << 53) - 1;
 
-/// The number of times that a batch is tried while other tabs send batches of the same source.
+/// The number of times that a batch is tried while other browser tabs send batches of the same source.
 const ATTEMPTS: usize = 5;
 
 pub(super) fn endpoint() -> Endpoint {
@@ -39,7 +39,8 @@ pub(super) fn endpoint() -> Endpoint {
     Endpoint::new(Method::POST, "/v1/sources/{name}", summary, submit)
 }
 
-/// Validates the name of a source or of a page. The client chooses it at random, and it must be too long to guess.
+/// Validates the name of a source, or the name by which a web page reports its presence. The client chooses it at
+/// random, and it must be too long to guess.
 pub(super) fn parse_client_name(name: &[u8]) -> Result<&str, Problem> {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
     let is_valid = (16..=64).contains(&name.len()) && name.iter().all(is_allowed);
@@ -168,6 +169,8 @@ impl SourceBatch {
             .await;
         }
 
+        // A *recall* reads the source's position at the home, and the stored errors of commands that have run.
+        // *Late rejections* are errors that only the execution shows; a second transaction stores them.
         // Each step skips the parts that do not need it. The last round only finds out what has run.
         for attempt in 0..=ATTEMPTS {
             exchange(

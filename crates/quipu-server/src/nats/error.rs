@@ -13,7 +13,7 @@ pub(crate) struct NatsError {
 pub(crate) enum FailureKind {
     /// Reconnecting will succeed, or give a more specific error.
     Transient,
-    /// Another process has appended as this site.
+    /// Another process has appended to the shared log under this site's name.
     DuplicateSite,
     /// NATS has refused to store something, and will probably do so again.
     Refused,

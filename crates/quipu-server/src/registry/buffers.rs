@@ -188,7 +188,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Returns the size of all buffers. Messages are left out, because subscribers share them.
+    /// Returns the size of all buffers. Queued push messages are left out, because subscribers share them.
     pub(crate) fn total(&self) -> u64 {
         self.total.get() as u64
     }
@@ -337,7 +337,8 @@ impl Buffers {
         self.get(Buffer::Output) + self.get(Buffer::Response) + self.messages.get()
     }
 
-    /// Returns the maximum size of the replies that wait for the client.
+    /// Returns the maximum size of the replies that wait for the client. It is the hard limit of the client's class,
+    /// capped by the budget of all clients unless `CLIENT NO-EVICT` is on.
     pub(super) fn reply_limit(&self, is_subscriber: bool, max_memory: u64) -> usize {
         let default = || {
             nonzero_or_else(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY)

@@ -93,8 +93,8 @@ impl Shard {
         }
     }
 
-    /// Removes the mark for unreported messages at a stop, if every published message was delivered or reported as
-    /// lost. If the mark stays, the next start reports a loss on all channels.
+    /// At a stop, removes the marker file that publishing has created, if every message was delivered or reported as
+    /// lost. If the file stays, the next start reports a loss on all channels.
     pub(crate) fn end_publishing(&mut self, global: &Global) {
         let has_read_replicas = global.config.shared_log.is_some();
         if self.links.have_reported_all()
@@ -159,6 +159,8 @@ impl Shard {
 /// Receiving.
 impl Shard {
     /// Receives a Pub/Sub message or signal of another site. It is delivered once its writes are here.
+    ///
+    /// A signal that the sender has dropped messages instead disconnects the affected subscribers at once.
     pub(crate) fn receive_published(
         &mut self,
         global: &mut Global,

@@ -80,6 +80,7 @@ impl File for OpenFile {
         self.0.sync_data()
     }
 
+    /// Returns the inode number and the creation time, which tell this file from a copy of it.
     fn mark(&self) -> io::Result<u128> {
         let metadata = self.0.metadata()?;
         // A file system can reuse the inode number of a deleted file.

@@ -81,6 +81,8 @@ impl Bootstrap {
     }
 
     /// Records the hello of the authenticated site at `address`, which was dialled at the time `asked`.
+    ///
+    /// A witness is removed from the sites that must answer.
     pub(crate) fn on_answer(
         &mut self,
         address: &str,

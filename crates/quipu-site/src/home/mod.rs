@@ -7,10 +7,15 @@
 //!   disconnected, it sends only a cancellation. The home then returns a known result, or never runs the request.
 //! - **A home deduplicates requests by serial number.** Later requests acknowledge results, which sites then forget.
 //! - **The requests of one site run in order,** so a connection can pipeline them.
-//! - **A site that stops recalls its requests,** and awaits their results. Elements in transit still arrive.
+//! - **A site that stops withdraws its blocked requests,** and awaits their results. Popped elements still arrive.
 //! - **Only a new link, a move and a stop iterate over all requests.** Idle blocked clients therefore cost nothing.
 //!
 //! An elected home is one more home, named [`ELECTED`]. Its leader has a second [`Homes`], for the draft.
+//! There, `cx.store` is the draft, and `cx.source` is the leader's own store.
+//!
+//! A task without commands is a *cancellation*. A *preview* is the reply that the asking site's own store gives to a
+//! read; a result omits a reply that equals it. In an *escrow round*, a site asks all linked sites for units of a
+//! bounded counter. A *ticket* is a blocked client's position in the order of arrival.
 //!
 //! [`Homes`] connects these parts:
 //!
@@ -406,6 +411,7 @@ impl Homes {
         self.commit_results(cx);
     }
 
+    /// Stops running the requests of other sites, except cancellations, because this site is about to stop.
     pub(crate) const fn close(&mut self) {
         self.is_closed = true;
     }
@@ -457,7 +463,7 @@ impl Homes {
         self.sites_with_results.insert(incarnation.node);
     }
 
-    /// Runs a task, and returns its recorded reply. Its keyspace events also go to the site of its client.
+    /// Runs a task, and returns its encoded reply. Its keyspace events also go to the site of its client.
     fn run_for(&self, to: ReplyTo, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
         let site = to.incarnation.node;
         let client = (site != cx.name()).then_some(site);

@@ -97,7 +97,7 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
     } = call;
     // The weakest mode in which the command runs at the home.
     let from = match command.needs_home(store, database, arguments) {
-        // A move needs the consent of the home, whatever runs there.
+        // Moving a home needs the consent of the current one, in every mode.
         true if command.has(flag::CONFIGURES) => Mode::Local,
         true => Mode::Decisions,
         false if command.has(flag::CONFIGURES) || reads_here && !command.writes => {
@@ -115,9 +115,9 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
     }
 }
 
-/// Returns the placement of a command that changes all keys: the home of the first strong prefix. The preset prefixes
-/// count only if they are in use, so a flush needs no home unless there are strong keys. Returns [`Placement::Several`]
-/// if another home of strong keys is absent.
+/// Returns the placement of a command that changes all keys: the home of the first strong prefix. The presets that
+/// every new cluster has count only if a strong key exists, so they alone do not make a flush need a home. Returns
+/// [`Placement::Several`] if another home of strong keys is not linked.
 #[cold]
 fn placement_of_all_keys(store: &Store) -> Placement {
     let is_default = |prefix: &[u8]| {

@@ -158,7 +158,8 @@ pub enum SnapshotStep {
 /// A request to the *engine*: the server that stores the shared log, such as NATS JetStream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineRequest {
-    /// Begin a session. The runtime no longer answers earlier requests.
+    /// Begin a *session*: one connection to the engine, which lasts until [`EngineReply::Failed`] or the next `Begin`.
+    /// The runtime no longer answers earlier requests.
     Begin,
     /// Append a message, on condition that this site's previous message has this position. 0 means that the shared
     /// log has no message of this site.

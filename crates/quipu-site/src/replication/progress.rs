@@ -74,7 +74,7 @@ pub(crate) struct FrameProgress {
     sent: MonotonicTime,
     /// A frame counts as lost only once the peer has received a heartbeat that was sent after this time.
     in_transit: MonotonicTime,
-    /// The time of the latest heartbeat that has arrived at the peer.
+    /// The time at which this site sent the latest heartbeat that the peer has received.
     arrived: MonotonicTime,
     /// The latest call of [`FrameProgress::send_due`] has read [`MAX_READS`] frames, and there may be more to send.
     is_reading: bool,
@@ -215,6 +215,8 @@ impl FrameProgress {
     }
 
     /// Advances the confirmed position over the frames that the peer has. Returns what is left of [`MAX_READS`].
+    ///
+    /// Frames before the beginning of the WAL count as confirmed. See [`Self::lacks_trimmed_changes`].
     ///
     /// # Errors
     /// [`UnreadableFrame`] if the peer may lack a frame that cannot be read.

@@ -154,7 +154,7 @@ impl Site {
         Ok(call.run(&mut self.store, database)?)
     }
 
-    /// Ends a replay, and activates the suspended expiries among at most `max` keys. Returns true if more may remain.
+    /// Ends a replay, and lets the held TTLs of at most `max` keys expire again. Returns true if more may remain.
     pub fn release_expiries(&mut self, max: usize) -> bool {
         self.store.release_expiries(max)
     }

@@ -13,7 +13,7 @@ pub struct KeyspaceStats {
     pub tombstones: usize,
     /// The keys that clients have read with `CLIENT TRACKING`.
     pub tracked_keys: usize,
-    /// The hits, misses and removals since the start, or since [`Site::reset_lookups`].
+    /// The keyspace hits, misses and removed keys since the start, or since [`Site::reset_lookups`].
     pub lookups: Lookups,
     /// The number of times that any site has started, in the cluster's whole history.
     pub starts: usize,

@@ -3,6 +3,8 @@
 //! The first letter of a key gives its kind: `c` counter, `e` counter with an expiry, `o` counter with idempotency ids,
 //! `s` set, `b` bitmap, `h` hash, `z` sorted set, `p` `HyperLogLog`, `q` list or stream, and `l` long string. Keys that
 //! begin with `x` have their own checks in other files.
+//!
+//! A *class* is the fault class of the run. A *twin* is a copy of a data directory that runs beside its original.
 
 use std::collections::BTreeSet;
 
@@ -623,6 +625,9 @@ impl World {
     }
 
     /// Checks one key at a site against the operations that the site has received.
+    ///
+    /// Skips a key whose value the site still awaits. For removed increments after a merge of snapshots, checks only
+    /// that the sites agree.
     fn check_key(
         &mut self,
         site: usize,
@@ -653,7 +658,7 @@ impl World {
                 .filter(|step| is_step(step))
                 .any(|step| all().any(|other| other.covers(step)))
         {
-            // A merge can bring back the removed part of a sum. Sites with the same version still agree.
+            // A merge of snapshots can bring back the removed part of a sum. Sites with the same version still agree.
             let mut same = self.loaded_sites();
             same.retain(|other| {
                 self.site(*other).inspect().version() == *version

@@ -1,4 +1,8 @@
 //! The rules of the draft, one by one. `random.rs` compares it with a store that has all keys.
+//!
+//! The draft's *source* is the leader's real store. The draft *holds* the keys that it has copied from there, and its
+//! frames are *open* until the source has applied them. `Cluster::task` runs a command in the draft, and
+//! `Cluster::plain` in a site's real store. `Cluster::rest` commits everything, and lets the draft drop its small keys.
 
 mod cluster;
 mod random;

@@ -1,4 +1,7 @@
 //! Tests of replayed commands, alone and beside the writes of Quipu's clients.
+//!
+//! The *source* is the Redis whose commands are replayed. The *holder* is the site that replays them, and holds their
+//! TTLs.
 
 use super::{OVERWRITTEN, RENUMBERED, REORDERED, ReplayError};
 use crate::testing::{apply, call, frames_of, pass, say, say_all, store_at};

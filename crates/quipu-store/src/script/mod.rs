@@ -1,6 +1,6 @@
 //! Scripts: `EVAL`, `FCALL` and their relatives.
 //!
-//! A script runs in steps, so that a host can serve others meanwhile. It sees the content as it was at its
+//! A script runs in slices, so that a host can serve others meanwhile. It sees the content as it was at its
 //! start: the host must not change the store until the script has ended. Its changes go into one frame.
 //!
 //! Scripts leave nothing behind but their changes. The tables that they share are read-only, and each script
@@ -53,7 +53,7 @@ const MAX_STEPS_WITHOUT_PAUSE: u64 = 50 * SLICE_STEPS;
 const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 
-/// The first format whose recorded replies have booleans, big numbers and verbatim strings.
+/// The first format whose replies to other sites have booleans, big numbers and verbatim strings.
 const ALL_TYPES: u8 = 6;
 
 const OUT_OF_MEMORY: &str =
@@ -113,7 +113,8 @@ pub trait Caller {
         false
     }
 
-    /// Returns the host's clock and memory counter. Without them, only steps and pending changes limit a script.
+    /// Returns the host's clock and memory counter. Without them, only the number of its steps and the size of the
+    /// unsent changes limit a script.
     fn gauges(&self) -> Option<Gauges> {
         None
     }

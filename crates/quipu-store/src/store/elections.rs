@@ -16,6 +16,7 @@ pub enum AwaitedElection {
 }
 
 impl AwaitedElection {
+    /// Returns the value that is stored in the prefix's field.
     pub(super) const fn value(self) -> &'static [u8] {
         match self {
             Self::First => b"1",

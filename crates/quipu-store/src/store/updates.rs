@@ -188,7 +188,8 @@ pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: 
     }
 }
 
-/// Returns the changes that have written a string or field since it last expired. Written values come before sums.
+/// Returns the changes that have written a string or field since it last expired: first the assignments, then the
+/// last increment of each sum of increments.
 fn values(store: &Store, (key, field): &Subject) -> Vec<Dot> {
     let scalar = store.keys.content(key).and_then(|content| match field {
         None => content.counter_at(&Target::key(key)),

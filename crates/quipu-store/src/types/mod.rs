@@ -6,6 +6,7 @@
 //! # Terms
 //!
 //! - A *scalar* ([`Scalar`]) is a string or a counter: the value of a key or a hash field, or a member's score.
+//! - A *sum* is an entry of a counter: the total of consecutive increments of one incarnation.
 //! - A *part* ([`Part`]) is a key's content of one other type. Concurrent writes can give a key several parts.
 //! - A *block* ([`crate::collections::Block`]) holds a small hash, set or sorted set in one allocation, like a
 //!   listpack in Redis. A large one is a *table*.
@@ -200,7 +201,8 @@ pub(crate) struct ApplyContext<'a> {
 /// The content of one data type under a key.
 ///
 /// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for
-/// every order. A restored store can apply a change twice. All later changes then follow, too.
+/// every order. A store that was restored from a snapshot can apply a change that its content already has. It then
+/// applies all later changes again, too.
 pub(crate) trait Part: Container {
     /// A change of the content. Frames contain it, so existing variants never change their encoding.
     type Change<'a>: Serialize + Deserialize<'a>

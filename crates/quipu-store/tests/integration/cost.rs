@@ -16,7 +16,7 @@ use std::process::{Child, Command, Stdio};
 use quipu_store::COMMANDS;
 use sites::{Sites, Work};
 
-/// The numbers of elements in most keys, and of keys. Both are multiples of the size of a chunk.
+/// The numbers of elements in most keys, and of keys. Both are multiples of 64, the capacity of a chunk of a list.
 const SIZES: [usize; 2] = [576, 5184];
 
 /// The factor by which the keys `m:*` for linear commands are smaller than the others. This saves time.
@@ -52,7 +52,7 @@ impl Growth {
     }
 }
 
-/// A command, and the steps before it.
+/// A measured command, and the steps that prepare each of its runs.
 struct Case<'a> {
     growth: Growth,
     steps: Vec<&'a str>,

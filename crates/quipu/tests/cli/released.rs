@@ -1,7 +1,7 @@
 //! Runs that released versions saved. Every later release checks and replays them with the same results.
 //!
-//! `tests/released/COMMIT` has a run of a program, and one that `quipu explore` shrank. A set never changes. This
-//! records the current program:
+//! Each directory `tests/released/COMMIT` is a *set*: a run of a node's program, and one that `quipu explore` shrank.
+//! A set never changes. This command records the set of the current commit:
 //!
 //! ```sh
 //! QUIPU_RECORD=release cargo test -p quipu --test cli saved_runs
@@ -96,7 +96,7 @@ fn remove_wrong_agreement(results: &mut Json) {
     }
 }
 
-/// Records two runs of the current program, as the set of the current commit.
+/// Records two runs with the current `quipu`, as the set of the current commit.
 fn record() {
     let dir = TempDir::new();
     let args = ["rev-parse", "--short=7", "HEAD"];

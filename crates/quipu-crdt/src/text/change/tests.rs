@@ -27,6 +27,7 @@ fn part(seq: u32, left: Option<Id>, text: &str) -> Part<'_> {
     }
 }
 
+/// A run of `chars` characters whose text was dropped, as by `Text::without_deleted_text`.
 fn dropped(seq: u32, left: Option<Id>, chars: u32) -> Run {
     Run {
         text: None,

@@ -46,12 +46,12 @@ struct Columns {
     /// The visible text.
     text: Vec<u8>,
     deleted_text: Vec<u8>,
-    /// Pending deletions and runs. A text with inconsistent origins has all its changes here.
+    /// Deletions and runs that wait for missing characters. A text with inconsistent origins has all its changes here.
     pending: Vec<u8>,
 }
 
 impl Columns {
-    /// The columns in order, each with its largest compression factor.
+    /// The columns in order, each with the maximum compression ratio that a reader accepts for it.
     fn in_order(&self) -> [(&Vec<u8>, usize); COLUMNS] {
         let text = |column| (column, columns::TEXT);
         let numbers = |column| (column, columns::NUMBERS);

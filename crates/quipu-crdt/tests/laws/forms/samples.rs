@@ -1,5 +1,7 @@
 //! A state of each type, with values that are hard to write: numbers that JavaScript rounds, keys that are
 //! numbers, names that look like ids, and removed elements.
+//!
+//! A *context* here is a place in which serde writes a value: alone, in a tagged or untagged enum, or flattened.
 
 use std::fmt::Debug;
 use std::num::NonZeroU64;
@@ -51,6 +53,7 @@ fn changed_by_two_replicas<T: Lattice>(change: impl Fn(&mut T, ReplicaId)) -> T 
 }
 
 /// Tests a state in all contexts, empty and not; in JSON also after a round trip through JavaScript.
+/// `unwritable_contexts` is the expected number of contexts in which serde cannot write it.
 fn check_state<T>(name: &str, state: &T, unwritable_contexts: usize)
 where
     T: Lattice + Serialize + DeserializeOwned + Debug + 'static,

@@ -1,4 +1,7 @@
 //! The properties that are checked, at every point of an execution.
+//!
+//! A [`Program`] here lists the operations of each node's client. A [`Local`] is the state of one node, with the
+//! replies that its client has received.
 
 use quipu_node::Reply;
 

@@ -26,7 +26,7 @@ pub(crate) trait Scheduler: Debug {
     /// The current time.
     fn now(&self) -> Time;
 
-    /// Starts a node's process and puts it into `slot`.
+    /// Starts a node's process and puts it into `slot`, which holds the node's state across its restarts.
     fn start(&mut self, start: NodeStart, slot: &mut NodeSlot) -> Result<(), LaunchError>;
 
     /// Lets the processes run until one has an event, but not beyond `until`.

@@ -181,6 +181,7 @@ fn sentences(checked: &Checked) -> Vec<&str> {
 }
 
 /// Runs all cases of a workload. Fails with a list of those that did not get their expected verdict.
+/// Also fails if there are fewer than [`MIN_WRONG`] wrong or [`MIN_RIGHT`] right nodes.
 pub(crate) fn assert_verdicts(workload: Workload, cases: &[Case]) {
     let wrong = cases
         .iter()

@@ -234,7 +234,7 @@ pub(crate) fn with_kills(options: &mut Options) {
     options.time_limit = 20;
 }
 
-/// Options with all faults except message loss.
+/// Options with kills, partitions, pauses and exponential latencies.
 pub(crate) fn under_faults(options: &mut Options) {
     with_kills(options);
     options.nemesis = vec![

@@ -99,7 +99,8 @@ struct Registers {
     clock: i128,
 }
 
-/// Sends the writes of each transaction to the other of two nodes, in messages of at most `batch` writes.
+/// One of two nodes with [`Registers`]. It serves each transaction locally, and sends its writes to the other node in
+/// messages of at most `batch` writes.
 fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: usize) {
     let Registers {
         database,
@@ -199,7 +200,8 @@ fn serve_locally(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
     });
 }
 
-/// Sends each transaction once to every peer, which applies it on arrival. Replicas may end with different values.
+/// Serves each transaction locally, and sends it once to every peer, which applies it on arrival.
+/// Replicas may end with different values.
 fn sending_once(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
     match &event {
         Event::Request {

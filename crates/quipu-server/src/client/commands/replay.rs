@@ -1,7 +1,7 @@
 //! `QUIPU.REPLAY`: the server's side of following a Redis and of importing its commands.
 //!
 //! The TTLs of replayed commands are *held*, which means that their keys do not expire, only while a replaying
-//! connection is open. A signal, a crash or a restart therefore cannot leave keys that never expire.
+//! connection is open. A Unix signal, a crash or a restart therefore cannot leave keys that never expire.
 
 use quipu_site::Site;
 use quipu_store::{CommandSpec, ReplayCall, Translation, split_by_key};
@@ -77,6 +77,9 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
 }
 
 /// Runs a command in the shard of its keys. Other servers' keys are skipped: each server replays its own.
+///
+/// A command without keys runs in every shard. One whose keys can be in several ranges does not run, and fails at the
+/// server that holds its destination key.
 fn route(
     server: &mut Server,
     session: &mut Session,

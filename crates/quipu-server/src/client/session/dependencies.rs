@@ -10,9 +10,9 @@ use crate::registry::Outgoing;
 use crate::server::Shards;
 use crate::shard::Shard;
 
-/// The shards that a client's commands have used since its replies were last handed over.
+/// The shards that a client's commands have used since the last call of [`Self::hold`].
 pub(super) struct Dependencies {
-    /// The shard of the latest command. It is kept after a handover, for `WAIT` and `EXEC`.
+    /// The shard of the latest command. It is kept after [`Self::hold`], for `WAIT` and `EXEC`.
     latest: Dependency,
     /// The shards of the commands before it.
     earlier: Vec<Dependency>,

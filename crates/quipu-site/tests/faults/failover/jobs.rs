@@ -35,6 +35,7 @@ impl Jobs {
         self.added.push(change);
     }
 
+    /// Records that a client of this incarnation has sent a pop, which is unanswered until [`Self::receive`].
     pub(super) fn record_pop(&mut self, incarnation: ReplicaId) {
         *self.unanswered.entry(incarnation).or_default() += 1;
     }

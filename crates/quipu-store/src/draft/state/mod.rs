@@ -1,10 +1,12 @@
 //! The content of a draft: copies of some keys of its source, and the open frames on top of them.
 //!
+//! The *source* is the leader's real store. A sealed frame of the draft is *open* until the source has applied it.
+//!
 //! The draft *holds* a key from the time that it copies it. After [`enter`], the draft knows exactly the source's
 //! changes and its own open frames, and each held key has the content that follows from these. Any other key is
 //! as in the source, because the keys of open frames are never dropped.
 //!
-//! Both stores give each incarnation the same index, so a copy is a plain clone. It shares the blocks of a large
+//! Both stores give each incarnation the same index, so a copy is a plain clone. It shares the memory of a large
 //! collection with the source, until either store changes them.
 //!
 //! `feed.rs` has the source's side. `trim.rs` is for dropping keys, and removing the Raft group's leftovers.
@@ -125,7 +127,7 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
     source.seal();
     draft.seal();
 
-    // After a bulk frame, a rebuild is faster than dropping its keys one by one.
+    // After a frame with very many changes, a rebuild is faster than dropping its keys one by one.
     let committed = source.history.known_of(draft.id());
     let ends_bulk = draft
         .draft
@@ -251,7 +253,7 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
     }
 }
 
-/// Copies a key from the source. Large collections share their blocks.
+/// Copies a key from the source. Large collections are copied on write.
 fn copy(draft: &mut Store, source: &mut Store, name: &[u8]) {
     source.keys.share(name);
     if let Some(content) = source.keys.content(name) {

@@ -43,7 +43,8 @@ fn a_store_that_lacks_the_frames_to_reapply_refuses_a_flush() {
     assert_eq!(tokyo.len(), 100);
 }
 
-/// The flush removes everything, and what it had not seen is applied again. Each entry needs its own cell.
+/// A store that receives a flush removes everything, and then reapplies the changes that its author had not seen.
+/// Each reapplied stream entry needs its own cell, or `XREAD` would miss some.
 #[test]
 fn a_reader_of_a_stream_finds_all_entries_after_a_flush() {
     let [mut paris, mut tokyo] = pair();

@@ -19,6 +19,9 @@ const NO_GENERATION: ErrorReply = ErrorReply::new(
 
 /// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: joins a delta or a state into the
 /// key. Replies with 1 if the state has changed, and otherwise 0.
+///
+/// Fails if `generation` was removed, or if the state would exceed `MAXSIZE`. An empty delta creates a missing key only
+/// with `CREATE`.
 pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut options = OptionParser(&args[2..]);
     let mut limit = usize::MAX;
@@ -60,7 +63,8 @@ pub(crate) fn since(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let Some(state) = state_at(store, args[0])? else {
         return reply(out, Null);
     };
-    // A delta alone does not always show which of its text is deleted.
+    // Readers must not get deleted text. Drop it from the whole state first, because a delta alone does not always show
+    // which of its text is deleted.
     let mut state = state.clone();
     state.drop_deleted_text();
     let delta = state
@@ -86,6 +90,8 @@ pub(crate) fn generation(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 
 /// `QUIPU.STATE CHANGES key cursor`: replies with a new cursor, and the delta since the given one. The delta
 /// is empty if nothing has changed, and null if the cursor is unknown: the reader then needs `SINCE`.
+///
+/// A *cursor* is a position in the deltas that this site has applied to the key. The first call starts recording them.
 pub(crate) fn changes(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let start = store.rng.u64(..);
     let Some(generations) = store.part::<Generations>(args[0])? else {

@@ -9,6 +9,9 @@
 //! - A key splits its hidden values off when it changes. A field filters them out when it is read, so it stores
 //!   the time of each sum in a `Time` annotation.
 //!
+//! A *sum* is the total of consecutive increments of one incarnation. An expiry is *effective* unless a concurrent one
+//! overrides it. An *untimed* expiry is one of format 6, which hides the whole field, whenever its values were written.
+//!
 //! `expiry/change.rs` has the changes, and `expiry/untimed.rs` the rules of format 6.
 
 mod change;
@@ -35,7 +38,7 @@ pub(super) enum AnnotationKind {
     Time,
 }
 
-/// The times under which a hash's schedule indexes a field with annotations.
+/// The times under which a field with annotations is listed in its hash's index of expiries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timing {
     /// The time from which the whole field is hidden. It is 0 without a value, and can be [`NEVER`].
@@ -204,7 +207,7 @@ fn annotation_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
         .map(|write| write.dot)
 }
 
-/// Returns the changes that have set or retained the expiries of a field.
+/// Returns the changes that have set the expiries of a field, or have *retained* one: repeated it with a write.
 pub(crate) fn expiry_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
     let is_expiry = |write: &&ScalarWrite| {
         matches!(

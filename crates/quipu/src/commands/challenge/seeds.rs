@@ -1,4 +1,6 @@
 //! `quipu challenge --seeds`: attempts with many seeds, and the first failure in full.
+//!
+//! An *attempt* consists of the runs of a challenge with one seed.
 
 use std::collections::BTreeMap;
 use std::path::Path;

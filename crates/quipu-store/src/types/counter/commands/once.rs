@@ -113,6 +113,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let key = args[0];
     store.open_for_write(key);
     claim(store, key, position, false);
+    // Flag the key as a source's position, so that it is not evicted.
     if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
         store.change_silently(&Change::Part {
             key: Bytes::new(key),
