@@ -7,6 +7,9 @@
 //! | c777c60 | an anchor has no field `before`: see [`anchor`] |
 //! | c777c60 | self-describing binary formats list live dots as replicas with their entries: see [`DotOrRow`] |
 //!
+//! The *position* of a list item in a document is a path of *segments*, each with a run and its *rank* among the
+//! neighbouring runs. `document/position.rs` describes them.
+//!
 //! A reader must tell the formats apart by the bytes themselves, because postcard has no field names, and users may
 //! store a state without the header of `wire::encode`.
 
@@ -225,7 +228,8 @@ impl Segment {
         }
 
         let steps = index.unsigned_abs();
-        // The sides of the odd and the even steps, as far as there are any.
+        // The *way* leads from the run's first item to this one, in steps to the left or right. It is encoded as four
+        // times the steps, plus one bit each for the side of the odd and of the even steps, if there are any.
         let sides = if index > 0 {
             [0, 2, 3][steps.min(2) as usize]
         } else {

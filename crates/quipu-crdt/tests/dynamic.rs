@@ -1,4 +1,6 @@
 //! `AnyState`, whose type is known only at run time: decoding, named parts, JSON values, and gaps.
+//!
+//! A state has a *gap* if changes before a known one are missing.
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use quipu_crdt::dynamic::{AnyError, AnyState};

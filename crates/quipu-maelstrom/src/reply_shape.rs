@@ -127,7 +127,7 @@ impl ReplyShape {
     }
 
     /// Builds a reply of this shape from the value of its only field, or from a map of its fields. Returns `None` if
-    /// the content does not match the shape.
+    /// the content does not match the shape, and for [`ReplyShape::Init`].
     ///
     /// It is the reverse of [`reply_fields`], for reading recorded histories.
     pub fn of_content(self, content: &Value) -> Option<Reply> {
@@ -288,7 +288,7 @@ pub(crate) fn parts(reply: &Reply) -> (&str, Vec<(&str, Value)>) {
     (kind, names.zip(values).collect())
 }
 
-/// The fields of a reply without the reserved ones.
+/// The fields of a reply, without `type`, `msg_id` and `in_reply_to`.
 pub fn reply_fields(reply: &Reply) -> Vec<(&str, Value)> {
     parts(reply).1
 }

@@ -16,6 +16,7 @@ static ALLOCATOR: PeakAlloc = PeakAlloc;
 const PER_BYTE: usize = 1024;
 const FIXED_OVERHEAD: usize = 512 * 1024;
 
+/// Decodes an input, checks that its peak memory stays within the limit, and returns that peak in bytes.
 fn replay(source: FuzzSource, input: &[u8]) -> usize {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();

@@ -120,7 +120,7 @@ impl Role {
 
 impl Drop for Role {
     fn drop(&mut self) {
-        // `timeout` passes the signal on.
+        // The child is the program `timeout`, which passes the signal on to the script.
         let _ = run_quietly(
             Command::new("kill").arg(self.child.id().to_string()),
             &[0, 1],

@@ -1,5 +1,7 @@
 //! A digest of a set of counters: equal sets have equal digests, and different ones almost surely different ones.
 //!
+//! The counters are those of one replica's live dots.
+//!
 //! The digest has two sums, modulo 2^64, each of a different hash of every counter. An insertion or removal
 //! updates it in constant time, in any order. Two different sets that were not chosen to collide have equal
 //! digests with probability 2^-128. A bit flip in memory is more likely.

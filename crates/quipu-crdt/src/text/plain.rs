@@ -1,15 +1,15 @@
 //! The simplest correct replicated text: two sets and a tree walk. [`Text`](super::Text) is tested against
 //! it.
 //!
-//! The state is that of the paper: a set of inserted characters, each with its position in the tree, and a set
+//! The state is that of Fugue: a set of inserted characters, each with its position in the tree, and a set
 //! of deleted ids. A join is the union. The document is computed anew for every request. Each character is a
 //! left or right child of its parent, and the document is the walk *left children, the character, right
 //! children*. Left siblings are in id order. Right siblings are in the reverse order of their right origins,
 //! then in id order (`FugueMax`). A character whose parent or right origin is not known yet is not part of
 //! the walk.
 //!
-//! *Cost:* an edit or a read of n characters takes O(n log n). It is slow, but simple enough to check by
-//! reading.
+//! *Cost:* an edit or a read of n characters takes O(d · n log n) for a tree of depth d, which is n for text
+//! typed in order. It is slow, but simple enough to check by reading.
 //!
 //! *Left out:* runs, an index, an encoding, offsets other than characters.
 //!

@@ -1,4 +1,6 @@
 //! Converts the state of each type to the representation of its twin, so that the two can be compared.
+//!
+//! The *twin* of a type is its executable specification in Coq, in `proofs/Twin*.v`.
 
 use std::collections::BTreeMap;
 

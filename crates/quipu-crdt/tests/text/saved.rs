@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::wire::rich;
 use crate::replica;
 
-/// The position of the digest in the bytes of a short text: after the envelope, the length and the encoding.
+/// The position of the digest, an 8-byte checksum of all later bytes, in the saved bytes of a short text.
 const DIGEST: usize = 5;
 
 /// A text of two authors, without changes that wait for others.

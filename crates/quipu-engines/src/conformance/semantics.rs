@@ -229,7 +229,8 @@ async fn unstorable_values(engine: &impl EngineClient, keys: &Keys) -> Result<()
     expect("and nothing happened", &Ok(1), &engine.read_int(&key).await)
 }
 
-/// Offered mechanisms add, others are refused. None adds to a value that is not a number, or beyond 64 bits.
+/// The [engine-specific mechanisms](Own) that the engine offers add, and the others are refused. None adds to a value
+/// that is not an integer, or beyond 64 bits.
 async fn own_mechanisms(engine: &impl EngineClient, keys: &Keys) -> Result<(), Violation> {
     for own in [Own::AtomicAdd, Own::Optimistic, Own::RowLock, Own::Lease] {
         let name = Mechanism::Own(own).name();

@@ -105,7 +105,7 @@ fn find_dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Opt
 }
 
 /// Explains why the final `read` lacks a `write` of another node, by what happened to the writer's next message to the
-/// reader. Returns `None` if the nodes use a store.
+/// reader. Returns `None` if the nodes use a service.
 pub(super) fn explain_missed_write(
     timeline: &Timeline<'_>,
     read: usize,
@@ -176,6 +176,7 @@ pub(super) fn explain_missed_write(
 type PartialCause = (CauseKind, String, Option<u64>, Vec<u64>);
 
 /// Explains an anomaly that involves a failed transaction: the node did not roll it back, so others saw its writes.
+/// Checks only that it failed with a reply, so the caller must pass a transaction that the anomaly involves.
 fn explain_not_undone(timeline: &Timeline<'_>, transaction: usize) -> Option<PartialCause> {
     let op = &timeline.run.history[transaction];
     let (reply, _) = timeline.operations[transaction].reply?;

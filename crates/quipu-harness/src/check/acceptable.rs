@@ -1,4 +1,4 @@
-//! The final values that a counter may have: the sum of the definite adds plus any subset of the indeterminate ones.
+//! The final values that a counter may have: the sum of the acknowledged adds and any subset of the indeterminate ones.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,8 @@ use std::fmt;
 ///
 /// Thousands of indeterminate adds stay fast. Workloads use small deltas, so the reachable sums are a bit set over a
 /// small range. Equal deltas are added in bundles of doubling size: d distinct deltas that occur k times each take
-/// about d log k shifts of the bit set. If the sums span 2^26 or more, intervals are merged instead.
+/// about d log k shifts of the bit set. If the sums span 2^26 or more, intervals are merged instead. If there
+/// are very many of them, gaps are closed, so the set may then contain sums that are not reachable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcceptableSums {
     intervals: Vec<(i128, i128)>,

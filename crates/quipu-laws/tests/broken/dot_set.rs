@@ -15,7 +15,7 @@ pub(crate) enum Mistake {
     KeepsWhatBothHave,
     /// A join merges the other side's causal context after the first element, instead of after the last.
     AdvancedContext,
-    /// The newest dot of a replica counts as unseen: `>=` instead of `>`.
+    /// The newest dot of a replica counts as unseen: the test for a seen dot has `>` instead of `>=`.
     GreaterOrEqual,
     /// Seeing a dot counts as having seen all earlier ones, although deltas may arrive out of order.
     NoGaps,

@@ -17,9 +17,9 @@ pub struct Grade {
     pub scenes: u64,
     /// The verdict.
     pub verdict: Verdict,
-    /// The laws and goals that a node misses besides failing a test run.
+    /// The merge laws and goals that a node misses besides failing a test run.
     pub unmet: Vec<String>,
-    /// The measurements, if the task has trials.
+    /// The measurements, if the task has *trials*: loads with goals, such as a latency.
     pub table: Option<Table>,
 }
 

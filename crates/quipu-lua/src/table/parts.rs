@@ -1,4 +1,7 @@
 //! The content of a table: reading, writing and iteration, without metamethods.
+//!
+//! An *element* is a value in the array, a *node* has any other numeric key, and an *entry* has a key that is not a
+//! number. A string's *hint* is its cached position among the entries. The [`Meter`] counts memory and steps.
 
 use std::hash::BuildHasher;
 use std::rc::Rc;
@@ -380,7 +383,8 @@ impl Parts {
         self.list.len() + self.nodes().len() + self.entries.len()
     }
 
-    /// Returns the slot at which an iteration continues after a key, which may have been removed.
+    /// Returns the slot at which an iteration continues after a key, which may have been removed. Returns `None` if the
+    /// table does not know the key.
     #[inline]
     pub(super) fn slot_after(&self, key: &Value, meter: &Meter) -> Option<usize> {
         let list = self.list.len();

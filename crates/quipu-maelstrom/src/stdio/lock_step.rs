@@ -1,4 +1,4 @@
-//! Runs a session in virtual time, under the control of `quipu test --virtual`.
+//! Runs a [`Session`], a node with its runtime, in virtual time, under the control of `quipu test --virtual`.
 //!
 //! The simulator sends the time and at most one message. The program answers with its output and its next
 //! deadline. `docs/internals/lock-step.md` in Quipu's repository defines the protocol.
@@ -18,7 +18,8 @@ pub(super) fn is_requested() -> bool {
 }
 
 /// Answers the simulator's commands until they end. The first command sets the working directory of the process, and
-/// gives the seed from which `session` creates the session.
+/// gives the seed from which `session` creates the session. `records_in` is the directory of the node's record file,
+/// if its records are stored.
 pub(super) fn run<M>(
     commands: &mut dyn BufRead,
     answers: &mut dyn Write,

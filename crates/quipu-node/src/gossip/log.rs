@@ -65,7 +65,8 @@ impl<S: Lattice> DeltaLog<S> {
     }
 
     /// Adds a delta. It is joined with the unsealed entry of the same source, if there is one, so the log grows with
-    /// the number of pushes and not with the number of changes. If the log is full, the oldest entry is dropped.
+    /// the number of times it is sealed, not with the number of changes. If the log is full, the oldest entry is
+    /// dropped.
     pub(super) fn append(&mut self, source: Option<Source>, delta: &S) {
         let unsealed = usize::try_from(self.head() - self.sealed).unwrap_or(usize::MAX);
         let mut newest = self.entries.iter_mut().rev().take(unsealed);

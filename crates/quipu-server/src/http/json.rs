@@ -100,7 +100,7 @@ enum NumberRepr {
 }
 
 impl Number {
-    /// Returns the number that these digits spell.
+    /// Parses a finite decimal number, which may have a sign, a fraction and an exponent. Keeps its text.
     pub(super) fn parse(digits: &str) -> Option<Self> {
         digits
             .parse::<f64>()
@@ -292,7 +292,8 @@ fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
 }
 
 impl Reply {
-    /// Returns true if the key's server cannot answer now. A stream is notified when to read the key again.
+    /// Returns true if the key's server cannot answer now. A client that watches the key is notified when to read it
+    /// again.
     pub(super) fn is_unavailable(&self) -> bool {
         matches!(self, Self::Error(error) if is_unavailable(error.as_bytes()))
     }

@@ -46,7 +46,7 @@ impl Answer for Metrics {
     }
 }
 
-/// The endpoints that an address for metrics has, too.
+/// Returns the status endpoints. The HTTP API includes them, and the address of `--metrics` serves only these.
 pub(super) fn endpoints() -> [Endpoint; 3] {
     const READY: &str =
         "Readiness check: the server has current data, can write its log, and serves some keys.";

@@ -75,7 +75,7 @@ impl Links {
             && self.ended.values().all(EndedLink::has_reported_all)
     }
 
-    /// Returns true if this site knows of any other.
+    /// Returns true if this site has a link, or keeps state for a site without one.
     pub(crate) fn has_peers(&self) -> bool {
         !self.active.is_empty() || !self.ended.is_empty()
     }

@@ -2,6 +2,9 @@
 //!
 //! Another site's eviction arrives as a deletion, so remote deletions count as evictions whenever another site may
 //! evict.
+//!
+//! The *source* is the Redis or the file that is imported. During a *replay* of its commands, the server holds TTLs. A
+//! [`Scratch`] store replays them in this process instead, so that the server gets only the result.
 
 use std::collections::VecDeque;
 use std::io::Read;
@@ -182,6 +185,9 @@ impl Import {
 
     /// Prepares for the commands of a file. Returns true if they must run in a scratch store, because they
     /// could change other keys. `is_incremental` is true if they continue what the server has.
+    ///
+    /// Fails if the server has keys that may not be replaced. Incremental commands for a server with keys run there,
+    /// without those that flush or swap databases.
     pub(super) fn needs_scratch(
         &mut self,
         path: &Path,

@@ -3,7 +3,7 @@
 //! - `engine.rs`: the connection. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
 //! - `login.rs` authenticates the connection, and `provision.rs` creates the stream.
 //! - `thread.rs` runs the client beside the main thread, and `backlog.rs` measures the lag behind the log.
-//! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a session.
+//! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a [`NatsSession`].
 
 mod backlog;
 mod bucket;
@@ -131,7 +131,7 @@ impl NatsSession {
             self.engine.client().flush().await.ok()
         };
 
-        // Otherwise silence ends the links.
+        // If this fails, the other sites end their links after a timeout.
         let _ = timeout(SHORT_TIMEOUT, close_tunnels).await;
         self.finish();
     }

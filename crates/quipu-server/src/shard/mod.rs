@@ -69,6 +69,7 @@ pub(crate) struct Shard {
     pub(crate) home_health: HomeHealth,
     pub(crate) election: ElectionWatch,
     pub(crate) lag: Lag,
+    /// The marker file which records that other servers may have missed published messages without being notified.
     pub(crate) unreported: UnreportedMark,
     range: u16,
     directory: PathBuf,
@@ -185,7 +186,8 @@ impl Shard {
         Rc::clone(&self.commit_requested)
     }
 
-    /// Wakes the links, which may have data to send, and clients waiting for a token, a save or a migration.
+    /// Wakes the links, which may have data to send, and clients that wait for a version, an fsync, a save or a
+    /// migration.
     pub(crate) fn notify_progress(&self) {
         self.progress.send_replace(());
     }
@@ -217,6 +219,8 @@ impl Shard {
     }
 
     /// Puts back the popped elements in a result that no client will receive. Returns false if the result has none.
+    ///
+    /// Then serves the blocked clients, and requests a commit.
     pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) -> bool {
         let has_elements = self.site.put_back(task, result);
         self.serve_blocked(global);

@@ -56,7 +56,8 @@ impl Versions {
         }
     }
 
-    /// Carries out one request. There is no answer if the store does not know such a request.
+    /// Carries out one request. There is no answer if the store does not know such a request. With `observing`, the
+    /// result includes an [`Observation`]: the state that the request ran on, and the changes that this state lacked.
     pub(super) fn handle(
         &mut self,
         caller: Endpoint,

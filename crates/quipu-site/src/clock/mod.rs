@@ -1,5 +1,8 @@
 //! The site's time: its host's wall clock, unless that is wrong. `rule.rs` decides which clock is wrong.
 //!
+//! A [`Reading`] is a sample of a site's clocks, sent to a linked site. The *offset* of a clock is its time minus this
+//! site's monotonic time, in milliseconds.
+//!
 //! - **Sites compare their clocks by round trips.** A reading carries a lower bound on the receiver's monotonic
 //!   clock. Network delay therefore only widens the bounds, and is never mistaken for a wrong clock.
 //! - **After a start or a long pause, the time is unverified.** It stands still until a linked site has sent its
@@ -90,7 +93,7 @@ impl Clock {
         self.rule = Some(Vote::new(now, trust, members));
     }
 
-    /// Records a reading of the host's clocks. Returns a [`Due`] if the wall clock has jumped, or the time is
+    /// Records the current time of the host's clocks. Returns a [`Due`] if the wall clock has jumped, or the time is
     /// unverified. After a long pause of the process, the time becomes unverified.
     #[inline]
     pub(crate) fn read(&mut self, now: Now) -> Option<Due> {
@@ -321,7 +324,8 @@ impl Clock {
             .is_some_and(|peer| peer.is_wrong || rule.differs(peer.time))
     }
 
-    /// Returns true if a linked site may become a home: its clock was compared, and is right.
+    /// Returns true if a linked site may become a home: its clock was compared, and is right. Before
+    /// [`Clock::start`], it is true for every site.
     pub(crate) fn is_right(&self, name: NodeName) -> bool {
         self.rule
             .as_ref()

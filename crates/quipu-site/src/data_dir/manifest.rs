@@ -115,7 +115,8 @@ impl Manifest {
         })
     }
 
-    /// Returns the name of a file that must be there, but is not in `found`.
+    /// Returns the name of a file that must be there, but is not in `found`. A newer snapshot stands in for the
+    /// listed one. A missing WAL segment does not count if this manifest [is outdated](Self::is_outdated).
     pub(super) fn missing_in(
         &self,
         found: &Self,

@@ -104,7 +104,8 @@ enum State {
 enum ClientState {
     #[default]
     Connected,
-    /// The client has closed its end. Its commands still run, but the elements that they pop are put back.
+    /// The client has closed its end. Its commands still run, but the elements that they pop are put back into
+    /// their lists.
     Left,
     /// Popped elements were put back, so one reply is missing. Later replies are suppressed, because the client would
     /// mistake the next one for the missing reply.
@@ -313,7 +314,8 @@ impl Forwarder {
         Ok(())
     }
 
-    /// Adds a transaction to a new batch, and sends it. Commands about the connection or the server stay here.
+    /// Adds a transaction to a new batch, and sends it. Commands about the connection or the server stay here. Its
+    /// scripts are also added to this site's cache. Returns the request, or `None` as [`Self::flush`] does.
     pub fn send_transaction(
         &mut self,
         site: &mut Site,
@@ -369,7 +371,7 @@ impl Forwarder {
         self.batches.send(site, now)
     }
 
-    /// Makes the open batch ask the home for the undeclared reads of its scripts.
+    /// Makes the open batch ask the home which keys its scripts read without declaring them, for `CLIENT TRACKING`.
     pub const fn request_reads(&mut self) {
         self.batches.request_reads();
     }

@@ -98,7 +98,8 @@ pub(crate) fn set_witness(store: &mut Store, name: NodeName, address: Option<&st
     true
 }
 
-/// Binds a witness to the cluster of a site, and records that site's address for dialling.
+/// Records the cluster's number and the address of a site that has linked to this witness. `store` is the witness's
+/// own.
 pub(crate) fn record_site_of_witness(store: &mut Store, site: &Hello) {
     let name = NodeName::new(&site.site);
     for (field, value) in [
@@ -125,7 +126,7 @@ pub(crate) fn set_modes(store: &mut Store, modes: &[(Vec<u8>, Mode)]) -> bool {
 }
 
 /// Turns this site into a cluster of its own with a new number. Removes all other members and witnesses, and moves
-/// their homes and the elected home here.
+/// their homes and the elected home here. Also records that issued fencing tokens may be unknown.
 pub(crate) fn leave(store: &mut Store, number: u64) {
     take_homes_of(store, ELECTED);
     for name in witnesses(store) {

@@ -1,4 +1,6 @@
 //! Splits a *payload*, a header with a batch of frames, into messages that the engine accepts, and reassembles it.
+//!
+//! A *part* is the piece of a payload in one message. A *session* is one connection to the engine.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +59,7 @@ impl OutgoingPayload {
         self.latest
     }
 
-    /// Returns the size of the frames that usually fit into one message.
+    /// Returns the number of bytes of frames to collect for one payload, so that it usually fits into one message.
     pub(super) fn batch(&self) -> usize {
         BATCH.min(self.limit / 2)
     }

@@ -1,4 +1,7 @@
 //! A site's data directory on the simulated disk, written and opened by the code of the server.
+//!
+//! A directory is marked as *behind* if other sites may have changes of this site that it lacks. A [`Sabotage`] is a
+//! deliberate violation of the state machine's assumptions, which the fault search must detect.
 
 use std::io;
 

@@ -138,7 +138,8 @@ impl Cluster {
         }
     }
 
-    /// Runs a random command at a site, records it in the history of counters, and returns a line for the trace.
+    /// Runs a random command at a site, records it in the history of counters, and returns a line for the trace. Some
+    /// calls let time pass, remove expired values or update the stable changes instead.
     fn operate(&mut self, site: usize) -> String {
         if self.sites[site].store.format() == FORMAT && self.rng.bool() {
             return self.operate_with_expiries(site);
@@ -199,7 +200,7 @@ impl Cluster {
         format!("s{site}: {command} -> {reply:?}")
     }
 
-    /// Lets a site forget the dots of bits that all others have seen.
+    /// Lets a site recompute which changes are causally stable, so that it can drop their dots.
     fn update_stable(&mut self, site: usize) -> String {
         let others = (0..SITES).filter(|other| *other != site);
         let others: Vec<_> = others

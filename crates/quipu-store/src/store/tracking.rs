@@ -1,6 +1,9 @@
 //! The keys that clients have read and keep a copy of, for `CLIENT TRACKING`.
 //!
 //! The next change of such a key makes it *stale*. The host takes the stale keys and sends the invalidations.
+//!
+//! A *request* is one that this site has forwarded to a home. The home's frame has its changes, and then its *result*.
+//! Changes are attributed to requests so that a client with `NOLOOP` can skip its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -77,7 +80,7 @@ impl ReadTracker {
     /// It is empty if nobody needs that.
     ///
     /// A home writes each result after the changes of its request. Increments come at the end of the frame, so
-    /// their request is known only if there is one.
+    /// their request is known only if the frame has exactly one result.
     pub(super) fn requests_of(&self, changes: &[Change<'_>], me: ReplicaId) -> Vec<Option<u64>> {
         if !self.reports_requests {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! The cost law of the lock: each counter is a queue with one server, and the service time is the time for which the
-//! lock is held.
+//! The cost formula of the lock: each counter is a queue with one server, and the service time is the time for which
+//! the lock is held.
 //!
 //! The closed network of queues is solved by mean value analysis (Reiser and Lavenberg, 1980): an arriving user finds
 //! the queue as it would be with one user less. The service time is constant instead of exponential, so on average

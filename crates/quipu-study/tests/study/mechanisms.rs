@@ -1,4 +1,7 @@
 //! Each mechanism keeps its guarantees and shows exactly its known anomalies.
+//!
+//! The *home* is node `n0`: the store, the leader or the hub of the gossip. The *control* is `Mechanism::Blind`, which
+//! has no concurrency control and must lose adds.
 
 use std::time::Duration;
 

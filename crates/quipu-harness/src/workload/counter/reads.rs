@@ -1,4 +1,7 @@
 //! Checks of every read of a counter, not only of the final ones.
+//!
+//! An add is *refused* if its node answered with a definite error. Maelstrom lets such an add count, so it is in the
+//! acceptable set. The checks here do not.
 
 use std::collections::BTreeMap;
 

@@ -116,7 +116,7 @@ fn assert_right(options: &Options, kind: NodeKind, seeds: u64) {
     );
 }
 
-/// Checks that one of the seeds fails with a kind that contains `kind`.
+/// Checks that one of the seeds has a kind of failure whose name contains `kind`.
 #[track_caller]
 fn assert_caught(options: &Options, make: &MakeNode, seeds: u64, kind: &str) {
     let caught = |found: &Exploration| found.kinds.keys().any(|name| name.contains(kind));

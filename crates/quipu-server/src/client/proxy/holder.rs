@@ -1,7 +1,9 @@
 //! The holder's end of a connection: it runs the proxy's requests, and reports changes of tracked keys.
 //!
-//! Each request has a session and a task of its own, so one that waits for a home holds up no other. One more
-//! client tracks the keys of all requests.
+//! The *proxy* is another server, which forwards the commands of its HTTP clients for a range that this server holds.
+//!
+//! Each request has a [`Session`] and a task of its own, so one that waits for a home holds up no other. One more
+//! client tracks the keys of all requests, as with `CLIENT TRACKING`.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -34,7 +36,8 @@ struct ServedProxy {
     running: Cell<usize>,
 }
 
-/// Serves a proxy at `address` that has sent its greeting, until the connection ends.
+/// Serves a proxy at `address` that has sent its greeting, until the connection ends. Closes it at once
+/// if this server is not sharded.
 pub(in crate::client) async fn accept(
     server: ServerHandle,
     mut reader: ReadEnd,
@@ -196,6 +199,8 @@ impl ServedProxy {
         })
     }
 
+    /// Queues a message for the proxy, and ends the connection if that fails. Then enforces the memory limit of all
+    /// clients.
     fn send(&self, message: &HolderMessage) {
         if self.queue.push(message).is_err() {
             self.client.kill();

@@ -2,6 +2,8 @@
 //!
 //! It passes the session's events to that state machine, registers the requests with the shard, and encodes the
 //! replies.
+//!
+//! A popped element whose reply cannot reach the client is *put back*: it returns to its position in the list.
 
 use quipu_site::forwarding::{
     BatchResult, Cleanup, Context, Delivery, Destination, ForwardError, Forwarder, LeaderStatus,
@@ -289,7 +291,7 @@ impl Session {
         self.report_forwarded_bytes();
     }
 
-    /// Returns true if a result has arrived, or none is awaited.
+    /// Returns true if the oldest batch has its result, its range has moved away, or no batch is pending.
     pub(in crate::client) fn can_collect(&self, server: &Server) -> bool {
         let Some(number) = self.forwarder.awaited_request() else {
             return !self.forwarder.has_pending() || self.forwarder.has_result();
@@ -357,7 +359,8 @@ impl Session {
         self.record_write(shard, global);
     }
 
-    /// Writes one reply of a batch. The reply of one range in a fan-out is merged with the earlier ones instead.
+    /// Writes one reply of a batch. For a command that runs in every range, it merges the reply with those of the
+    /// earlier ranges instead.
     fn write_delivery(&mut self, server: &mut Server, range: u16, delivery: Delivery<'_>) {
         let start = self.out.bytes.len();
         match delivery {

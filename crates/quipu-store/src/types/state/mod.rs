@@ -9,7 +9,8 @@
 //!
 //! - `measured.rs`: a state with its size. `estimate.rs`: when that size is measured for a limit.
 //! - `recent.rs`: the latest deltas, for readers that follow a key.
-//! - `dispute.rs`: two contents under one id, after clients have shared a writer ID.
+//! - `dispute.rs`: a *dispute* is two contents under one id, after two clients have written as the same replica. A
+//!   site resolves it by writing its whole state, as a *settlement*.
 //! - `writes.rs`: joins, copies and dumps. `commands.rs`: `QUIPU.STATE`.
 
 pub(crate) mod commands;

@@ -1,9 +1,12 @@
-//! The bits of a string that `SETBIT` has changed. They lie on top of the written value.
+//! The bits of a string that `SETBIT` has changed. They lie on top of the *written value*, which `SET` has stored.
 //!
 //! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change
 //! different bits of a string, and of a concurrent 1 and 0 the 1 wins. An addition keeps its dot until it is
 //! [causally stable](Stable). It is then *old*: every later removal has seen it, so it is compacted into a plain
 //! bitmap.
+//!
+//! A *conflict* is a change that cannot be merged exactly, because it is concurrent with compacted or folded ones.
+//! Sites can then differ until one of them writes the whole string; see `edit_log.rs`.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -44,7 +47,7 @@ pub(crate) struct Bits {
     ends: BTreeSet<(u32, Dot)>,
     /// The bits that were cleared in a written value: the dot of that value, and the position of the bit.
     zeros: BTreeSet<(Dot, u32)>,
-    /// The [generation](Stable::number) of the stable changes at the last compaction.
+    /// [`Stable::number`] at the last compaction. It changes whenever the set of stable changes does.
     #[serde(skip)]
     searched: u64,
 }
@@ -458,8 +461,8 @@ impl Scalar {
         self.bits().map(Cow::Borrowed)
     }
 
-    /// Adds the changed bits of a snapshot. `name` translates their dots to the incarnation indexes of this
-    /// store.
+    /// Sets the changed bits from a snapshot, if it has any. `name` translates their dots to the incarnation indexes
+    /// of this store.
     pub(crate) fn restore_bits(&mut self, bits: Option<Cow<'_, Bits>>, name: &impl Fn(Dot) -> Dot) {
         if let Some(mut bits) = bits.map(Cow::into_owned) {
             bits.rename(name);

@@ -56,6 +56,7 @@ pub(super) struct RaceEntry {
     pub(super) kind: RaceKind,
     pub(super) count: u64,
     pub(super) key: String,
+    /// The member or field of the key that both sites wrote, or an empty text.
     pub(super) member: String,
     /// The two sites of the example.
     pub(super) sites: [String; 2],

@@ -190,7 +190,7 @@ fn glob_paths(pattern: &Path) -> Vec<PathBuf> {
     })
 }
 
-/// Reads and parses one file, without following `include`.
+/// Reads and parses one file, without following `include`. Its comments need not be valid UTF-8.
 fn parse_file(path: &Path) -> Result<Vec<Line>, Exit> {
     let text = read_text(path).or_else(|error| {
         let is_other_text = |bytes: &Vec<u8>| !bytes.contains(&0) && str::from_utf8(bytes).is_err();
@@ -418,7 +418,8 @@ fn strip_comment(text: &str) -> String {
         .to_owned()
 }
 
-/// Returns the value between quotes. In double quotes, a backslash keeps the next character, as in Redis.
+/// Returns the value between quotes. In double quotes, a backslash keeps the next character. Unlike in Redis, `\n`
+/// and `\x41` are not escapes.
 fn unquote(text: &str) -> Result<String, SyntaxError> {
     let mut characters = text.chars();
     let quote = characters.next();

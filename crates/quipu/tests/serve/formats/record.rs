@@ -1,4 +1,4 @@
-//! Records a set of fixtures with the program under test.
+//! Records a *set* with the program under test: the fixtures of one format, which every later release must read.
 
 use std::fs;
 use std::io::Read;

@@ -58,6 +58,7 @@ fn the_short_encoding_round_trips_in_fewer_bytes() {
 fn corrupt_bytes_are_rejected_or_another_change() {
     for delta in deltas().into_iter().take(90) {
         let short = delta.encode_short();
+        // This delta has no short encoding, so it begins with the version of the normal one.
         if short[0] == 1 {
             continue;
         }

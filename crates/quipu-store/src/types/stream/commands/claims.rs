@@ -42,6 +42,9 @@ impl Claimed {
 
     /// Acknowledges the removed entries, and assigns the claimed ones to the consumer. `args` begins with the key,
     /// the group and the consumer.
+    ///
+    /// `birth` tells apart concurrently created groups of that name. `time` is the new delivery time, and `progress`
+    /// moves the group's cursor.
     fn apply(
         self,
         store: &mut Store,
@@ -153,7 +156,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         }
     }
 
-    // A Redis that this site replicates announces its deliveries in this way.
+    // A Redis that this site follows sends its `XREADGROUP` deliveries as `XCLAIM` with `LASTID`.
     let progress = (options.last > group.last).then(|| {
         let new: Vec<_> = stream
             .undelivered(group)

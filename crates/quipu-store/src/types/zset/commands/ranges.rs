@@ -60,7 +60,8 @@ impl<'a> Ends<'a> {
         })
     }
 
-    /// Returns the ranks of the members in the range. With `is_reversed`, ranks count from the last member.
+    /// Returns the ranks of the members in the range, counted from the first member. With `is_reversed`, the ends of
+    /// [`Self::Ranks`] count from the last member.
     fn ranks(&self, set: &SortedSet, is_reversed: bool) -> Range<usize> {
         let (from, until) = match self {
             Self::Ranks(first, last) => {
@@ -253,7 +254,7 @@ pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     store_scores(store, args[0], &members, "zrangestore", out)
 }
 
-/// Replies with the number of members in a range.
+/// Replies with the number of members in a range, and records the read for the detection of races.
 pub(crate) fn count_range(
     store: &mut Store,
     args: Args<'_>,
