@@ -76,7 +76,7 @@ pub(crate) trait AnyState: Any {
     /// Returns a copy of this state that has joined `states` and then received `deltas`, each in order.
     fn joined_with(&self, states: &[&State], deltas: &[&Delta]) -> State;
 
-    /// Checks the state against the oracle, and the visible value against the specification.
+    /// Checks the state against the [oracle](Subject::check_oracle), and the visible value against the specification.
     fn check_against(&self, past: Past<'_, Operation>) -> Result<(), Broken>;
 
     fn check_oracle(&self) -> Result<(), String>;

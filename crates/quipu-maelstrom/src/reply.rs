@@ -82,7 +82,7 @@ impl std::error::Error for MalformedReply {}
 
 /// Checks the body of a reply against `shape`, and decodes it. An error body is valid for every shape.
 ///
-/// `null` counts as the empty list, as in Maelstrom. An error with a code outside the table comes back as
+/// `null` counts as the empty list, as in Maelstrom. An error with a code that Maelstrom lacks comes back as
 /// [`ErrorKind::Crash`], which is also indefinite, with the code in its text. `init_ok` comes back as
 /// [`Reply::Custom`], and so does a log reply with offsets that [`quipu_node::LogReply`] cannot hold, such as negative
 /// ones.

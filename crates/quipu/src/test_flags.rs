@@ -277,7 +277,7 @@ pub(crate) struct InvalidAvailability {
     value: String,
 }
 
-/// Parses a fraction, or `total` for 1.
+/// Parses a number, or `total` for 1. Does not check that it is between 0 and 1.
 pub(crate) fn parse_availability(text: &str) -> Result<f64, InvalidAvailability> {
     if text == "total" {
         return Ok(1.0);

@@ -1,5 +1,5 @@
 //! An index of transfers (*gifts*) by receiver. It is the inverse of the rows' `given`, so that no look-up has to scan
-//! all rows.
+//! all rows. A [`Row`] has the rights that one replica has created, consumed and transferred.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

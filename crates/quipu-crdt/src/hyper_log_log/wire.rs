@@ -48,7 +48,7 @@ enum EncodedRegisters<const PRECISION: u8> {
 
 /// Decodes a precision, and rejects any but `PRECISION`.
 struct Precision<const PRECISION: u8>;
-/// Decodes a key, and rejects any but `KEY`.
+/// Decodes a key, which is the seed of the hash, and rejects any but `KEY`.
 struct Key<const KEY: u64>;
 struct Listed<const PRECISION: u8>(Sparse<PRECISION>);
 struct All<const PRECISION: u8>(Dense<PRECISION>);

@@ -52,8 +52,8 @@ impl Sequence {
         }
     }
 
-    /// Returns a part of placed or pending characters that starts at `id` and ends at the sequence number `end` or
-    /// earlier, and whether they are deleted. Returns `None` if `id` is unknown.
+    /// Returns known characters from `id` up to the sequence number `end` or earlier, and whether they are deleted.
+    /// They are in the document, or wait for their origins. Returns `None` if `id` is unknown.
     fn known_part(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;

@@ -1,5 +1,5 @@
-//! The replicas that have written in a document: their numbers, their texts, and the leaves of their
-//! characters.
+//! The replicas that have written in a document: their numbers, their texts, and the leaves of the [`Tree`] that hold
+//! their characters.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -23,8 +23,8 @@ pub(super) struct Replicas {
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) id: ReplicaId,
-    /// One more than the highest known sequence number, whether its character is placed, buffered, or only known as
-    /// deleted.
+    /// One more than the highest known sequence number, whether its character is in the document, waits for its
+    /// origins, or is only known as deleted.
     pub(super) next: u32,
     /// The inserted text, in the order of arrival. Spans refer to slices of it.
     pub(super) text: String,
@@ -96,7 +96,7 @@ impl Replicas {
             .map(|number| (*number, self.get(*number)))
     }
 
-    /// The text of a span; empty if it was dropped.
+    /// The text of a span; empty if the span is deleted and its text was dropped.
     #[inline]
     pub(super) fn text(&self, span: &Span) -> &str {
         if span.text == Span::DROPPED {

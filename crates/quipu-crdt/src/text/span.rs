@@ -125,7 +125,7 @@ pub(super) struct Span {
 }
 
 impl Span {
-    /// The start of a text that was dropped.
+    /// The value of `text` in a deleted span whose text was dropped. The span keeps its ids and origins.
     pub(super) const DROPPED: usize = usize::MAX;
 
     /// The maximum number of bytes in a span, so that its sizes fit.

@@ -53,7 +53,7 @@ fn a_sale_of_a_right_that_was_passed_on() {
         },
     );
 
-    // Each row in a delta depends on the next one.
+    // Each shop got the right from the previous one, so the delta of the sale has the slots of all shops.
     assert_growth(
         "the same through n different shops",
         "bytes allocated",

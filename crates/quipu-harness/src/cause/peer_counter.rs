@@ -41,7 +41,8 @@ pub(super) fn find(
         .collect()
 }
 
-/// Explains a read that lacks adds which cannot have reached its node.
+/// Explains a read that lacks adds which cannot have reached its node. If these do not account for the value, it also
+/// tries the last adds before a crash. The cause may be only a possible one.
 fn explain_unreached_adds(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,

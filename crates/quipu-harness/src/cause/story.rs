@@ -45,8 +45,8 @@ impl Sentence {
     }
 }
 
-/// Returns the story of a run whose trace was recorded: its events and faults in order of time, with repeated steps
-/// folded, and then the verdict.
+/// Returns the story of a run whose trace was recorded: its events and faults in order of time, and then the verdict.
+/// Repeated steps are *folded*: left out, and counted at an earlier one.
 pub fn narrate(run: &Run, checked: &Checked) -> Vec<Sentence> {
     let mut sentences = sentences(run.trace.iter().filter(|event| !is_init(event)));
     let fault = |(at, fault): &(Time, Fault)| Sentence::new(Some(*at), format!("fault: {fault}"));

@@ -147,7 +147,8 @@ pub(super) fn guess_worker_count(events: &[Event]) -> u32 {
         .unwrap_or(last.saturating_add(1))
 }
 
-/// The partitions of a run. `nodes` are the names of the nodes; without any, they are n0, n1, and so on.
+/// The starts and ends of a run's partitions. Each gets the kind `Majority`, whichever links it cuts. `nodes` are the
+/// names of the nodes; without any, they are n0, n1, and so on.
 pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault)> {
     let number = |name: &str| match nodes.iter().position(|node| node == name) {
         Some(position) => u16::try_from(position).ok(),

@@ -23,7 +23,8 @@ pub(super) fn is_unfinished(text: &str) -> bool {
 /// The text with which Jepsen's log ends a run, before the analysis.
 const COMPLETE: &str = "Run complete";
 
-/// Reads the events, as [`super::values::read`] does. Other lines of a log are left out.
+/// Passes the events to `sink`. Other lines of a log are left out. If the last event is invalid and not the only one,
+/// it is skipped as truncated, and its line number is returned.
 pub(super) fn read_all(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>, ParseError> {
     let operation_offset = |line: &str| {
         LOG_MARKERS

@@ -107,8 +107,8 @@ pub(super) fn recovery(options: &Options) -> Vec<Fault> {
         .collect()
 }
 
-/// Returns one event for each kind among `faults` that ends it on all nodes. With the nemesis `no-store`, a store
-/// partition is never ended.
+/// Returns one event for each kind among `faults` that ends it on all nodes. With the nemesis `no-store`, nodes
+/// that are cut off from the key-value services stay cut off.
 pub(super) fn end_events<'a>(
     faults: impl IntoIterator<Item = &'a Fault>,
     options: &Options,

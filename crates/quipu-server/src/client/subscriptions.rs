@@ -1,8 +1,8 @@
 //! The subscriptions of one client.
 //!
-//! A change affects the counts of `PUBLISH` and `PUBSUB` at once. If a strong channel has another home, the reply is
-//! [deferred](crate::pubsub::confirmations). Further changes can follow meanwhile, so a pipeline takes
-//! one round trip. All other commands wait, because their replies must not overtake the deferred ones.
+//! A change affects the counts of `PUBLISH` and `PUBSUB` at once. If another site is the home of a channel in the mode
+//! `strong`, the reply is [deferred](crate::pubsub::confirmations). Further changes can follow meanwhile, so a pipeline
+//! takes one round trip. All other commands wait, because their replies must not overtake the deferred ones.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

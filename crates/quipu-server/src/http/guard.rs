@@ -155,7 +155,8 @@ impl Rules {
         ))
     }
 
-    /// Returns the token in the header `Authorization` or in the query, since `EventSource` sends no headers.
+    /// Returns the token in the header `Authorization` or in the query, since `EventSource` sends no headers. Without
+    /// token secrets, the header is ignored. The address for metrics ignores both.
     fn token_in<'a>(&self, request: &'a Request) -> Option<&'a str> {
         let header =
             text(request.headers(), &AUTHORIZATION).and_then(|header| header.split_once(' '));

@@ -147,7 +147,8 @@ impl HttpListener {
         }
     }
 
-    /// Serves one connection until it ends, or its client is killed.
+    /// Serves one connection until it ends, or its client is killed. A running batch of an outbox may outlast the
+    /// connection by the HTTP timeout.
     async fn serve(self: Rc<Self>, server: ServerHandle, socket: TcpStream, client: Rc<Client>) {
         let acceptor = server.borrow().certificates.acceptor();
         let is_encrypted = server.borrow().global.config.has_only_tls();

@@ -1,4 +1,4 @@
-//! The prefixes that a stream can follow. A scan and `CLIENT TRACKING BCAST` see only the keys of one server.
+//! The prefixes that an event stream can follow. A scan and `CLIENT TRACKING BCAST` see only the keys of one server.
 
 use axum::http::StatusCode;
 

@@ -1,6 +1,7 @@
 //! Sends events to one *reader*: a stream of server-sent events, or a channel of a WebSocket.
 //!
 //! A watch uses `CLIENT TRACKING`. When a key is invalidated, the watch reads it again and sends the new value.
+//! A *channel* is the part of a WebSocket that belongs to one browser tab.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -147,7 +148,7 @@ pub(super) enum WatchUpdate {
     Remove(BTreeSet<Subject>),
     /// A new token of the same user.
     Token(Arc<Grant>),
-    /// The reader is about to join this delta, in base64, and so needs no event for it.
+    /// The reader is uploading this delta, in base64, so it needs no event when the server joins it.
     Uploaded {
         key: Vec<u8>,
         delta: String,
@@ -351,7 +352,8 @@ impl Watcher {
         Some(end.saturating_sub(Duration::from_millis(clock::wall())))
     }
 
-    /// Queues the event of an outage if it is due. Returns the time until the next one.
+    /// Queues the event of an outage if it is due. Returns the time until the next one. A channel always gets these
+    /// events, and a stream of server-sent events only if its request has `cursors`.
     fn report_outage(&mut self) -> Option<Duration> {
         // Older clients do not expect this event.
         let is_expected = !matches!(

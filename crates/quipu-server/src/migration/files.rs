@@ -1,4 +1,7 @@
 //! The files of Redis: RDB files, append-only files, and the directories in which Redis 7 keeps both.
+//!
+//! Commands that could change other keys of the server are replayed in a *scratch store* in this process. Its content
+//! is then sent to the server.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};

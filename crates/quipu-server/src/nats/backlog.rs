@@ -9,7 +9,7 @@ const MAX_AGE: u64 = 7000;
 /// The time without a message after which a site is assumed to be either cut off or caught up, in milliseconds.
 const MAX_PAUSE: u64 = 2000;
 
-/// The progress of one session. Times are those of the monotonic clock.
+/// The progress of reading the log over one connection to NATS, a *session*. Times are those of the monotonic clock.
 #[derive(Clone, Copy)]
 pub(super) struct Backlog {
     /// The site has read everything that the log contained at this time.
@@ -29,7 +29,8 @@ impl Backlog {
         }
     }
 
-    /// Records the end of the log, from the reply to a request that was sent at `requested_at`.
+    /// Records the end of the log, from the reply to a request that was sent at `requested_at`. Ignores it while
+    /// an earlier end is still awaited.
     pub(super) fn record_end(&mut self, position: u64, requested_at: u64) {
         self.awaited.get_or_insert((position, requested_at));
         self.advance();

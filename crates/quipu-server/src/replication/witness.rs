@@ -17,7 +17,7 @@ use crate::server::ShardHandle;
 /// The interval between two announcements.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Announces this witness until the session ends.
+/// Announces this witness until the [session](NatsSession), one connection to NATS, ends.
 pub(super) async fn announce(
     shard: ShardHandle,
     session: Rc<NatsSession>,

@@ -1,4 +1,6 @@
 //! The leader role: becoming the leader, periodic work, leadership transfer and stepping down.
+//!
+//! Locks expire by the *group's clock*, which is the leader's wall clock minus a *lag*.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -63,7 +63,7 @@ struct Joined {
 /// The elected home, as one site sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ElectionStatus {
-    /// The leader, if this site is in contact with it, directly or through a relay.
+    /// The leader, if this site is in contact with it, directly or through another site.
     pub leader: Option<NodeName>,
     /// True if requests reach the leader through another site.
     pub is_relayed: bool,
@@ -85,7 +85,8 @@ pub struct ElectionStatus {
     pub open: (usize, usize),
     /// The number of keys in the leader's draft, and their size in bytes. Zeros at other sites.
     pub draft: (usize, usize),
-    /// The time by which the group's clock is behind this site's, in milliseconds, if this site leads.
+    /// The time by which the group's clock, by which locks expire, is behind this site's, in milliseconds, if this site
+    /// leads.
     pub lag: u64,
 }
 
@@ -182,7 +183,7 @@ impl Election {
         });
     }
 
-    /// Sends a voter the entries that it lacks.
+    /// Sends a voter the entries that it lacks, until they exceed `room` bytes.
     pub(crate) fn send_entries(&mut self, to: NodeName, room: usize, cx: &mut Cx<'_>) {
         self.with_raft(cx, |joined, host| joined.raft.send_entries(to, room, host));
     }
@@ -234,6 +235,7 @@ impl Election {
         self.host.alive.insert(name);
     }
 
+    /// Records whether the WAL cannot be written, or its fsync hangs.
     pub(crate) const fn set_unwritable(&mut self, is_unwritable: bool) {
         self.host.is_unwritable = is_unwritable;
     }
@@ -287,6 +289,7 @@ impl Election {
         self.joined.as_mut()?.leader.as_mut().map(Leader::homes_mut)
     }
 
+    /// Frees the keys that the leader's draft has copied from `store`.
     pub(crate) fn release_copies(&mut self, store: &mut Store) {
         if let Some(leader) = self
             .joined
@@ -297,12 +300,14 @@ impl Election {
         }
     }
 
+    /// Returns the bytes that the draft has copied since [`Self::release_copies`], if this site leads.
     pub(crate) fn copied_bytes(&self) -> Option<u64> {
         Some(draft::copied_bytes(
             self.joined.as_ref()?.leader.as_ref()?.draft(),
         ))
     }
 
+    /// Returns the memory of the entries that are not applied yet, including those that wait for their causal past.
     pub(crate) fn uncommitted_bytes(&self) -> usize {
         self.joined
             .as_ref()

@@ -1,4 +1,7 @@
 //! The destination of a connection's command, regardless of the commands before it.
+//!
+//! A local command is *carried* if it is sent to a home because the commands before and after it in a pipeline go
+//! there.
 
 use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT};
 use quipu_store::{CommandSpec, ELECTED, Mode, Routing, flag};
@@ -142,7 +145,8 @@ impl Context<'_> {
         Destination::of(placement, site)
     }
 
-    /// Returns true if a command is local, and would have the same effect at a home.
+    /// Returns true if a command is local, and would have the same effect at a home. Returns false if it blocks, or if
+    /// its expected reply exceeds [`MAX_CARRIED_REPLY`].
     pub(super) fn can_carry(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
         if command.has(flag::RUNS_QUEUE) {
             let queue = self.queue.unwrap_or_default();

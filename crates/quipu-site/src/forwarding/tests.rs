@@ -1,4 +1,6 @@
 //! Tests of each transition of the forwarder. They play the part of the home.
+//!
+//! A local command is *carried* if it is sent to the home because the commands before and after it go there.
 
 use quipu_store::host_commands::PUBLISH;
 use quipu_store::{Mode, Output, Recording};

@@ -43,7 +43,8 @@ impl Orphans {
         (!all.is_empty()).then_some(bytes)
     }
 
-    /// Decodes saved requests, whose results can come after this WAL position. Returns false if they are corrupt.
+    /// Replaces the orphans with saved ones, whose results can come after this WAL position. Returns false if they are
+    /// corrupt or in a newer format.
     pub(crate) fn adopt(&mut self, bytes: &[u8], position: WalOffset) -> bool {
         let [..=FORMAT, bytes @ ..] = bytes else {
             return false;

@@ -3,6 +3,8 @@
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store.
+//!
+//! A flush is *stuck* in the causal buffer if it needs earlier frames that the store no longer keeps in memory.
 
 mod causal_buffer;
 mod confirmed;
@@ -135,8 +137,8 @@ impl Replica {
         is_due
     }
 
-    /// Records whether the data directory is marked as behind. While it is, results may be sent before they are
-    /// written.
+    /// Records whether the data directory is marked as behind, so that a restart would first catch up with all members.
+    /// While it is, the results of requests may be sent before they are durable.
     pub(crate) const fn set_marked_behind(&mut self, is_marked_behind: bool) {
         self.holdback.set_marked_behind(is_marked_behind);
     }
@@ -146,8 +148,8 @@ impl Replica {
         self.holdback.take_withheld()
     }
 
-    /// Writes this site's address and event filter into the reserved key, unless they are there or the site
-    /// may not write yet. Others may have forgotten the site while it was away.
+    /// Writes this site's address and its filter of keyspace events into the reserved key, unless they are there or the
+    /// site may not write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
         let may_write = !(self.is_loading() || self.is_read_only || self.clock.is_unverified());
         if !may_write {
@@ -243,7 +245,8 @@ impl Cx<'_> {
         }
     }
 
-    /// Records that the WAL ends with the result of a request. Own frames are held back until it is durable.
+    /// Records that the WAL ends with the result of a request. Own frames are held back until it is durable,
+    /// unless the data directory is marked as behind. Does nothing for a draft.
     pub(crate) fn hold_back_results(&mut self) {
         if self.source.is_none() {
             self.replica.holdback.record_results(self.wal.end());

@@ -1,6 +1,8 @@
 //! Snapshots: a site saves one on disk, and receives one if it lacks more than a peer's WAL has.
 //!
 //! `rejoin.rs` decides when a received snapshot is merged. `replication/peers.rs` sends them.
+//!
+//! A snapshot begins with a *head*, which has its version and metadata. *Chunks* with the keys follow.
 
 mod rejoin;
 
@@ -187,6 +189,7 @@ impl Snapshots {
         self.begun
     }
 
+    /// Returns true while chunks of a snapshot remain to be emitted. See also [`Self::is_in_progress`].
     pub(crate) const fn is_saving(&self) -> bool {
         self.unfinished.is_some()
     }
@@ -213,8 +216,8 @@ impl Snapshots {
         self.save_if_due(peers, cx);
     }
 
-    /// Begins to save a snapshot, after merging any data that a rejoin has set aside. If that merge fails, saving
-    /// stops.
+    /// Begins to save a snapshot, after merging any local data that was set aside to load the snapshot of a diverged
+    /// site. If that merge fails, saving stops.
     fn begin(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         if !self.rejoin.merge(peers, cx) {
             self.next_begin = MonotonicTime::MAX;

@@ -3,6 +3,9 @@
 //! A chunk can only be decoded from its start, so the list caches two cursors: the end, for pushes,
 //! and a bookmark. Pops at the tail keep the bookmark a few elements before the end, and a reader
 //! can set it.
+//!
+//! A *position* is the sort key of an element, such as a stream id. An element is *simple* if it has one value, and
+//! its position is a [`SimplePosition`].
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;

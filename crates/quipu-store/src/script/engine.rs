@@ -16,7 +16,7 @@ use crate::store::Store;
 /// Maximum number of compiled programs. All are dropped when there are more.
 const MAX_PROGRAMS: usize = 1000;
 
-/// Maximum size of the compiled programs, in bytes. All are dropped when they exceed it.
+/// The memory of the interpreter for scripts, in bytes, above which it drops all programs before it compiles another.
 const MAX_PROGRAM_BYTES: usize = 16 << 20;
 
 /// The names of scripts and libraries in errors, as in Redis.

@@ -4,6 +4,9 @@
 //! its window fail. If reads come at random at a rate r, changes happen every window + 1/r, and an attempt succeeds
 //! with probability 1 / (1 + r window), which is 1 - (rate of changes by others) x window. Clients that fail back off
 //! and read again. The law finds the rate of changes that satisfies Little's law for the given number of clients.
+//!
+//! A client backs off for a random time up to a bound, the *span*. The *home* is the node with the store. Times are in
+//! milliseconds, and rates are per second.
 
 use std::time::Duration;
 
@@ -46,7 +49,7 @@ pub(super) fn predict(times: &Times, setup: &Setup) -> Prediction {
     }
 }
 
-/// The share of changes made by other users.
+/// The share of changes made by other clients.
 fn share_of_others(times: &Times) -> f64 {
     (times.clients - 1.0) / times.clients
 }

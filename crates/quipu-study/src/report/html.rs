@@ -9,7 +9,7 @@ use crate::plot::Picture;
 use crate::sweep::Section;
 use crate::table::{Table, escaped, inline_html};
 
-/// The pictures that are also shown below the answer.
+/// The pictures that are also shown below the *answer*, which is the first section of the conclusions.
 const HEADLINE_PICTURES: [&str; 2] = ["latency", "goodput-hot-key"];
 
 /// The report as an HTML page.

@@ -53,7 +53,8 @@ pub(super) fn run_count(text: &str) -> usize {
     chars.chunk_by(|one, next| one == next).count()
 }
 
-/// The story and the picture of two words typed at the same time.
+/// The story and the picture of two words typed at the same time. Uses the first seed below 100 that interleaves them,
+/// or else 0.
 pub(super) fn story(algorithm: usize, typing: Typing) -> Story {
     let is_interleaved = |seed: &u64| run_count(&merged_text(algorithm, typing, *seed)) > 2;
     let seed = (0..100).find(is_interleaved).unwrap_or(0);

@@ -71,7 +71,8 @@ impl BoundedCounterNode {
 
         if let Err(mut error) = changed {
             if let RightsError::Insufficient(shortage) = &mut error {
-                // Only rights to the same key can help.
+                // Only rights to the same key can help. The replica id of a keyed counter has the key as its
+                // incarnation.
                 shortage
                     .elsewhere
                     .retain(|(holder, _)| holder.incarnation == key);

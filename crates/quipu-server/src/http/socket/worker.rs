@@ -1,4 +1,4 @@
-//! An additional client of the server, for work that must not hold up the other requests of a socket.
+//! An additional client of the server, for work that must not hold up the other requests of a WebSocket.
 
 use std::rc::Rc;
 

@@ -31,6 +31,7 @@ fn history(others: &[&str]) -> (Vec<Frame>, Vec<Frame>) {
 }
 
 impl Host {
+    /// Opens a site with these frames, and ticks a second later. `is_behind` marks it as restored from a backup.
     fn start(name: &str, frames: &[Frame], peers: &[&str], is_behind: bool) -> Self {
         let settings = Settings {
             peers: peers.iter().map(ToString::to_string).collect(),
@@ -44,6 +45,7 @@ impl Host {
         host
     }
 
+    /// Advances the clock by `millis`, and ticks. Returns true if the site then runs coordinated commands itself.
     fn decides_after(&mut self, millis: u64) -> bool {
         self.at((self.now.wall + millis).0).step(Input::Tick);
         self.can_run_here(&self.placement_of_key(b"k", quipu_store::Mode::Decisions))

@@ -72,11 +72,12 @@ impl LateExpiry<'_> {
     }
 
     /// Returns true if the expiry hides an unseen value that may have been written after it. `written` is the time of
-    /// the value, rounded down to its interval.
+    /// the value, which may be up to [`INTERVAL`] too early, because the history rounds times down.
     const fn may_hide(&self, dot: Dot, written: u64) -> bool {
         self.is_unseen(dot) && written < self.expiry.until && self.expiry.until < written + INTERVAL
     }
 
+    /// Returns true for a change of this site that the expiry's author had not seen.
     const fn is_unseen(&self, dot: Dot) -> bool {
         dot.incarnation() == self.me && dot.number() > self.seen
     }

@@ -4,7 +4,7 @@
 //! value, and need only one sum for each incarnation.
 //!
 //! - `partial_sum.rs`: the compact encoding of such a sum. `ids.rs`: the ids that deduplicate increments.
-//! - `source.rs`: the flag that protects the position of an event source from eviction.
+//! - `source.rs`: the flag that protects a key from eviction if it records how far `QUIPU.FROM` has counted a source.
 //! - `commands.rs`: `INCR` and its relatives. `commands/`: exactly-once counting, and sliding windows.
 
 pub(crate) mod commands;

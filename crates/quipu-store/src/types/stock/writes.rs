@@ -1,4 +1,8 @@
 //! Reading stocks, and selling and moving their units.
+//!
+//! A stock is a hash with a field for each share. Each generation has one more field, its *marker*, without which its
+//! shares cannot be sold. *Legacy* shares have no generation. If two sites have made the same sale, one of them gets
+//! its units back as a *refund*.
 
 use std::ops::Range;
 

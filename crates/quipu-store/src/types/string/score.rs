@@ -131,7 +131,8 @@ impl Scalar {
     }
 }
 
-/// Returns the score that is encoded in a [block](crate::collections::Block).
+/// Returns the score that is encoded in a [block](crate::collections::Block). The encodings 0 and 1 are a written
+/// score alone, and higher ones have increments; see [`packed`].
 #[inline]
 pub(crate) fn score_in(encoding: u8, value: &[u8]) -> f64 {
     if encoding > 1 {

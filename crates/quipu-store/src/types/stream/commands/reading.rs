@@ -129,7 +129,7 @@ fn is_retry_of_blocked_read(args: Args<'_>) -> bool {
         .is_some_and(|id| id.contains(&(SEPARATOR as u8)))
 }
 
-/// Returns the last entry for the id `+` (`is_last`), and otherwise the entries after `position`.
+/// Returns the last entry for the id `+` (`is_last`) if there is one, and otherwise the entries after `position`.
 fn entries_to_read<'a>(
     store: &'a Store,
     key: &[u8],
