@@ -16,7 +16,7 @@ pub(crate) type Span = (ReplicaId, u64, u64);
 /// Dots and their values. Equal contents have one representation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct DotRuns<V> {
-    /// No row is empty.
+    /// The *row* of each replica: its runs. No row is empty.
     rows: SmallMap<ReplicaId, Runs<V>>,
 }
 

@@ -1,5 +1,7 @@
 //! Replicas that will never write again: see [`ReplicaId`] for the rules by type.
 //!
+//! A *member* is any holder of a copy of the state.
+//!
 //! *Why changes keep their dots.* The live changes of a retired replica could instead be moved to new dots of an active
 //! replica. But a concurrent removal names the old dot, so the removed value would return. And if two members did this
 //! at the same time, the steps of a counter would count twice. Continuing under the retired id has neither problem.

@@ -27,7 +27,8 @@ impl Replica {
         }
     }
 
-    /// The id under which a restarted node continues: `self`, or the node's first incarnation if `keeps_id`.
+    /// The id that the type under test gets after a restart as the incarnation `self`. That is `self`, unless nodes
+    /// keep their ids. It is then the node's first incarnation.
     pub(crate) fn id_after_restart(self, keeps_id: bool) -> Self {
         if keeps_id {
             Self::first(self.node)

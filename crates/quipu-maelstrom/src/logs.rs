@@ -1,4 +1,4 @@
-//! Requests to logs and their replies: the fields of each message.
+//! Requests to the logs of the `kafka` workload, and their replies: the fields of each message.
 
 use std::sync::Arc;
 

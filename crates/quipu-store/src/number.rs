@@ -1,4 +1,6 @@
 //! Exact decimals, for counters.
+//!
+//! A number is stored as an integer count of *units* of 10^-17.
 
 use std::cmp::Ordering;
 use std::fmt;

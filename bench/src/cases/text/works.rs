@@ -1,4 +1,7 @@
 //! The measured tasks on a text, generic over the library. Each function returns the sampler of one task.
+//!
+//! A *session* is a recorded editing history of a text. A *recording* is the messages and the document that a library
+//! produces from it. A *sampler* takes one measurement for a row of the report.
 
 use std::cell::LazyCell;
 use std::rc::Rc;

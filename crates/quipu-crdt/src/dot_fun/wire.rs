@@ -4,6 +4,8 @@
 //! `[[["n0@1f", 3], "milk"]]`. In binary formats it is a map from replicas to their entries. An entry is the
 //! number of counters skipped since the last one, and the value. So a replica is written once, and a dot
 //! takes one byte if the format writes small numbers in one.
+//!
+//! A *row* is a replica with its entries. The *legacy format* of earlier releases is a list of rows.
 
 use core::fmt;
 use core::marker::PhantomData;

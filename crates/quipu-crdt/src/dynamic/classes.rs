@@ -25,7 +25,8 @@ macro_rules! decoders {
     };
 }
 
-/// The decoders of all classes. `Text` comes first, because only it reads the short encoding, which has no kind.
+/// The decoders of all classes. `Text` comes first, because only it reads the short encoding of text
+/// deltas, which has no [`Kind`] byte.
 const DECODERS: &[Decoder] = decoders! {
     "Text": Text => |text, _| text.to_string().into();
     "Cart": Causal<Cart<String>> => |state, _| cart(state);
@@ -53,7 +54,7 @@ const DECODERS: &[Decoder] = decoders! {
 
 type Map<V> = Causal<OrMap<String, V>>;
 
-/// The maximum number of open orders that are compared with each other, which takes quadratic time.
+/// The maximum number of a cart's open orders that are checked for overlaps, which takes quadratic time.
 const MAX_COMPARED_ORDERS: usize = 256;
 
 /// Decodes a state of the class that the bytes name.
@@ -179,7 +180,8 @@ impl Codec for AmountClass {
     }
 }
 
-/// The plain value of a cart: its lines and its open orders.
+/// The plain value of a cart: its lines and its open orders. `overlaps` lists the other orders that took some of the
+/// same quantities. It is null if there are more than [`MAX_COMPARED_ORDERS`] orders.
 fn cart(cart: &Cart<String>) -> Json {
     let line = |product: &str, quantity: u128, notes: Json| {
         record([

@@ -8,7 +8,7 @@ use quipu_laws::{History, OperationId, Operations, Past};
 use crate::json::to_value;
 use crate::kind::{Args, Command, Kind, number, unknown};
 
-/// Buckets of 10, windows of 3, lateness of 1: four buckets are kept.
+/// Buckets of 10 time units, and windows of 3 buckets. An event may be 1 bucket late, so four buckets are kept.
 type Windows = WindowedCounter<10, 3, 1>;
 
 /// The amount and the bucket of an event.
@@ -81,7 +81,7 @@ impl Kind for Windows {
         (buckets, self.late())
     }
 
-    /// The events in the four newest buckets that were not late where they were received.
+    /// The events in the four newest buckets that were not late at the replica that added them.
     fn specification(past: Past<'_, Command>) -> Self::View {
         let mut buckets = BTreeMap::new();
         let mut too_late = 0;

@@ -4,9 +4,10 @@ use quipu_crdt::{Added, Forgotten, Lattice, Overflow, TooFarAhead, WindowedCount
 
 use crate::{assert_lattice_laws, replica};
 
-/// Buckets of 10, windows of 3, lateness of 1: four buckets are kept.
+/// Buckets of 10 time units, and windows of 3 buckets. An event may be 1 bucket late, so four buckets are kept.
 type Small = WindowedCounter<10, 3, 1>;
 
+/// The latest time of an event that `add` accepts.
 const NOT_AFTER: u64 = 150;
 
 /// Enumerates all states with at most one event in each of seven buckets. A join drops old buckets, and the triples of

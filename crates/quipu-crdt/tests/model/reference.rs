@@ -15,6 +15,7 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
+    /// Adds an element with a new dot, which replaces its other dots, and returns the delta.
     pub(crate) fn add(&mut self, replica: ReplicaId, element: u64) -> Self {
         let mine = self.seen.iter().filter(|dot| dot.replica == replica);
         let dot = dot(
@@ -29,6 +30,7 @@ impl Reference {
         delta
     }
 
+    /// Removes an element, and returns the delta.
     pub(crate) fn remove(&mut self, element: u64) -> Self {
         let gone = self.dots_of(element);
         self.alive.retain(|dot, _| !gone.contains(dot));

@@ -7,9 +7,11 @@ use super::reference::{Dots, context_of, dot, dots_of, replica};
 /// One step of a change.
 #[derive(Clone, Copy, Debug)]
 enum Step {
+    /// Creates a dot.
     Make,
+    /// Removes a dot.
     Forget(Dot),
-    /// Removes a dot in a part of the change.
+    /// Removes a dot through a nested writer: see [`Writer::part`].
     ForgetInPart(Dot),
 }
 

@@ -3,6 +3,8 @@
 //! Scenes look at a node's messages, replies and store calls, never at its source, so they work for any language and
 //! style. Each add has a delta of [`UNIT`] times its own power of two. Any sum of deltas, wherever it appears in a
 //! message, therefore identifies the adds that it contains.
+//!
+//! A *store* is one of Maelstrom's key-value services, such as `seq-kv`.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
@@ -23,7 +25,8 @@ const UNIT: i64 = 100_003;
 /// The maximum number of adds in a scene. Their sum still fits into 32 bits.
 const MAX_ADDS: u16 = 12;
 
-/// The default latency in milliseconds. It divides no usual tick, so that arrivals rarely coincide with ticks.
+/// The default latency in milliseconds. Nodes rarely use a multiple of it as the period of a timer, so arrivals rarely
+/// coincide with timers.
 pub(super) const LATENCY: f64 = 7.0;
 
 /// Maelstrom's code for a request whose condition does not hold, such as a swap from another value.

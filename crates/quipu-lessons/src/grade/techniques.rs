@@ -86,7 +86,8 @@ fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
 }
 
 /// True if concurrent words merge as in an RGA: typed forwards they stay whole, and typed backwards they interleave,
-/// newest character first. Fractional indexes interleave in both cases, Fugue and YATA in neither.
+/// newest character first. Fractional indexes interleave in both cases, Fugue and YATA in neither. `None` if the node
+/// fails or returns no text.
 fn orders_like_rga(stage: &Stage<'_>) -> Option<bool> {
     // n0 types "abc" and n1 "xyz". A `step` of 1 types forwards, and 0 backwards.
     let merged = |step: u16| {

@@ -61,8 +61,8 @@ impl User {
         }
     }
 
-    /// Replaces `nopass` by the site's passwords. If the site has none, the user stays enabled only on a
-    /// server that other machines cannot reach.
+    /// Replaces `nopass` by the passwords of the site's `requirepass`. If it has none, the user stays enabled only on a
+    /// server that other machines cannot reach. Does nothing for a user without `nopass`.
     pub(super) fn apply_site_passwords<'a>(
         &mut self,
         passwords: impl Iterator<Item = &'a String>,

@@ -1,6 +1,8 @@
 //! The task of one client's connection: it reads input, executes commands, waits where they must, and sends replies.
 //!
 //! Other sites and proxies connect to the same port. Their first bytes identify them, and the socket is then passed on.
+//! A *proxy* is another server that forwards the commands of its HTTP clients. A [`Session`] is the state that Redis
+//! keeps for a connection, and a *shard* is this server's copy of one range, or of all keys.
 
 use std::fs::File;
 use std::future::pending;
@@ -63,7 +65,8 @@ enum ConnectionEnd {
     Proxy,
 }
 
-/// Serves one client until it disconnects.
+/// Serves one client until it disconnects. If the other end is a site or a proxy, serves its link or its commands
+/// instead.
 pub(crate) async fn serve(
     server: ServerHandle,
     socket: Accepted,
@@ -435,7 +438,8 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Waits for the saves of shards, and writes the reply. Returns true if it has sent a file, which ends the
+    /// Waits until shards have saved their RDB files, and writes the reply. Each save is a range and a number. With
+    /// `sends_file`, the reply is the files, joined into one. Returns true if it has sent that, which ends the
     /// connection.
     async fn reply_after_saves(
         &mut self,
@@ -588,7 +592,8 @@ impl<'a> Connection<'a> {
     }
 }
 
-/// Executes the commands at the beginning of an input. Returns the number of bytes that they take.
+/// Executes the commands at the beginning of an input. Returns the number of bytes that they take, and the reason for
+/// stopping.
 type Execute<'a> = dyn FnMut(&[u8]) -> (usize, Stop) + 'a;
 
 /// The bytes that a client has sent, and that are not executed yet.

@@ -26,7 +26,7 @@ pub(crate) struct EncodedReplies {
 }
 
 impl EncodedReplies {
-    /// Replaces the replies with an error if they have more than `max` bytes.
+    /// Replaces the replies with an error if they have more than `max` bytes. No later command may run then.
     pub(super) fn limit_to(self, max: usize) -> Self {
         if self.bytes.len() <= max {
             self
@@ -49,6 +49,7 @@ pub(crate) fn outgoing(client: &Rc<Client>) -> Rc<Outgoing> {
 }
 
 /// Executes commands at this server, and returns their replies once they need not wait for the WAL any more.
+/// If they exceed the client's output limit, the last reply is an error, and no later command may run.
 pub(super) async fn execute(
     server: &ServerHandle,
     session: &mut Session,

@@ -3,6 +3,8 @@
 //! With a shared log, frames need no links, but heartbeats, requests to homes and published messages do.
 //!
 //! Each message asks for a reply, only so that NATS reports at once if the other process has ended.
+//!
+//! A [`NatsSession`] is one connection to NATS, which is replaced after an error. Its tunnels end with it.
 
 use std::io;
 use std::rc::Rc;
@@ -24,8 +26,8 @@ use crate::tasks::spawn;
 /// The maximum number of bytes of one message.
 const MAX_MESSAGE: usize = 64 << 10;
 
-/// The maximum number of received bytes that the link has not read yet. Only a release without flow control sends that
-/// many, and its tunnel then ends.
+/// The maximum number of received bytes that the link has not read yet. Only a peer whose older release has no flow
+/// control sends that many, and its tunnel then ends.
 const MAX_RECEIVED: usize = 48 << 20;
 
 /// The header with the subject for the bytes to the site that begins a link.
@@ -85,7 +87,8 @@ pub(crate) async fn accept_all(
             .and_then(|headers| headers.get(REPLY_TO))
             .map(ToString::to_string);
         let (Some(remote), Some(reply)) = (remote, call.reply) else {
-            // A read replica lacks a value, and gets it via the shared log. It asks again during a script.
+            // A read replica lacks a value or has a conflict, and is answered via the shared log. While a script is
+            // paused, the request is dropped, and the replica asks again.
             if matches!(
                 Message::decode(&call.payload),
                 Some(Message::MissingValue(_) | Message::EditConflict(_))

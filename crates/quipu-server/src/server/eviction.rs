@@ -1,4 +1,7 @@
 //! `maxmemory` for the whole server. Its ranges share one limit, so any of them can evict for the others.
+//!
+//! A *shard* is this server's copy of a range. Its *rank* is that of the next key that its policy would remove, and the
+//! shard with the lowest rank should evict.
 
 use std::time::Duration;
 
@@ -99,7 +102,8 @@ pub(crate) fn is_eviction_blocked(server: &Server) -> bool {
         .any(|shard| shard.is_eviction_blocked(&server.global))
 }
 
-/// Evicts keys for one time slice, or until there is enough room.
+/// Evicts keys for one time slice, or until there is enough room. Returns `Full` if no key can be evicted, and
+/// `Reclaiming` if the time is up or eviction must wait.
 fn evict(server: &mut Server) -> MemoryStatus {
     let begin = clock::instant();
     while begin.elapsed() < TIME_SLICE && !is_eviction_blocked(server) {

@@ -1,6 +1,7 @@
 //! Keeps users and function libraries the same in all ranges of a sharded server.
 //!
-//! Each range stores and replicates its own copy. Each entry has a *revision*, and the latest revision wins.
+//! Each range stores and replicates its own copy. Each entry has a *revision*, and the latest revision wins: see
+//! [`Revisions`]. A *shard* is this server's copy of a range. The *metadata* are the fields of the reserved key.
 
 use quipu_site::{MetadataVersion, Site};
 use quipu_store::Revisions;
@@ -17,7 +18,7 @@ pub(crate) type Merged = Vec<(MetadataVersion, u8)>;
 
 impl Server {
     /// Copies the latest users and functions to all shards, if those of any shard have changed. Skips a shard that is
-    /// being released. Does nothing without sharding, or while a script is paused.
+    /// loading, a read replica or being released. Does nothing without sharding, or while a script is paused.
     pub(crate) fn merge_shared(&mut self) {
         let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else {
             return;
@@ -42,7 +43,8 @@ impl Server {
         }
     }
 
-    /// Copies the users and functions to a newly acquired shard, including legacy entries without revisions.
+    /// Copies the users and functions to a newly acquired shard, including entries from before format 6, which have no
+    /// revisions. Warns about such users that only one side has. Also copies the setting for approximate stream trims.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.latest_revisions();
         let first = &self.shards.first().site;
@@ -67,6 +69,7 @@ impl Server {
         self.merge_shared();
     }
 
+    /// Returns the sites of the shards that have their data, without read replicas.
     fn loaded_sites(&self) -> impl Iterator<Item = &Site> {
         self.shards
             .iter()

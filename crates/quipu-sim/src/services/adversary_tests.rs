@@ -1,4 +1,7 @@
 //! Tests that the adversary is sequentially consistent, yet returns stale values wherever it may.
+//!
+//! The *adversary* is a `seq-kv` that inserts each operation as early in its total order as it can. If a lock is taken
+//! in the past, its release is inserted at once, as a *debt* that the caller has yet to make.
 
 use quipu_node::Rng;
 

@@ -1,4 +1,7 @@
 //! Tests of the four services, including how often they give stale answers.
+//!
+//! A *strict* store is `seq-kv` with [`SeqKvModel::Strict`]. An [`Observation`] tells on which state a request ran, and
+//! which changes that state lacked.
 
 use super::replay::{AnsweredOperation, cas, check_order, create, read, write};
 use super::*;

@@ -1,5 +1,5 @@
-//! The bootstrap of an elected home: finding the first voters, and switching the prefixes that were waiting for
-//! enough voters.
+//! The bootstrap of an elected home: finding the first voters, and moving to it the key prefixes that were waiting for
+//! enough voters. Each prefix has a home.
 
 use quipu_store::{ELECTED, ELECTIONS, Store, Voter, elect_home, has_first_voters};
 
@@ -9,7 +9,8 @@ use crate::replica::{Cx, members};
 use crate::replication::{Peer, Peers, VoteLinks};
 
 /// Records the linked witnesses, and tells the store which sites could be the first voters. Once there are enough,
-/// moves the waiting prefixes to the elected home.
+/// moves the waiting prefixes whose home is this site to the elected home. Does nothing on a read replica, while the
+/// site is loading, or while its clock is unverified.
 pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<'_>) {
     if cx.replica.is_loading() || cx.replica.is_read_replica() || cx.replica.clock().is_unverified()
     {
@@ -69,7 +70,8 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
     false
 }
 
-/// Returns this site, the members that are in sync with it, and then the witnesses.
+/// Returns the sites that could be the first voters: this site, the reachable members that have been in sync with it,
+/// and then the linked witnesses. Leaves out those that cannot vote.
 fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
     let mut candidates = Vec::new();
     let mut add = |name, directory, is_witness| {

@@ -1,4 +1,6 @@
-//! The requests that a home has received from one site, and the results that this site has not confirmed.
+//! The requests that a home has received from one site, and the results that the site has not confirmed.
+//!
+//! The home writes each result into its WAL. The asking site *confirms* it by acknowledging that position of the WAL.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -81,7 +83,8 @@ impl Inbox {
         }
     }
 
-    /// Adds the digests that have arrived after a request.
+    /// Sets the digests of a queued request's [previews](super::previews), which arrive after the request. Ignores them
+    /// if there are more digests than commands.
     pub(super) fn add_previews(&mut self, serial: u64, previews: PreviewDigests) {
         // This limits their memory by that of the task.
         let fits = |request: &&mut ReceivedRequest| previews.len() <= request.task.commands.len();
@@ -122,6 +125,7 @@ impl Inbox {
     }
 
     /// Records a request that this site does not run now. Its site sends it again after the move of its home.
+    /// A blocking command is not recorded, so later requests may overtake it.
     pub(super) fn skip(&mut self, serial: u64, task: &Task) {
         if task.blocking_command().is_none() {
             self.skipped.insert(serial, task.key.clone());

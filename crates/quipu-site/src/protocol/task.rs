@@ -4,7 +4,7 @@ use quipu_store::{CommandSpec, Mode};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-/// The last command of a task whose reads the home lists. No client can call it.
+/// The command that [`Task::ask_for_reads`] appends. No client can call it.
 const LIST_READS: &[u8] = b"QUIPU.READS";
 
 /// Commands that a home runs together: a transaction, or a part of a pipeline.
@@ -76,7 +76,7 @@ impl Task {
     }
 
     /// Returns true if the task may pop elements or take units that can be put back. That excludes a transaction of
-    /// several commands, because its other commands may depend on the pop.
+    /// several commands, because its other commands may depend on the pop. A script that may write counts as a pop.
     pub(crate) fn can_put_back(&self) -> bool {
         let takes = |args: &Vec<ByteBuf>| {
             CommandSpec::find(args)
@@ -86,7 +86,7 @@ impl Task {
             && (self.units().is_some() || self.commands.iter().any(takes))
     }
 
-    /// Returns the arguments of the only command, without its name.
+    /// Returns the arguments of the first command, without its name.
     pub(crate) fn arguments(&self) -> Vec<&[u8]> {
         self.commands
             .first()

@@ -1,4 +1,5 @@
 //! Elements in the order of their positions, in [chunks](super::chunk): the content of lists and streams.
+//! A *position* is the sort key of an element, such as a stream id. A *write* is one value with its dot.
 //!
 //! There are two kinds of change. A [*put*](Sequence::put) writes a value at a position, and replaces the values
 //! that its author had seen there. A *cut* [removes](Sequence::retain) the values that its author had seen between
@@ -112,7 +113,7 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Returns the elements from the first one for which `is_before` is false.
+    /// Returns the elements from the first one for which `is_before` is false. It must be false for all later ones too.
     pub(crate) fn seek(
         &self,
         is_before: impl Fn(&Element<'_, S>) -> bool,
@@ -227,7 +228,7 @@ impl<S: SimplePosition> Sequence<S> {
         }
     }
 
-    /// Inserts elements at their positions. Values that are at a position already stay, as concurrent ones.
+    /// Inserts elements at their positions. Existing values at these positions stay, as concurrent ones.
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else {
             return;

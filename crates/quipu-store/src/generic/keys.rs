@@ -194,7 +194,8 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 
 /// Replaces the content and the expiry of `to` with those of `from`. Returns false if `from` does not exist.
 ///
-/// Like Redis, this raises the keyspace event `new` even if it replaces a key.
+/// Like Redis, this raises the keyspace event `new` even if it replaces a key. The copy of a stock begins a new
+/// generation.
 fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     let Some(content) = store.get(from) else {
         return false;

@@ -40,7 +40,8 @@ impl Function {
     }
 }
 
-/// The function with which the launcher of a library closes the registry.
+/// The function that is called after the code of a library has run. It ends the registration of functions, and gives
+/// the library the same `redis` table as scripts have. Scripts cannot call it.
 pub(super) static CLOSE: Native = Function::Close.named("close");
 
 /// The function that only libraries see.
@@ -56,7 +57,7 @@ static FUNCTIONS: &[Native] = &[
     Function::SetRepl.named("set_repl"),
     Function::CheckAcl.named("acl_check_cmd"),
     Function::Log.named("log"),
-    // These two do the same in Redis, unless a debugger runs.
+    // In Redis, too, these two have no effect unless a debugger runs.
     Native::new("breakpoint", |call| {
         call.push_result(false);
         Ok(())

@@ -14,7 +14,7 @@ use crate::causal::{Dot, History, interval};
 use crate::keyspace::EditConflict;
 use crate::types::{Change, Scalar, Target};
 
-/// The progress that every site of a group has reached.
+/// The progress that each of several sites has reached.
 #[derive(Clone, Debug, Default)]
 pub struct CommonProgress {
     /// The changes that all of these sites have. This store must also have every change that they had at
@@ -25,7 +25,8 @@ pub struct CommonProgress {
 }
 
 impl CommonProgress {
-    /// Returns true if all of these sites have a change, and their clocks are past its interval.
+    /// Returns true if all of these sites have a change, and their clocks are past the [`interval`] in which it was
+    /// made. The times of changes are rounded to such intervals.
     fn has(&self, dot: Dot, history: &History) -> bool {
         dot.number() <= self.version.of(history.id(dot.incarnation()))
             && history.time(dot) < interval(self.time)
@@ -33,11 +34,11 @@ impl CommonProgress {
 }
 
 /// Folds the edits of some strings. `all` is the progress of all other members (`others`), and `present` is
-/// the progress of the linked members only. `present` is used once the edits take too much memory. If sites
-/// can join unnoticed, `preceding` has the changes that they receive before they write.
+/// the progress of the linked members only. `present` is used once the edits take too much memory. With a shared log,
+/// sites can join unnoticed, and `preceding` has the changes that they are certain to receive before they write.
 ///
-/// Returns the strings that may differ between sites, and whose changes all present sites have. Each comes with a
-/// site that has changed it. One member must [rewrite them](rewrite_string).
+/// Returns the strings that may differ between sites, and whose changes all linked members have. Each comes with a
+/// site that has changed it. One member must [rewrite them](rewrite_string). Each new conflict counts as a race.
 pub fn fold_edits(
     store: &mut Store,
     others: &[NodeName],

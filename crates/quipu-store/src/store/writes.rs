@@ -1,6 +1,9 @@
 //! The writes that all data types share: removing and expiring keys, and the store's metadata.
 //!
-//! The short path of `INCR` is here too, because it changes the keyspace without a [`Change`].
+//! The fast path of `INCR` is here too, because it changes the keyspace without a [`Change`].
+//!
+//! An expiry that has passed stays stored for a while, and hides the values that were written before it: see
+//! [`crate::types::expiries`]. A counter keeps one *sum* of increments for each incarnation: see [`super::sums`].
 
 use quipu_crdt::VersionVector;
 use quipu_rdb::Value;
@@ -39,7 +42,8 @@ pub(crate) trait Portable {
     }
 }
 
-/// The time before the earliest pending expiry for which the times of changes are still kept, in milliseconds.
+/// The store records when each change was made, to tell which values an expiry hides. It keeps these times for this
+/// many milliseconds before the earliest expiry that may still need them.
 pub(super) const TIME_RETENTION: u64 = 600_000;
 
 /// The time after which a site cleans up an expiry that another site has set, in milliseconds.
@@ -179,12 +183,13 @@ impl Store {
         self.write_expiry(key, until, false);
     }
 
-    /// Returns true if a command that sets this expiry removes its key at once.
+    /// Returns true if a command that sets this expiry removes its key at once. Always false for a command that a
+    /// migration replays, whose TTL is held.
     pub(crate) fn has_passed(&self, expiry: u64) -> bool {
         self.replay.stored_expiry(expiry) <= self.now
     }
 
-    /// Sets an expiry. If it has passed, the key is removed at once, and the result is false.
+    /// Sets an expiry. If it [has passed](Self::has_passed), the key is removed at once, and the result is false.
     pub(crate) fn expire_at(&mut self, key: &[u8], expiry: u64) -> bool {
         if self.has_passed(expiry) {
             self.clear(key);
@@ -244,7 +249,8 @@ impl Store {
         });
     }
 
-    /// Returns the time of the write to which a new expiry belongs, so that both win or lose together.
+    /// Returns the *rank* of a new expiry: the time of the write to which it belongs, so that both win or lose together
+    /// against concurrent ones. Returns `None` if there is no such write, or the format has no ranks.
     fn expiry_rank(&self, object: &Object, passed: u64, is_of_write: bool) -> Option<u64> {
         if self.format < RANKED_EXPIRIES {
             return None;
@@ -282,7 +288,8 @@ impl Store {
     /// Unlinked members have received nothing since the time `since`, which is 0 if there are none. They can extend
     /// the TTLs that they know, so values and expiries from before `since` stay as well.
     ///
-    /// This also forgets the times of old changes, and the conditional writes that all members have.
+    /// This also drops the write times of old changes, and the records of this site's writes with `XX` or `FXX`
+    /// that all members have.
     pub fn remove_expired(
         &mut self,
         since: u64,
@@ -354,7 +361,8 @@ impl Store {
             });
         }
 
-        // An absent site could bring the older units back, without the newer sales.
+        // Keep a stock whole: an unlinked member could extend its TTL, and revive the older units without the newer
+        // sales.
         if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
             return;
         }
@@ -394,7 +402,8 @@ impl Store {
         self.keys.set_measure(self.eviction.measure());
     }
 
-    /// Returns the rank of the next key that the policy removes. Of several stores, the lowest should evict.
+    /// Chooses the next key that the policy removes, and returns its rank, or `None` if there is no such key. Of
+    /// several stores, the one with the lowest rank should evict.
     pub fn eviction_rank(&mut self) -> Option<u64> {
         self.eviction.next_rank(&self.keys, &mut self.rng)
     }
@@ -416,8 +425,8 @@ impl Store {
         self.notify(key);
     }
 
-    /// Adds to a compact counter, and returns its new value. Returns `None` if the key needs [`Self::increment`], or
-    /// on overflow.
+    /// Adds to a counter in the compact encoding ([`Content::Counter`]), or creates one, and returns its new value.
+    /// Returns `None` if the key needs [`Self::increment`], or on overflow.
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
@@ -438,7 +447,7 @@ impl Store {
             // An expired counter is not worth folding.
             Some(content) if content.expiry() <= self.now => return,
             Some(Content::Object(object)) if object.expired.is_some() => return,
-            // The sum would hide which increments it contains.
+            // Duplicate increments with one idempotency id are excluded. A folded sum would hide which it contains.
             Some(Content::Object(object)) if object.ids().is_some_and(Ids::has_exclusions) => {
                 return;
             }
@@ -469,7 +478,7 @@ impl Store {
         }
     }
 
-    /// Writes a field of a hash with a plain [`Change::Write`]. [`fields::set`] also handles the field's expiries.
+    /// Writes a field of a hash with one [`Change::Write`]. [`fields::set`] also handles the field's expiries.
     pub(crate) fn write_field(&mut self, key: &[u8], field: &[u8], value: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
@@ -483,7 +492,7 @@ impl Store {
         });
     }
 
-    /// Removes a field of a hash with a plain [`Change::Clear`]. [`fields::remove`] also keeps its passed expiries.
+    /// Removes a field of a hash with one [`Change::Clear`]. [`fields::remove`] also keeps its passed expiries.
     pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
@@ -551,7 +560,7 @@ impl Store {
             .map_or_else(Vec::new, |content| self.sums().in_field(content, at))
     }
 
-    /// Ends the replay of a followed Redis, and turns the expiries that were held for it into real ones. This applies
+    /// Ends a migration's replay of the commands of a Redis, and turns its held TTLs into real ones. This applies
     /// to expiries that this site or a former member has written. Examines at most `max` keys, and returns true if
     /// expiries of the last replay may remain. The host repeats this between replays.
     pub fn release_expiries(&mut self, max: usize) -> bool {

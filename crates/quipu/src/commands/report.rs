@@ -77,6 +77,7 @@ pub(crate) enum Style {
 }
 
 /// Creates the directory that [`run_dir_path`] returns. Inside `store/`, it also points the link `current` to it.
+/// Removes the saved run and the diagram of an earlier run, and fails if the directory has files but no run.
 pub(crate) fn create_run_dir(
     out: Option<&Path>,
     options: &Options,

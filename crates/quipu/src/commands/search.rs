@@ -236,6 +236,8 @@ impl SearchCommand {
         }
     }
 
+    /// Searches one case, and shows the progress. With `--fence random`, it also tries a seed under which a node's
+    /// random numbers repeat.
     fn search(&self, case: Case) -> Result<Outcome, Exit> {
         let settings = Settings {
             attempts: self.attempts,

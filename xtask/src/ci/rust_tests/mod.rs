@@ -20,7 +20,7 @@ const WRAPPER: (&str, &str) = (
 );
 
 /// Reduced sample sizes for the longest randomized tests, unless the environment sets them. Plain `cargo test` uses the
-/// tests' defaults, and `--all` runs far more.
+/// tests' defaults, and `cargo xtask test --all` runs far more.
 const SAMPLES: [(&str, &str); 3] = [
     ("QUIPU_LAWS_EXECUTIONS", "10"),
     ("QUIPU_SEEDS", "25"),
@@ -49,7 +49,7 @@ pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf> {
         .with_context(|| format!("cargo has not built {name}"))
 }
 
-/// Runs all tests, except those that lack a tool or belong to another step.
+/// Runs all tests, except those that lack a tool or belong to another step of `cargo xtask test`.
 pub(crate) fn check(root: &Path) -> Result<()> {
     let mut tests = runner(root)?;
     for test in ignored::scan(root)? {

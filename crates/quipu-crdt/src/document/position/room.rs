@@ -1,4 +1,4 @@
-//! The rank of a new run among its neighbours.
+//! The *rank* of a new run in a document's list: the number that orders it among its neighbours.
 //!
 //! Ranks are integers, so the gap between two ranks can be used up. Each new run predicts from the recent insertions on
 //! which side the next item will go, and leaves the larger part of its gap there. It recognises items in a row, each
@@ -15,7 +15,8 @@ use super::{MAX_RANK, Segment, Side};
 /// ranks take fewer bytes.
 const TOP_LEVEL_STEP: i64 = 1 << 8;
 
-/// Like [`TOP_LEVEL_STEP`], for runs below an item. It is larger, because further insertions there are likely.
+/// Like [`TOP_LEVEL_STEP`], for runs below an item, whose positions extend the path of that item. It is larger, because
+/// further insertions there are likely.
 const NESTED_STEP: i64 = 1 << 24;
 
 /// The largest [`InsertionPattern::confidence`].

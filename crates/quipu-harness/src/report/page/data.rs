@@ -63,9 +63,9 @@ pub struct PageData {
     pub goals: Vec<PageGoal>,
     /// The smallest contradictions in the history.
     pub proofs: Vec<PageProof>,
-    /// The story in sentences; empty for long runs.
+    /// The run, told in sentences; empty for long runs.
     pub story: Vec<String>,
-    /// The paths of the other result files, relative to the user's directory.
+    /// The paths of the other result files, which the page lists as text.
     pub files: Vec<String>,
 }
 
@@ -83,7 +83,7 @@ pub enum Verdict {
 }
 
 impl PageData {
-    /// True if the message is the decisive one of a cause.
+    /// True if the message is the [decisive one](PageCause::message) of a cause.
     pub(super) fn is_decisive(&self, message: u64) -> bool {
         self.causes
             .iter()
@@ -161,7 +161,7 @@ pub struct PageCause {
     pub sure: bool,
     /// The name of the lesson that explains it; empty if there is none.
     pub lesson: String,
-    /// The id of the decisive message.
+    /// The id of the *decisive* message, in which the mistake shows.
     pub message: Option<u64>,
     /// The messages that show the cause, as sentences.
     pub story: Vec<String>,

@@ -155,7 +155,7 @@ impl From<&crate::history::Mistake> for PageMistake {
     }
 }
 
-/// The final reads. The polls that end a test of logs are not among them, because they are only checked together.
+/// The final reads. The final polls of the `kafka` workload are not among them, because they are only checked together.
 fn finals(run: &Run, checked: &Checked) -> Vec<FinalRead> {
     let wrong = &checked.workload().wrong_finals;
     let finals = run
@@ -227,6 +227,7 @@ fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
     run.history.iter().enumerate().map(operation).collect()
 }
 
+/// The faults as time intervals, without the partitions that cut no link.
 pub(super) fn faults(run: &Run) -> Vec<PageFault> {
     let windows = fault_window::effective_windows(&run.faults, run.ended);
     windows

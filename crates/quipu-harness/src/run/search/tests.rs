@@ -1,4 +1,6 @@
 //! Tests that compare parts of the search with simpler code or with the services of the simulator.
+//!
+//! *The definition* is the check of sequential consistency in `definition.rs`. A *session* is the RPCs of one caller.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +48,8 @@ fn ask(
         .expect("it knows such requests")
 }
 
-/// Converts an answer to numbers, by comparing it with all possible answers.
+/// Converts an answer to its interned form, by comparing it with all answers that `call` can have. `values` are the
+/// calls so far, whose written values the key may hold.
 fn result(
     interner: &Interner,
     call: KvCall,
@@ -120,7 +123,7 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
     }
 }
 
-/// Callers that ask a store of this model one request after another.
+/// Sends random requests of several callers to a store of this model, one after another. Returns each caller's session.
 fn sessions(model: SeqKvModel, callers: usize, requests: usize, rng: &mut Rng) -> Vec<Vec<Rpc>> {
     let mut services = Services::new(model, rng.fork());
     let mut interner = Interner::default();

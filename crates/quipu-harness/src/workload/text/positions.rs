@@ -21,7 +21,8 @@ const WRONG_POSITION: &str = "an edit was applied at the wrong position";
 const NEIGHBOUR: &str = "the reply to an insertion names the wrong neighbours";
 const AMOUNT: &str = "a deletion removed the wrong characters";
 
-/// For each operation, the position and the length that it asked for.
+/// For each operation, the position and the number of characters to delete that it asked for. The number is 0 for an
+/// insertion, and both are 0 for a read.
 fn requested(history: &[Operation]) -> Vec<(usize, usize)> {
     let count = |number| usize::try_from(number).unwrap_or(usize::MAX);
     let requested = with_client_views(history).map(|(op, view)| match op.action {
@@ -227,7 +228,8 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Compares the position of a deletion with the read before it.
+    /// Compares the position of a deletion with the read before it. Only characters that a later read still shows
+    /// (`is_shown`) count.
     fn check_deletion(&mut self, edit: usize, max_length: usize, is_shown: &[bool]) {
         let history = self.chars.history;
         let (Some(read), Outcome::Ok(Reply::Deleted(text))) =

@@ -28,7 +28,7 @@ pub(crate) fn open_log(path: &Path, incarnation: usize) -> io::Result<File> {
         .open(path)
 }
 
-/// Removes the directories that the nodes left empty.
+/// Removes the directories that the nodes left empty, and then `parent` if it is empty.
 pub(crate) fn remove_empty(parent: &Path, nodes: impl Iterator<Item = String>) {
     // Removing a directory that is not empty fails.
     for node in nodes {

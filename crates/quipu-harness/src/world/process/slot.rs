@@ -93,7 +93,7 @@ pub(crate) struct Incarnation {
     pub(super) request_count: u64,
     /// The arrival of the first of these requests.
     pub(super) first_request_at: Time,
-    /// True if its output is ignored, as in Maelstrom.
+    /// True if its output is ignored, as Maelstrom does after a line that cannot be delivered.
     pub(super) is_ignored: bool,
     /// True if the harness has killed it.
     pub(crate) killed: bool,

@@ -1,4 +1,6 @@
 //! The event loop of a world of servers: waits for answers and injects faults.
+//!
+//! To *probe* a server is to try the workload's commands on an unused key, before the run.
 
 use std::collections::BTreeMap;
 use std::fmt;

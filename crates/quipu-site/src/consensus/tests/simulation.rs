@@ -20,6 +20,8 @@ fn random_faults_break_no_safety_property_and_decisions_resume() {
     }
 }
 
+/// Runs a cluster under random faults, heals it, and checks that a new entry is committed. The cluster has one site for
+/// each letter of its kinds: `v` is a voter, `w` a witness, and `s` a spare.
 fn simulate(seed: u64) {
     let mut rng = Rng::with_seed(seed);
     let kinds = rng
@@ -97,7 +99,8 @@ fn inject_fault(cluster: &mut TestCluster, rng: &mut Rng) {
     }
 }
 
-/// Lets every site that believes it is the leader propose an entry.
+/// Lets every site that believes it is the leader propose up to three entries. Sometimes it also learns of a plain
+/// write, or adds or removes a voter.
 fn work(cluster: &mut TestCluster, rng: &mut Rng) {
     for at in 0..cluster.sites.len() {
         if !(cluster.sites[at].is_up && cluster.raft(at).accepts_proposals()) {

@@ -59,7 +59,7 @@ pub(super) struct Cluster {
     pub(super) events: Option<Vec<String>>,
 }
 
-/// The values that a run has drawn from the lists of its profile.
+/// The values that a run has drawn from the lists of its [`Profile`], which describes them.
 #[derive(Debug)]
 pub(super) struct Timing {
     pub(super) timeout: u64,
@@ -89,8 +89,9 @@ pub(super) struct Machine {
     checked: WalOffset,
     /// The latest position before which the site has asked to drop its WAL.
     trimmed: WalOffset,
-    /// The incarnation as of the latest step.
+    /// The site's incarnation after its latest input.
     incarnation: Option<ReplicaId>,
+    /// True while the directory is marked as behind: it may lack changes that other sites have.
     is_behind: bool,
     /// True from a failed sync to the next one that succeeds.
     has_disk_error: bool,
@@ -229,7 +230,7 @@ impl Cluster {
         values[self.rng.usize(..values.len())]
     }
 
-    /// Starts the site of a machine, unless it runs.
+    /// Starts the site of a machine and runs its first tick, unless the site is already running.
     pub(super) fn start(&mut self, at: usize) {
         if self.machines[at].site.is_some() {
             return;
@@ -281,7 +282,7 @@ impl Cluster {
         self.clients.disconnect(at);
     }
 
-    /// Passes an input to a site, carries out the effects, and commits.
+    /// Passes an input to a site, carries out the effects, and [commits](Self::commit).
     pub(super) fn step(&mut self, at: usize, input: Input<'_>) {
         self.drive(at, input);
         self.commit(at);

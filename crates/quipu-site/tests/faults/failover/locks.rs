@@ -1,4 +1,5 @@
-//! The checks of a lock and of the clock by which it expires. All times are the world's, in milliseconds.
+//! The checks of a lock and of the clock by which it expires. All times are the simulator's, in milliseconds.
+//! `since` is the time at which a command was sent, and `now` the time of its reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,7 @@ impl Locks {
         self.ttls.len() - 1
     }
 
-    /// Returns the newest client that has held the lock and not released it, with its TTL.
+    /// Returns the newest client that has held the lock and not released it, with its TTL. Its lease may be over.
     pub(super) fn holder(&self) -> Option<(usize, u64)> {
         self.holders
             .keys()

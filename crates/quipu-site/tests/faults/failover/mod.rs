@@ -3,7 +3,9 @@
 //! Elections depend on timeouts, so this world is a discrete-event simulation: messages and syncs take time, and
 //! sites tick and write to their links as in `quipu serve`. A run depends only on its seed.
 //!
-//! - `profiles.rs`: the classes of runs. `cluster.rs`: the event queue, and the sites on their machines.
+//! Each test is a fault class. A *profile* describes the sites, the faults and the clients of a run.
+//!
+//! - `profiles.rs`: the profiles of each class. `cluster.rs`: the event queue, and the sites on their machines.
 //! - `links.rs`, `engine.rs`: connections and the shared log. `nemesis.rs`: faults. `clients.rs`: commands.
 //! - `consensus.rs`, `jobs.rs`, `locks.rs`, `flushes.rs`: the checks during a run. `ending.rs`: those after it.
 //! - `memory.rs`: caches, and their eviction.

@@ -117,6 +117,7 @@ fn nothing_is_left_of_a_removed_counter_of_an_earlier_incarnation() {
     assert_eq!(store.keys.stored_len(), 0);
 }
 
+/// Adds incarnations of another site, until the store knows `until` starts of all sites.
 fn add_starts(store: &mut Store, until: usize) {
     for number in store.starts()..until {
         store.history.index_of(id("oslo", number as u64));

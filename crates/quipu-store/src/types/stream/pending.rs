@@ -1,7 +1,7 @@
 //! The pending entries of a consumer group, by id and by consumer.
 //!
-//! A delivery or a claim adds a pending entry, and an acknowledgement removes it. An entry that one site claims
-//! while another acknowledges it stays pending.
+//! A delivery or a claim (`XCLAIM`) adds a pending entry, and an acknowledgement removes it. An entry that one site
+//! claims while another acknowledges it stays pending.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +38,7 @@ pub(crate) struct PendingList {
 
 /// Reading.
 impl PendingList {
+    /// Makes the entries copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         self.entries.share();
         self.by_consumer.values_mut().for_each(IdSet::share);

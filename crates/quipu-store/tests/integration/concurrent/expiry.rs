@@ -8,8 +8,8 @@ use super::{BEGIN, Sites, show};
 /// A step during the partition: the index of a site, the seconds since [`BEGIN`], and the commands.
 type At<'a> = (usize, u64, &'a str);
 
-/// Executes the steps `apart` during a partition, heals it, and returns each site's reply to `query`. With
-/// `removes`, both sites first remove their expired keys.
+/// Executes the commands `before` at site 0 and replicates them. Then executes the steps `apart` during a partition,
+/// heals it, and returns each site's reply to `query`. With `removes`, both sites first remove their expired keys.
 fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2] {
     let mut sites = Sites::of(FORMAT);
     sites.call_all(0, before);
@@ -30,7 +30,7 @@ fn run(before: &str, apart: &[At<'_>], query: &str, removes: bool) -> [String; 2
     [0, 1].map(|site| show(&sites.call(site, query)))
 }
 
-/// Lets both sites remove what has expired up to a time.
+/// Lets both sites remove what has expired up to a time, and then exchange their changes.
 fn remove_expired(sites: &mut Sites, since: u64, until: u64) {
     let version: VersionVector = sites.stores[0].version();
     for store in &mut sites.stores {

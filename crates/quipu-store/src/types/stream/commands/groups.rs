@@ -1,4 +1,7 @@
 //! `XGROUP`, `XREADGROUP`, `XACK` and `XPENDING`. The home delivers entries, and every site accepts acknowledgements.
+//!
+//! A group's *cursor* tells which entries are delivered, and a [`GroupProgress`] moves it. Its *birth* tells it apart
+//! from other groups with the same name. Its *turn* counts the `XGROUP SETID` commands.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +50,7 @@ pub(crate) fn find_group<'a>(
     })
 }
 
-/// Returns the progress of a group after these entries are delivered.
+/// Returns the move of a group's cursor that delivers these entries.
 pub(super) fn progress_with(
     store: &Store,
     stream: &Stream,
