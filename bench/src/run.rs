@@ -1,4 +1,7 @@
 //! Takes the samples in rounds. Each round runs every library once, so a disturbance affects all of them alike.
+//!
+//! A *row* is one task that several libraries perform. A *peer* is a library that ours is compared with. A *floor* is a
+//! minimal implementation of the task, and not a peer.
 
 use crate::Error;
 use crate::measure::{Meter, cpu_seconds, median};
@@ -176,7 +179,8 @@ impl Measured {
         self.measurement(OURS)
     }
 
-    /// Returns the smallest measurement among the peers. Floors are not peers. A lower bound counts with its value.
+    /// Returns the smallest measurement among the peers. Floors are not peers. An extrapolated result
+    /// ([`Role::AtLeast`]) counts like a measured one.
     pub fn best_peer(&self) -> Option<&Measurement> {
         let peers = self
             .results

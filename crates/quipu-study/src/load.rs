@@ -21,7 +21,7 @@ pub struct Load {
     pub pace: Pace,
     /// True if users go to a random node for each operation. Needs an open pace.
     pub roaming: bool,
-    /// The initial value of counter 0, which is added in equal parts at all user nodes. Needs an open pace.
+    /// The initial value of counter 0, which is added in equal parts at all nodes that have users. Needs an open pace.
     pub stock: i64,
     /// The time after which users start no more operations.
     pub duration: Duration,
@@ -43,7 +43,7 @@ pub enum Pace {
 }
 
 impl Default for Load {
-    /// 16 users add 1 to 64 counters, chosen evenly, each as soon as the answer arrives. No faults.
+    /// 16 users in a closed loop. Each operation adds 1 to one of 64 counters, chosen evenly. No faults.
     fn default() -> Self {
         Self {
             clients: 16,

@@ -13,7 +13,7 @@ pub(crate) fn start(root: &Path, name: &str) -> Result<String> {
     npm::build(root)?;
     build_quipu(root)?;
 
-    // Unlike `run`, this leaves stdin connected: the launcher reads commands.
+    // Unlike `command::run`, this leaves stdin connected: the launcher reads commands.
     let mut node = Command::new("node");
     node.current_dir(root)
         .args(["examples/launcher/start.js", name])

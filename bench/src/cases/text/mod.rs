@@ -1,4 +1,7 @@
 //! The rows for text, measured on recorded editing sessions.
+//!
+//! A *row* of the benchmark's tables is one task on one session, with a result for each library. A *floor* is the cost
+//! of a minimal implementation, here a rope without replication.
 
 mod automerge;
 mod cola;

@@ -42,7 +42,8 @@ pub(super) fn ranges_of(page: u64, mut bits: u64) -> impl Iterator<Item = (u64, 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Word {
     pub(super) replica: ReplicaId,
-    /// The location in the store: the number of a row, or the index in a list.
+    /// The location in the dot store. In a large store, it is the number of the *row*, the pages of this replica. In a
+    /// small one, it is the index in the list of entries.
     pub(super) row: u32,
     pub(super) page: u64,
     pub(super) bits: u64,

@@ -64,7 +64,7 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
     };
     assert_equal_only_to_counterpart(&contexts(false), &contexts(true));
 
-    // Tests both representations of the store, reached by growing and by shrinking.
+    // The dot store is a list up to 32 values, and pages beyond. Both are reached by growing and by shrinking.
     let counts = [0, 1, 2, 3, 31, 32, 33, 34, 100];
     let grown = |count| set(count).store().clone();
     let shrunk = |count| {

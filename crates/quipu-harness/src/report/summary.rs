@@ -207,6 +207,8 @@ fn latencies(run: &Run) -> Vec<String> {
     names.iter().map(line).collect()
 }
 
+/// The messages per operation, between nodes and between nodes and services. `None` if they were not counted, or if
+/// there was no operation.
 fn messages(run: &Run) -> Option<String> {
     let each = run.messages_per_operation()?;
     let network = &run.network;

@@ -2,8 +2,8 @@
 //! based on a read of it.
 //!
 //! The client's own reads determine what a write was based on, not the node's reply: a node that replaces values that
-//! its client has not read is wrong, whatever it reports. Only for a write without a context does the reply determine
-//! what was replaced.
+//! its client has not read is wrong, whatever it reports. A write sends the *context* that its client's last read
+//! returned; a *blind* write sends none. Only for a write without a context does the reply determine what was replaced.
 //!
 //! A value is only ever replaced by another one. So a read may lack a value only if a chain of replacing writes leads
 //! from it to a value that the read shows. An indeterminate write outside such a chain does not excuse a missing value.
@@ -302,6 +302,7 @@ impl<'a> Writes<'a> {
             let taken = &self.ledger.removals[&write];
             open.extend(&taken.ops);
             let writes = self.all.iter().map(|(op, _)| *op);
+            // The write may have replaced more than is known, such as the value of a write without an answer.
             if taken.unknown {
                 let is_unknown = |op: &Operation| op.is_unknown() && op.invoked <= by.completed;
                 open.extend(writes.clone().filter(|op| is_unknown(&self.history[*op])));

@@ -65,7 +65,8 @@ struct Store {
 }
 
 impl Store {
-    /// Appends a message to a log, and returns its offset.
+    /// Appends a message to a log, and returns its offset. If the log already has the entry, returns that offset
+    /// instead. Without swaps, entries have no `tag`, so any equal message counts.
     async fn send(&self, key: &str, message: Value, tag: u64) -> Result<u64, Failure> {
         let tag = self.swaps.then(|| tag.into());
         let entry = Value::List([message].into_iter().chain(tag).collect());

@@ -254,7 +254,8 @@ impl Selector {
         Ok(())
     }
 
-    /// Allows or forbids a command, a subcommand, or a category after `@`.
+    /// Allows or forbids a command, a subcommand, or a category after `@`. A command can also be allowed with one first
+    /// argument, as in `select|0`.
     fn set_allowed(
         &mut self,
         catalog: &Catalog,

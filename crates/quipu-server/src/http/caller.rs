@@ -129,7 +129,7 @@ impl HttpClient {
             .unwrap_or(Reply::Null)
     }
 
-    /// Executes encoded commands as a pipeline. Fails at the first error reply.
+    /// Executes encoded commands as a pipeline. Fails with the first error reply; the commands after it still run.
     pub(super) async fn call_all<const N: usize>(
         &mut self,
         commands: [Vec<u8>; N],
@@ -166,7 +166,7 @@ impl HttpClient {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
 
-        // The replies count until they have become a response.
+        // The replies count as the client's output buffer until they have become an HTTP response.
         self.session
             .client()
             .buffers

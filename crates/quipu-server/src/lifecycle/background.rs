@@ -230,7 +230,7 @@ async fn reload_certificates(server: ServerHandle) {
         sleep(CERTIFICATE_INTERVAL).await;
         let mut server = server.borrow_mut();
         let times = modification_times(&server.global.config.tls);
-        // A failure is logged. The next file may complete the change.
+        // A failure is logged. If only some of the files were replaced so far, the next one causes another attempt.
         let has_changed = std::mem::replace(&mut seen, times) != times;
         if has_changed && server.reload_certificates().is_ok() {
             server

@@ -12,6 +12,9 @@ const DEFAULT_MAX_BYTES: i64 = 1 << 30;
 
 /// Returns the settings of a stream, after creating it if it is missing. `streams` is the number of all
 /// streams of the cluster, which share the account's storage.
+///
+/// Departs from `config` if NATS refuses it: uses one replica if several are not supported, and chooses a size limit
+/// if the account requires one. A stream that is created with a size limit refuses new messages when it is full.
 pub(super) async fn get_or_create(
     context: &Context,
     mut config: Config,

@@ -21,7 +21,7 @@ const MAX_BYTES: u64 = 256 << 20;
 const PREFIX_OVERHEAD: usize = 64;
 
 /// A function that returns the id of the client that has changed a key, if it is known. Its first argument is the
-/// number of the request to a home that has made the change, if there was one.
+/// number of the request to a home that has made the change, if there was one. The second is the key.
 pub(crate) type AuthorOf<'a> = dyn Fn(Option<u64>, &[u8]) -> Option<u64> + 'a;
 
 /// The clients that use tracking.
@@ -290,7 +290,9 @@ impl Tracking {
                     continue;
                 };
                 let is_own_skipped = mode.skips_own && author == Some(client);
-                // The author stays a reader, because its request can have read the key after the change.
+                // `result` is set if a request of this site to a home has made the change. The site then keeps the
+                // readers until they are untracked here. An author with `NOLOOP` stays a reader, because its request
+                // can have read the key after the change.
                 let is_due =
                     result.is_none() || (!is_own_skipped && site.untrack_read(client, &name));
                 if is_due && !is_own_skipped && !mode.scope.has_prefixes() {
@@ -333,7 +335,8 @@ impl Tracking {
         self.changed.clear();
     }
 
-    /// Sends an invalidation to a client, or to the target of its redirection. `None` stands for all keys.
+    /// Sends an invalidation to a client, or to the target of its redirection. `None` stands for all keys. If that
+    /// target has left, tells the client that its redirection is broken instead.
     pub(crate) fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
         let Some(mode) = self.clients.get_mut(&client) else {
             return;

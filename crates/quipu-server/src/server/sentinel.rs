@@ -87,6 +87,9 @@ pub(super) fn tick(server: &mut Server) {
 }
 
 /// Chooses the master, and records whether it is down. After `None`, clients ask the next server on their list.
+///
+/// This site names itself if there is no home, or if a fixed home has been unreachable for [`DOWN_AFTER`] and this site
+/// [can stand in](can_stand_in) for it. In both cases it must accept writes.
 fn choose_master(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
     let site = &shard.site;

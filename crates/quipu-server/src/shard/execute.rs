@@ -14,7 +14,7 @@ use crate::config::{Config, Fsync};
 use crate::logging::Level;
 
 impl Shard {
-    /// Runs a command of the store in a database, and publishes its keyspace events.
+    /// Runs a command of the store in a database, and publishes its keyspace events. `args` begin with its name.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(crate) fn run(
@@ -277,7 +277,7 @@ impl Shard {
         command: &CommandSpec,
         args: &[&[u8]],
     ) -> Result<(), Unavailable> {
-        // A script fails at its first write.
+        // A read replica admits every script. The script then fails at its first write.
         let only_reads =
             command.only_reads(&args[1..]) || self.site.is_read_replica() && command.is_script();
         self.check_available(

@@ -17,6 +17,7 @@ impl Raft {
         self.restart_stream(name, host);
     }
 
+    /// Handles the end of a link. If this site was following that site, the election timer expires early.
     pub(crate) fn unlink(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         self.uptime.advance(host.now());
         self.contacts.set_linked(name, false);
@@ -32,7 +33,8 @@ impl Raft {
         }
     }
 
-    /// Returns the site to send requests to: the leader if messages pass both ways, or else a relay.
+    /// Returns the site to send requests to: the leader if messages pass both ways, or else a [relay](Self::relay).
+    /// Without a relay, it is the leader that this site follows, even if that seems unreachable.
     pub(crate) fn route(&self) -> Option<NodeName> {
         let is_reachable = |name: &NodeName| {
             self.is_leader()
@@ -66,6 +68,8 @@ impl Raft {
             .any(|site| site.sender.name == name && self.can_relay(site))
     }
 
+    /// Handles a heartbeat. It can change this site's term and leader, commit entries, and continue a transfer of the
+    /// leadership.
     pub(super) fn receive_heartbeat(&mut self, heartbeat: RaftHeartbeat, host: &mut dyn RaftHost) {
         let RaftHeartbeat {
             sender,

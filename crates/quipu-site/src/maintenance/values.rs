@@ -1,4 +1,6 @@
 //! Recovery of missing values. A site that could not apply a patch asks another site to write the whole value again.
+//!
+//! The *author* of a missing value is the site that wrote the patch.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +27,8 @@ const MAX_KEYS: usize = 100;
 #[derive(Default)]
 pub(crate) struct ValueRequests {
     keys: BTreeMap<Vec<u8>, KeyRetry>,
-    /// The time at which a read replica last asked for the strings with conflicts.
+    /// The time at which a read replica last asked members to rewrite the edited strings whose values may differ
+    /// between sites. See `edits.rs`.
     pub(super) conflicts_asked: MonotonicTime,
 }
 
@@ -41,7 +44,8 @@ struct KeyRetry {
 }
 
 impl ValueRequests {
-    /// Asks linked sites for missing values, and gives up those that no member has.
+    /// Asks linked sites for missing values, and gives up those that no member has. Giving up is a replicated write,
+    /// which replaces the missing value with the one that readers see here.
     pub(crate) fn request(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_loading() {
             return;

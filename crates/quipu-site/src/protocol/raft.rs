@@ -8,7 +8,8 @@ use crate::protocol::WallTime;
 
 /// A message of the consensus protocol. Add new variants at the end, because a variant is encoded by its index.
 ///
-/// Any message may be lost. Entries travel with the data, so the other kinds can overtake them.
+/// Any message may be lost. Entries are queued behind the frames of their causal past, so the other kinds can overtake
+/// them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum RaftMessage<'a> {
     /// The sender's state, on each tick and whenever it has more entries on disk.
@@ -42,7 +43,7 @@ pub enum RaftMessage<'a> {
 }
 
 impl RaftMessage<'_> {
-    /// Returns true if the message travels with the data. All others travel with heartbeats.
+    /// Returns true for an [`Append`], even one without entries. It is queued behind frames, unlike the other kinds.
     pub const fn is_entries(&self) -> bool {
         matches!(self, Self::Append(_))
     }
@@ -53,7 +54,7 @@ impl RaftMessage<'_> {
 pub struct RaftHeartbeat {
     pub(crate) sender: Voter,
     pub(crate) term: Term,
-    /// The group's clock, if the sender is the leader of the term.
+    /// The clock by which the Raft group's locks expire, if the sender is the leader of the term.
     pub(crate) leader_clock: Option<WallTime>,
     /// The latest entry that the sender accepted in that entry's own term, and has on disk.
     pub(crate) acknowledged: Position,
@@ -75,7 +76,8 @@ pub struct RaftHeartbeat {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Append<'a> {
     pub(crate) term: Term,
-    /// The number of times that the leader has rewound the stream. It ignores rejections from earlier rounds.
+    /// The number of times that the leader has gone back to resend entries to this receiver. It ignores rejections from
+    /// earlier rounds.
     pub(crate) round: u64,
     /// The latest entry that the leader has applied. Entries up to it arrive as ordinary frames.
     pub(crate) committed: Position,
@@ -89,7 +91,9 @@ pub struct Append<'a> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct AppendedEntry<'a> {
     pub(crate) position: Position,
+    /// The leader's clock when the entry was made.
     pub(crate) time: WallTime,
+    /// The new voters, if the entry changes them.
     pub(crate) voters: Option<Vec<Voter>>,
     #[serde(borrow)]
     pub(crate) frame: &'a Bytes,

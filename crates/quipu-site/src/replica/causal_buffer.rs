@@ -48,8 +48,8 @@ impl CausalBuffer {
         learned
     }
 
-    /// Returns the *stuck* frame, if there is one: a flush that needs earlier frames which the store no longer keeps
-    /// in memory.
+    /// Returns the *stuck* frame, if there is one: a flush, as by `FLUSHALL`, after which the store would have to
+    /// reapply concurrent frames that it no longer keeps in memory.
     pub(crate) fn stuck(&self) -> Option<&Frame> {
         self.early.get(&self.stuck?)?.values().next()
     }
@@ -71,7 +71,8 @@ impl CausalBuffer {
         learned
     }
 
-    /// Receives a frame that the WAL already has. The store's own changes remain in the store.
+    /// Like [`Self::receive`], for a frame that the WAL already has. The store's own frames go back to its outbox, so
+    /// that the host still takes them.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.

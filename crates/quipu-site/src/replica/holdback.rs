@@ -1,8 +1,11 @@
 //! Holding back this site's frames until they are durable, where sending them earlier would be unsafe.
 //!
-//! After a crash, a home must know the results that it has sent. After a power cut, a site must know which
-//! units of a bounded counter it has sold or transferred, or it would sell them again. For the same reason,
-//! it must know that it has handed its keys to an elected home.
+//! After a crash, a home must know the *results* that it has sent: its replies to the requests of other sites. After a
+//! power cut, a site must know which units of a bounded counter it has sold or transferred, or it would sell them
+//! again. For the same reason, it must know that it has handed its keys to an elected home.
+//!
+//! Results wait until they are *durable*, as far as the fsync policy promises. Sales and transfers wait until they are
+//! *synced*, that is, on disk.
 
 use crate::protocol::WalOffset;
 use crate::wal::Wal;
@@ -56,6 +59,7 @@ impl Holdback {
         std::mem::replace(&mut self.has_withheld, false)
     }
 
+    /// Returns true if a result is not durable yet, and the directory is not marked as behind.
     pub(crate) fn has_unwritten_results(&self, wal: &dyn Wal) -> bool {
         self.results > WalOffset::ZERO && self.results > wal.durable() && !self.is_marked_behind
     }

@@ -11,6 +11,7 @@
 //! 3. A later [`Site::step`] emits an [`Effect::Answer`] with that number and the reply.
 //!
 //! A blocking command starts with [`Site::run_or_block`] instead. A *stored name* is a key together with its database.
+//! A *relay* is a follower that forwards requests to an elected leader which this site cannot reach.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -417,7 +418,8 @@ impl Site {
 
 /// This site as a home: the limits of tasks, and whether it may run them.
 impl Site {
-    /// Sets the ACL checks and script gauges for the tasks that run here. `None` allows every command.
+    /// Sets the ACL checks for the tasks that run here, and the means to measure the time and memory of their scripts.
+    /// `None` allows every command.
     pub fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
         self.homes.executor.guard = guard;
     }

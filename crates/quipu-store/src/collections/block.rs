@@ -19,7 +19,7 @@ use crate::varint::{self, take, unzigzag, write, zigzag};
 /// Estimated size of a key, a field or a member in a snapshot, without its name and its value, in bytes.
 pub(crate) const OVERHEAD: usize = 16;
 
-/// Maximum number of entries of a block or a chunk.
+/// Maximum number of entries of a block, or of a *chunk*: one allocation of the elements of a list or a stream.
 pub(crate) const MAX_PACKED_ENTRIES: usize = 64;
 
 /// Maximum size of a block or a chunk, in bytes.

@@ -1,6 +1,11 @@
 //! The general encoding of a key's content, and how changes, snapshots and merges affect it.
 //!
 //! Concurrent writes can give a key several types. Readers see the first, in the order of [`Kind`].
+//!
+//! An expired key can get new values while its older ones must still be kept. Those are then *set aside* in
+//! [`Object::expired`]. The *split* is this division into hidden and visible values; see `expired.rs`.
+//!
+//! A snapshot is written in *chunks* of limited size. A large key spans several, each with a range of its cells.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -66,9 +71,9 @@ pub(crate) struct PartsSnapshot<'a> {
     /// The values that are set aside.
     #[serde(borrow)]
     pub(crate) expired: Option<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>,
-    /// The changed bits of both strings.
+    /// The changed bits of the visible string, and of the one that is set aside.
     pub(crate) bits: [Option<Cow<'a, Bits>>; 2],
-    /// Their edits, since format 7. A chunk contains them separately.
+    /// The edits of these two strings, since format 7. A chunk contains them separately.
     #[serde(skip)]
     pub(crate) edits: [Option<Cow<'a, EditLog>>; 2],
 }
@@ -379,6 +384,8 @@ impl Object {
         }
     }
 
+    /// Applies the change of a part, also to the values that are set aside. `mark` is the change number of the author's
+    /// latest mark on the key, or 0.
     fn apply_to_parts(
         &mut self,
         change: &AnyChange<'_>,

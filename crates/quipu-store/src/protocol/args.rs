@@ -30,7 +30,7 @@ impl<'a> OptionParser<'a> {
         !self.0.is_empty()
     }
 
-    /// Consumes the next argument and returns true if it is the keyword `name`.
+    /// Consumes the keyword `name` if it is next, and returns true if it was.
     pub(crate) fn flag(&mut self, name: &str) -> bool {
         self.values(name, 0).is_some()
     }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::Change;
 
 /// The time for which the results of a site's earlier incarnation are remembered, in milliseconds. A request
-/// can outlast its process in a connection or a relay, but links end after a few silent seconds.
+/// can outlast its process in a connection or at a site that forwards it, but links end after a few silent seconds.
 const KEPT_AFTER_RESTART: u64 = 60_000;
 
 /// The requests that have a result.

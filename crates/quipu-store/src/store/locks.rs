@@ -17,7 +17,7 @@ const MAX_PROLONGED: usize = 100_000;
 /// The time in which a slewed clock gains one millisecond, in milliseconds. That is a rate of 500 ppm.
 pub const SLEW_INTERVAL: u64 = 2000;
 
-/// Adds the lag of a store's clock to the TTL of a key, unless it has none or a followed Redis controls it.
+/// Adds the lag of a store's clock to the TTL of a key, unless it has none, or it is held during a migration.
 pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
     let expiry = store.get(name).map_or(NEVER, Content::expiry);
     if expiry != NEVER && real_expiry(expiry) == expiry {
@@ -26,6 +26,8 @@ pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
 }
 
 /// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
+///
+/// If all of them exceed [`MAX_PROLONGED`], it first tries only those that expire before slewing would end the lag.
 pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
     // A slewed clock would have caught up by this time, so the jump does not shorten a later TTL any more
     // than slewing would.
@@ -86,7 +88,8 @@ fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option
         return Some(LockLikelihood::Likely);
     }
 
-    // A fixed home writes decisions and plain commands as one incarnation.
+    // A dot does not show whether a fixed home made a decision or a plain write. So each change of this home counts,
+    // and so does each change of an elected home, or from before the home's last move.
     let is_decided = |dot| {
         let author = store.history.wire_id(dot).0.node;
         author.as_str() == ELECTED

@@ -466,7 +466,8 @@ impl Change<'_> {
         }
     }
 
-    /// Returns the start and the end of the expiry or the mark that the change sets on a key or a field.
+    /// Returns the start and the end of the expiry or the mark that the change sets on a key or a field. Returns `None`
+    /// for `Expire`, `UntimedExpiry` and `Retain`, and for the expiry that a `Write` implies.
     pub(crate) const fn expiry(&self) -> Option<(u64, u64)> {
         match self {
             Self::Expiry { since, until, .. }
@@ -478,7 +479,8 @@ impl Change<'_> {
         }
     }
 
-    /// Returns true if the change removes or overwrites all values that the author had seen under its key.
+    /// Returns true for a `Clear` or a `Write` of a whole key, which removes all values that the author had seen under
+    /// it. Returns false for a `Patch`, a `Free` and a `Flush`.
     pub(crate) const fn removes_key(&self) -> bool {
         matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
     }

@@ -26,6 +26,7 @@ fn the_committed_report_is_complete_and_self_contained() {
         !markdown.contains("NaN") && !markdown.contains("not measured"),
         "{markdown}"
     );
+    // A law is the cost model's formula for one mechanism. The report explains each prediction that is far off.
     assert!(
         !markdown.contains("not explained"),
         "every error of a law has a reason: {markdown}"

@@ -23,7 +23,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_mins(1);
 const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The time that a stopped build has to end its compiler. It is longer than the grace period of [`child::run`], and
-/// shorter than that of SIGTERM.
+/// shorter than the time after which this process exits on SIGTERM (see `interrupt.rs`).
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Compiles a file without running it, and reports an error without a traceback.

@@ -22,7 +22,7 @@ impl Nats {
         Self::start_in(TempDir::new())
     }
 
-    /// Starts a server with the streams that are stored in `dir`.
+    /// Starts a server with the streams that are stored in `dir`. Does not wait until it listens.
     pub(crate) fn start_in(dir: TempDir) -> Self {
         let program = tool("nats-server");
         let port = free_ports();

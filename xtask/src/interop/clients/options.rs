@@ -1,4 +1,6 @@
 //! The command line of `cargo xtask clients`, `cargo xtask jobs` and `cargo xtask sentinel`.
+//!
+//! A *script* is a test program that uses one Redis client package against `quipu serve`.
 
 use std::path::{self, Path, PathBuf};
 
@@ -8,7 +10,7 @@ use super::scripts::{self, Script};
 use crate::ci::{QUIPU, build_quipu};
 use crate::command::{cores, in_parallel};
 
-/// The kind of cluster in which a script runs.
+/// The kind of cluster in which a script runs. With `--failover`, there are three sites instead of two.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Run {
     OneSite,

@@ -1,4 +1,6 @@
 //! Detects nodes that keep sending RPCs while a client waits.
+//!
+//! In each method, `rpcs` are the requests that the node sent during the wait, and that a service executed.
 
 use std::collections::BTreeMap;
 

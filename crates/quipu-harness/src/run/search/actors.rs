@@ -1,4 +1,4 @@
-//! The nodes of a search: their real code, run once for each history of inputs.
+//! The nodes of the exhaustive search, a model checker: their real code, run once for each history of inputs.
 //!
 //! In this module, a *history* is the sequence of one node's inputs. A node is deterministic, so its history determines
 //! its behaviour. Histories form a tree, and each is stored as a [`Local`] with the resulting RPCs and replies. The
@@ -381,7 +381,8 @@ impl Local {
     /// the total number of requests of its client.
     ///
     /// The delay of that answer then makes no difference to the node, so the search may deliver it at once. If the
-    /// client learns earlier that an operation has ended, the property only becomes stricter for later operations.
+    /// client learns earlier that an operation has ended, the correctness check only becomes stricter for later
+    /// operations.
     pub(super) fn awaits_one_answer(&self, requests: usize) -> bool {
         let open = self
             .rpcs

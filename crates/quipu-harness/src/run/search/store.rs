@@ -1,4 +1,5 @@
-//! The state of the services: the timestamps drawn so far, and a store that follows Maelstrom's rule.
+//! The state of the services in the exhaustive search: the timestamps that `lin-tso` has handed out, and a `seq-kv`
+//! store that follows Maelstrom's rule.
 //!
 //! **Maelstrom's rule.** The store is a list of states. A request may run on any state from the last one that its
 //! caller has seen. If it changes nothing there, its answer stands, and the caller has now seen that state. Otherwise

@@ -36,7 +36,7 @@ impl Language {
     }
 }
 
-/// True if a file with this beginning is text.
+/// True if a file with this beginning counts as text: its first 512 bytes contain no NUL.
 pub(crate) fn is_text(bytes: &[u8]) -> bool {
     !bytes.iter().take(512).any(|byte| *byte == 0)
 }
@@ -46,7 +46,8 @@ pub(crate) fn shebang(text: &str) -> Option<&str> {
     text.lines().next()?.strip_prefix("#!")
 }
 
-/// Splits a command line into arguments, starting at the program. Skips `exec`, `env` and assignments.
+/// Splits a command line into arguments, starting at the program. Skips `exec`, `env` and assignments. Quotes are
+/// stripped, but do not protect whitespace.
 pub(crate) fn command_args(line: &str) -> impl Iterator<Item = &str> {
     let args = line
         .split_whitespace()

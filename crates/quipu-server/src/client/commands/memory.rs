@@ -15,6 +15,7 @@ const EXPIRY_SIZE: usize = 20;
 /// The memory use below which `DOCTOR` reports nothing, in bytes.
 const MIN_DOCTOR_MEMORY: u64 = 5 << 20;
 
+/// `MEMORY STATS`. The totals are those of the whole server, but keys and scripts are counted in `range` only.
 pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
     let site = server.site(range)?;

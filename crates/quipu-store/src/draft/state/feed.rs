@@ -1,4 +1,7 @@
 //! The leader's store as the source of a draft: the keys that the draft holds, and the frames that change them.
+//!
+//! The draft copies a key from the leader's store at first use, and then *holds* it. At each tick, a *trim* drops the
+//! held keys that are idle.
 
 use quipu_crdt::ReplicaId;
 
@@ -9,7 +12,7 @@ use crate::frame::Frame;
 /// Maximum size of the queued frames, in bytes. Beyond it, the draft copies its keys again.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
 
-/// A frame with at least this many changes is a bulk frame, which is too expensive to examine at each tick.
+/// A frame with at least this many changes is a bulk frame, which is too expensive to examine at each trim.
 const BULK_CHANGES: u64 = 20_000;
 
 /// A frame, and the latest change of each incarnation that its author had seen.
@@ -36,7 +39,8 @@ impl CausalFrame {
 /// The use of a key that the draft holds. Times are those of the host's monotonic clock, in milliseconds.
 #[derive(Clone, Copy)]
 pub(super) struct Hold {
-    /// True if a task or an open frame has needed the key since the last trim.
+    /// True if a task, or a frame of the draft that the store has not applied yet, has needed the key since the last
+    /// trim.
     pub(super) is_used: bool,
     /// The time of the last trim that found the key in use.
     pub(super) used_at: u64,

@@ -2,6 +2,8 @@
 //!
 //! `SET` and `INCR` record no claims, because they must stay fast. Their races are found from the dots of their
 //! values in the keyspace.
+//!
+//! A *check* is the unit of the detector's budget: about one comparison of a change or of a member.
 
 use std::hash::Hash;
 
@@ -91,7 +93,7 @@ impl Budget {
 }
 
 /// Counts the races between a frame and this site's writes. Call it before the frame is applied. `seen` is
-/// what the frame's author had seen, by incarnation.
+/// what the frame's author had seen, by incarnation. Changes beyond the [`Budget`] are only counted as skipped.
 pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: &[u64]) {
     let seen = seen.get(usize::from(store.me)).copied().unwrap_or(0);
     if seen >= store.last_number() {
@@ -330,7 +332,8 @@ impl<'a> Unseen<'a> {
     ) -> Option<Found<'static>> {
         let object = self.content(name).and_then(Content::object);
         let own = object.and_then(|object| object.scalar.write_by(|dot| self.is_unseen(dot)));
-        // If only one of the writes is a decision of a home, the other one is a plain `SET`.
+        // The time of a decision has its home's epoch in the high bits. If only one of the writes is a decision, the
+        // other one is a plain `SET`, so the two did not both claim to create the key.
         let is_decided = |time: u64| clock(time) != time;
         if own.is_none_or(|(own, _)| is_decided(own) == is_decided(time))
             && let Some(race) = self.take_claim(key, Claim::Created, RaceKind::Add)
@@ -338,7 +341,8 @@ impl<'a> Unseen<'a> {
             return Some(race);
         }
 
-        // An elected home remembers no updates, so its renewal outlives this site's deletion.
+        // A site withdraws its `SET XX` when a concurrent deletion arrives, but an elected home does not. So its
+        // renewal of a lock outlives this site's deletion.
         if is_decided(time)
             && self.site.as_str() == ELECTED
             && let Some(race) = self.take_claim(key, Claim::Deleted, RaceKind::Revive)

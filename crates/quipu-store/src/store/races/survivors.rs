@@ -1,10 +1,11 @@
 //! Writes of this site that survive a received removal, although they may have relied on the removed value.
 //!
-//! The record of [updates](crate::store::updates) is lost on restart. Any string or field that an earlier
-//! incarnation wrote may therefore be an update.
+//! An [update](crate::store::updates) is a write that needs an existing value, such as `SET XX`. A site remembers its
+//! updates, to remove them when a concurrent removal arrives. That record is lost on restart. Any string or field that
+//! an earlier incarnation wrote may therefore be an update.
 //!
-//! A [stock](crate::types::stock) from before format 6 has no marker whose removal would void a concurrent
-//! transfer.
+//! Since format 6, a [stock](crate::types::stock) has a marker field whose removal voids a concurrent transfer of
+//! units. In an older stock, such a transfer survives.
 
 use super::{RaceKind, report};
 use crate::causal::{Author, Dot, Incarnation};

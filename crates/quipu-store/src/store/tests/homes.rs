@@ -1,4 +1,6 @@
 //! Homes and fencing tokens.
+//!
+//! The last argument of `set_home` is true for a *forced* move, which the previous home has not agreed to.
 
 use super::*;
 

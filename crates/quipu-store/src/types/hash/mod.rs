@@ -1,6 +1,10 @@
 //! The fields of a hash. Each field is a string or counter of its own, so concurrent changes of different
 //! fields do not conflict.
 //!
+//! A small hash is a block, and a large one a hash *table*. In a block, the encodings 0 and 1 are single written
+//! values, and the higher ones have increments or expiries; see `string/packed.rs`. A *sum* is the total of one
+//! incarnation's increments of a field.
+//!
 //! - `schedule.rs`: the fields in the order of their expiries. A block becomes a table while it has expired fields.
 //! - `commands.rs`: `HSET` and its relatives. `commands/expiry.rs`: `HEXPIRE` and its relatives.
 
@@ -263,7 +267,8 @@ impl Fields {
         }
     }
 
-    /// Returns the [expiry](Timing::until) of a field with expiry metadata, even if it has passed.
+    /// Returns the [expiry](Timing::until) of a field with expiry metadata, even if it has passed. It is 0 if the
+    /// field has no value, and can be [`NEVER`].
     pub(crate) fn expiry(&self, field: &[u8]) -> Option<u64> {
         match self {
             Self::Small(block) if block.may_have_flagged() => block
@@ -343,7 +348,8 @@ impl Fields {
     }
 }
 
-/// Applies a change to a field that can have expiries. `mark` is the author's latest mark on the key.
+/// Applies a change to a field that can have expiries. `mark` is the change number of the author's latest mark on the
+/// key, or 0.
 pub(crate) fn apply_to_field(
     field: &mut Scalar,
     change: &Change<'_>,

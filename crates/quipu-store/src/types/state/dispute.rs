@@ -1,4 +1,5 @@
-//! Resolves conflicting contents under one id, which arise when two clients write under the same writer ID.
+//! Resolves conflicting contents under one id, such as a dot, in a key that holds a CRDT of the library. They arise
+//! when two clients make their changes as the same replica.
 //!
 //! The library's join keeps the content that it has seen first, so sites would differ for ever. A site that finds
 //! such a *dispute* therefore writes its whole state as a *settlement*, whose content replaces that of others.
@@ -15,7 +16,8 @@ const MAX_SETTLEMENTS: u8 = 64;
 pub(super) struct Dispute {
     /// True if another site may have different content under some id.
     is_open: bool,
-    /// The highest rank so far: the round of a settlement, and the hash of its state.
+    /// The highest rank so far: the round of a settlement, and the hash of its state. The *round* of a settlement is
+    /// one more than the highest that its author knew.
     rank: (u64, u64),
     /// The number of settlements since the last delta.
     settlements: u8,

@@ -1,4 +1,7 @@
 //! Streams as [containers](Container): splitting at an expiry, the stable snapshot encoding, and merging.
+//!
+//! A snapshot holds a large stream in several *parts*, each for a range of cells. The first one also has the *head*:
+//! the state that is not stored in cells. The fields of the encoding are documented on [`Stream`] and [`Group`].
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -91,7 +94,7 @@ impl Group {
 
     /// Merges this group with the same group of another store.
     fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        // Take the cursor from the group that is further ahead.
+        // Take the cursor from the group that is further ahead. `turn` counts how often the cursor was set explicitly.
         let (later, earlier) = if (other.turn, other.last) > (self.turn, self.last) {
             (other, self)
         } else {
@@ -168,7 +171,7 @@ impl Container for Stream {
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
-        // Records of late entries that are in the other part have no effect.
+        // Both halves keep the whole list of late entries. An id in it has no effect in the half that lacks its entry.
         let entries = self.entries.split_off(is_old, seed);
         let groups = self.groups.extract(is_old);
         self.authors.drop_index();
@@ -307,7 +310,8 @@ impl Container for Stream {
         }
     }
 
-    /// The new entries of the other store arrive now, in the order in which they arrived there.
+    /// Entries that only the other store has go to the end of this site's order of arrival, in the order in which they
+    /// arrived there.
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         // Remove the entries that the other store has seen and removed.
         let mut kept = BTreeSet::new();

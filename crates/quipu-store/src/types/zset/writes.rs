@@ -16,7 +16,7 @@ use crate::types::string::Rule;
 use crate::types::{AnyChange, Change, as_bytes};
 
 /// Writes scores. Writing an unchanged score again protects its member from concurrent removals, but wakes
-/// no watcher.
+/// no watcher. `rule` is the option of `ZADD`, such as `GT`, by which concurrent scores merge.
 pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
     let set = if store.is_observed() {
         store.get(key)
@@ -63,6 +63,7 @@ pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: 
         let mark = content
             .object()
             .map_or(0, |object| object.expiries.mark_of(store.me()));
+        // After a mark, the key has expired in between, so the increment begins a new sum.
         (increments.last.number() > mark).then(|| increments.total.plus(&by))
     });
     let total = total.unwrap_or_else(|| by.clone());
@@ -105,7 +106,7 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
     }
 }
 
-/// Removes the increments of other incarnations in some members.
+/// Writes a change that removes the increments of other incarnations in these members, if there are any.
 fn remove_foreign_increments<'a>(
     store: &mut Store,
     key: &[u8],

@@ -48,8 +48,8 @@ pub(crate) fn show(port: Option<u16>, open_browser: bool) -> Result<u8, Exit> {
 
     let dir = TempDir::new()
         .map_err(|error| Exit::crash(format!("cannot create a temporary directory: {error}")))?;
-    // No signal handler is installed yet, so Ctrl-C ends this process. The guard processes then stop the sites and
-    // remove the directory.
+    // No signal handler is installed yet, so Ctrl-C ends this process. Child processes that wait for its end then
+    // stop the sites and remove the directory.
     let sites = Arc::new(Sites::start(&dir)?);
 
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP]).map_err(Exit::crash)?;
@@ -168,7 +168,8 @@ async fn events(
     Sse::new(events).keep_alive(KeepAlive::default())
 }
 
-/// Runs the Redis command in the request's body at a site.
+/// Runs the Redis command in the request's body at a site. Answers 400 if the page may not send that command, and
+/// otherwise 204, even if the command fails.
 async fn command(
     State(sites): State<Arc<Sites>>,
     Path(site): Path<usize>,
@@ -188,7 +189,7 @@ async fn kill(State(sites): State<Arc<Sites>>, Path(site): Path<usize>) -> Statu
     if site >= SITES {
         return StatusCode::NOT_FOUND;
     }
-    // This waits for the election.
+    // If the site was the home, this blocks until a coordinated command has ended at another site.
     match tokio::task::spawn_blocking(move || sites.kill(site)).await {
         Ok(()) => StatusCode::NO_CONTENT,
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR,

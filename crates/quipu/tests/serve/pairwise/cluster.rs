@@ -170,6 +170,7 @@ impl Cluster {
         }
     }
 
+    /// Starts the process of a server, and waits until it listens.
     fn launch(&self, server: &Server) -> Process {
         let arguments: Vec<_> = ["serve"]
             .into_iter()

@@ -1,4 +1,8 @@
 //! Tests of the hosts, with small programs and a minimal simulator.
+//!
+//! A host runs a program in virtual time. It answers each command with lines such as `out` and `log`, and then `wait`
+//! with the next deadline. An *escape* is an action that cannot be simulated, such as opening a socket. It ends the
+//! program. See `docs/internals/lock-step.md`.
 
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Write};

@@ -18,10 +18,12 @@ pub(super) struct LeaderStore {
     /// The last token granted. Tokens only grow, also after a restart.
     last_token: u64,
     lease: Duration,
+    /// True if a commit is refused once its lease has ended.
     fencing: bool,
+    /// The operations whose atomic add (`Apply`) has been carried out.
     applied: Deduplicator,
-    /// Each node's last [`WINDOW`] operations whose swap or commit succeeded. `applied` cannot hold them, because it
-    /// would take an operation with many retries for a duplicate once later ones have passed it.
+    /// Each node's last [`WINDOW`] operations whose swap or commit succeeded. A [`Deduplicator`] does not fit here:
+    /// it treats all old numbers as duplicates, and an operation with many retries can succeed after many later ones.
     written: BTreeMap<NodeId, VecDeque<u64>>,
 }
 
@@ -60,7 +62,8 @@ impl LeaderStore {
         self.last_token = token_base;
     }
 
-    /// Carries out a message and returns the answers, which the caller sends.
+    /// Carries out a message and returns the answers, which the caller sends. A duplicate of an atomic add, or of a
+    /// successful swap or fenced commit, gets no answer.
     pub(super) fn on_message(
         &mut self,
         cx: &mut Cx<'_>,
