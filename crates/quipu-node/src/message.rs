@@ -86,7 +86,7 @@ pub enum Request {
     Custom {
         /// The message's type.
         kind: Arc<str>,
-        /// The other fields of the body, without the reserved keys.
+        /// The other fields of the body, without those that the protocol reserves, such as `msg_id`.
         fields: Value,
     },
 }
@@ -142,7 +142,7 @@ pub enum Reply {
     Custom {
         /// The message's type.
         kind: Arc<str>,
-        /// The other fields of the body, without the reserved keys.
+        /// The other fields of the body, without those that the protocol reserves, such as `msg_id`.
         fields: Value,
     },
     /// The request failed. [`ErrorKind::is_definite`] tells whether it may still have been carried out.
@@ -307,7 +307,8 @@ impl ErrorKind {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", try_from = "PeerFields")]
 pub enum PeerMessage {
-    /// Gossip: a delta, or the whole state, for the receiver to join.
+    /// Gossip: a delta, or the whole state, for the receiver to join. The sender's *log* is its numbered list of
+    /// deltas.
     ///
     /// - *Sent* to a neighbour when the sender has learnt something new, and again until a receipt comes. Also sent in
     ///   answer to a digest that differs (with `pull`), and in answer to that delta.

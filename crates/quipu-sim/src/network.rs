@@ -137,7 +137,7 @@ struct Action {
     at: Time,
     order: u64,
     to: Endpoint,
-    /// Actions of an earlier generation of the inbox are ignored.
+    /// The number of times that the inbox had been emptied by a crash. After a further one, the action is ignored.
     generation: u32,
     kind: ActionKind,
 }

@@ -1,4 +1,6 @@
 //! The encoding of documents: nested nodes, with a limit on their depth.
+//!
+//! A [`Node`] holds everything at one location of a document. Its *parts* are its marks, fields, items and steps.
 
 use alloc::vec::Vec;
 use core::fmt;

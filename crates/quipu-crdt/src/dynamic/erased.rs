@@ -19,7 +19,8 @@ pub(super) struct Class<'a> {
 /// The code and the number of decimals of the unit of an `AmountCounter`.
 pub(super) type Currency = (String, u8);
 
-/// A state of one type. Methods with two states require equal classes, and otherwise treat `other` as empty.
+/// A state of one type. States of different classes are never equal, and `join` and `difference` treat a state of
+/// another class as empty.
 pub(super) trait Erased: Any + Send + Sync {
     fn class(&self) -> Class<'_>;
     fn clone_box(&self) -> Box<dyn Erased>;

@@ -1,5 +1,7 @@
 //! Integration of remote changes. A run is placed in the document (see [`super::order`]), or buffered until its origins
 //! arrive.
+//!
+//! A run that is buffered is *pending*. The argument `log` collects the visible edits, for an editor.
 
 use alloc::vec::Vec;
 
@@ -62,8 +64,8 @@ impl Sequence {
         self.replace_conflicting(&winners, log);
     }
 
-    /// Joins the unknown parts of a run. Parts that win an id conflict are only appended to `winners`, for
-    /// [`Sequence::replace_conflicting`].
+    /// Joins the unknown parts of a run. Parts that win an [id conflict](super::id_conflict) are only appended to
+    /// `winners`, for [`Sequence::replace_conflicting`].
     pub(super) fn join_new_parts(&mut self, run: &Run, log: &mut Log, winners: &mut Vec<Run>) {
         let number = self.replicas.number_or_new(run.id.replica);
         // A run beyond all known numbers of its replica is entirely new, which is the usual case.

@@ -22,7 +22,8 @@ use super::sequence::{Gap, Sequence};
 use super::span::Local;
 
 impl Sequence {
-    /// The position for a run whose origins are no longer adjacent. `gap` is right after `left`.
+    /// The position for a run whose origins are no longer adjacent. `gap` is right after `left`. Also sets
+    /// `has_inconsistent_origins` if the run's origins are inconsistent.
     pub(super) fn place_concurrent(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
         if self.left_origin(right) == Some(left) {
             return self.place_left_child(right, left, id);
@@ -158,7 +159,7 @@ impl Sequence {
         }
     }
 
-    /// The left origin of a character, or `None` if `id` is the edge or is not placed.
+    /// The left origin of a character. `None` if `id` is [`Local::EDGE`], or is not in the document yet.
     fn left_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(
@@ -168,7 +169,7 @@ impl Sequence {
         )
     }
 
-    /// The right origin of a character, or `None` if `id` is the edge or is not placed.
+    /// The right origin of a character. `None` if `id` is [`Local::EDGE`], or is not in the document yet.
     fn right_origin(&self, id: Local) -> Option<Local> {
         let gap = self.gap_before(id)?;
         Some(self.tree.span(gap.leaf, gap.index).right)

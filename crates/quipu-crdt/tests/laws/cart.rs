@@ -78,7 +78,7 @@ fn open_orders(past: Past<'_, Command>) -> Vec<OperationId> {
     open
 }
 
-/// The checkout whose order command `id` closes. `None` if it is another command, or if no order was open.
+/// The checkout whose order is closed by the command `id`. `None` if that is no `close`, or if no order was open.
 fn closed_order(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<OperationId> {
     let ["close", index, ..] = args else {
         return None;

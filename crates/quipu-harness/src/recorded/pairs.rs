@@ -165,7 +165,8 @@ fn parse_completion(
 }
 
 /// Classifies an answer by the name of its error, which is the part before the colon in Quipu's texts, and the first
-/// item of Maelstrom's lists. An unknown name counts as no answer.
+/// item of Maelstrom's lists. A definite error is a rejection, and an indefinite one counts as [`Answer::Given`]. An
+/// unknown name counts as no answer.
 fn classify_error(error: &Value) -> Answer {
     let name = match error {
         Value::Text(text) => text.split(':').next(),

@@ -240,7 +240,7 @@ fn choose_history(names: &[String], container: &Path) -> Result<String, SourceEr
             .any(|inner| is_within(directory, inner))
     });
 
-    // An archive of a store may contain runs a second time, under the names of links.
+    // An archive of Jepsen's `store` directory may contain runs a second time, under the names of symbolic links.
     let is_link = |directory: &String| {
         directory
             .split('/')

@@ -135,8 +135,8 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// The harness types a different character for each insertion, from a large alphabet. This renames them to A, B, C,
-/// ... in order of appearance, the same in both stories.
+/// The harness types a different character for each insertion, from a large alphabet. This renames those from U+3000
+/// on to A, B, C, ... in order of appearance, the same in both stories. Letters and digits stay.
 fn rename_to_latin(stories: [&mut Story; 2]) {
     let mut names: BTreeMap<char, char> = BTreeMap::new();
     let mut rename = |text: &str| -> String {

@@ -197,8 +197,8 @@ impl Activation<'_> {
         }
     }
 
-    /// Ends the loop after this instruction if the meter is out of fuel, as it can be after a long string or a large
-    /// table.
+    /// Ends the loop after this instruction if work on long strings or large tables has used up the fuel. The `Meter`
+    /// counts those steps, apart from `self.fuel`.
     #[inline(always)]
     fn stop_if_out_of_fuel(&mut self) {
         if self.shared.meter.is_out_of_fuel() {

@@ -205,7 +205,8 @@ fn may_publish(site: &Site, command: &CommandSpec, args: &[impl AsRef<[u8]>]) ->
             .any(|arg| is_publish(arg) || arg.eq_ignore_ascii_case(b"spublish"))
 }
 
-/// Waits until a throttled command can be retried: the full queue has drained, or a tick has found it stalled.
+/// Waits until a throttled command can be retried: the full queue has drained, or a tick has found it stalled. If only
+/// another site is overloaded, it sleeps for a fixed time instead.
 pub(super) async fn wait_for_room(server: &ServerHandle) {
     let pressure = || server.borrow().global.broker.congestion().pressure();
     if pressure().is_overloaded_elsewhere && !pressure().is_full {

@@ -64,7 +64,7 @@ impl Ranges {
 
     /// Returns true if this server runs the commands of a range. `is_here` is true if it has the range's shard.
     ///
-    /// It also serves a range that it has not announced, if no other server does and it is not releasing that range.
+    /// It also serves a range that it has not announced, if no other server does and it is not giving that range up.
     #[inline]
     pub(crate) fn serves(&self, range: u16, is_here: bool) -> bool {
         let is_last_holder = || self.other_holder(range).is_none() && self.releasing != Some(range);

@@ -13,7 +13,7 @@ const TAG: u8 = 0x7f;
 /// A message about the link itself. Add new variants at the end, because a variant is encoded by its index.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Signal<'a> {
-    /// Ends every batch, so it also shows that a site with nothing to send is alive.
+    /// Ends every write to the socket, so it also shows that a site with nothing to send is alive.
     Ack {
         /// The number of bytes that the site has processed since the handshake.
         received: u64,
@@ -24,7 +24,7 @@ pub(crate) enum Signal<'a> {
         /// True if the site evicts keys when its memory is full.
         may_evict: bool,
     },
-    /// A part of a large message. Chunks of different classes can alternate.
+    /// A part of a large message. Chunks of different traffic classes, which are the link's queues, can alternate.
     Chunk {
         class: u8,
         offset: u64,
@@ -32,7 +32,8 @@ pub(crate) enum Signal<'a> {
         length: u64,
         bytes: &'a Bytes,
     },
-    /// An earlier link delivered `received` bytes of the frame that begins with `prefix`. Only sent first.
+    /// An earlier link delivered `received` bytes of the frame of changes that begins with `prefix`, so the other site
+    /// can skip them. It is sent only at the start of a link.
     Resume { prefix: &'a Bytes, received: u64 },
     /// Published messages were dropped. Each channel has the age of its latest one, in milliseconds.
     Dropped {

@@ -1,9 +1,9 @@
 //! The server: its shards, and everything that they and its clients share. Only one thread uses it.
 //!
-//! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks. `eviction.rs`: `maxmemory`.
+//! - `shards.rs`: the shards by range. `handle.rs`: the access of async tasks. `eviction.rs`: `maxmemory`.
 //! - `users.rs`: users and their permissions. `configured_users.rs`: those of the site's own files.
 //! - `replicated.rs`: the users and functions of all ranges.
-//! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of tokens.
+//! - `sentinel.rs`: the site that clients of Redis Sentinel are sent to. `quotas.rs`: the limits of HTTP clients.
 
 mod configured_users;
 pub(crate) mod eviction;
@@ -251,7 +251,7 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
-    /// Registers another client on the connection of `first`. Fails if there are too many.
+    /// Registers another client on the connection of `first`, as a WebSocket needs. Fails if there are too many.
     pub(crate) fn admit_sibling(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)

@@ -1,6 +1,8 @@
 //! Backpressure from the disk: writes wait while too many changes are not synced yet.
 //!
 //! A short command can make a large change, as `BITOP` and `COPY` do. It stays in memory until it is on disk.
+//!
+//! A *commit* appends the latest changes to the WAL, and a *sync* makes them durable.
 
 use std::rc::Rc;
 

@@ -33,7 +33,8 @@ pub(crate) struct Global {
     pub(super) draft_releases: DraftReleases,
     /// The memory that all ranges exclude from `maxmemory`, in bytes.
     pub(super) excluded_total: Rc<Cell<u64>>,
-    /// True once advice about a fixed home has been logged, or an elected home was seen. One message covers all ranges.
+    /// True once the advice to make a fixed home an elected one has been logged, or an elected home was seen. One
+    /// message covers all ranges.
     pub(crate) has_advised: bool,
 }
 

@@ -48,7 +48,7 @@ impl<F: Files> DataDirWriter<F> {
         self.manifest.lacks_snapshot = true;
     }
 
-    /// Begins a snapshot.
+    /// Begins a snapshot, in place of any unfinished one. After an error, [`Self::end_snapshot`] returns `None`.
     pub fn begin_snapshot(&mut self) {
         match self.files.create(UNFINISHED) {
             Ok(file) => self.snapshot = Some((file, 0)),

@@ -170,6 +170,7 @@ impl Batches {
         self.key = key;
     }
 
+    /// Returns true if there is an open batch for this database, and it is not full.
     pub(super) fn has_room(&self, database: usize) -> bool {
         self.open.as_ref().is_some_and(|batch| {
             batch.task.database == database
@@ -221,6 +222,7 @@ impl Batches {
         );
     }
 
+    /// Makes the open batch ask the home for the reads of its scripts on keys that they do not declare.
     pub(super) const fn request_reads(&mut self) {
         if let Some(batch) = &mut self.open {
             batch.needs_reads = true;
@@ -291,6 +293,7 @@ impl Batches {
         request
     }
 
+    /// Returns the number of the oldest batch's request, if it is in flight.
     pub(super) fn awaited_request(&self) -> Option<u64> {
         match self.sent.front()?.status {
             Status::InFlight(number) => Some(number),
@@ -298,6 +301,7 @@ impl Batches {
         }
     }
 
+    /// Records the outcome of a request. Returns false if no batch waits for it.
     pub(super) fn on_outcome(&mut self, number: u64, outcome: Outcome) -> bool {
         let mut statuses = self.sent.iter_mut().map(|batch| &mut batch.status);
         let Some(status) =
@@ -314,6 +318,7 @@ impl Batches {
         true
     }
 
+    /// Returns true if the oldest batch has ended. Later ones wait for it.
     pub(super) fn has_result(&self) -> bool {
         self.sent
             .front()

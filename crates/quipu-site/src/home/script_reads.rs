@@ -33,7 +33,7 @@ pub(super) struct ReadList {
     reads: Vec<ListedRead>,
     /// The size of all reads so far, in bytes.
     bytes: usize,
-    /// The keys that the running script declares, in order.
+    /// The keys that the running script declares, sorted.
     declared: Vec<Vec<u8>>,
 }
 
@@ -53,7 +53,8 @@ impl ReadList {
         self.declared.sort_unstable();
     }
 
-    /// Runs a command of the script with `run`, and lists it if it reads an undeclared key.
+    /// Runs a command of the script with `run`, and lists it if it reads an undeclared key. Such a read runs twice if
+    /// its reply exceeds [`MAX_REPLY`].
     pub(super) fn observe(
         &mut self,
         database: usize,
@@ -99,7 +100,8 @@ impl ReadList {
     }
 }
 
-/// Returns the reads that a result lists, or `None` if they are unknown.
+/// Returns the reads that a result lists, or `None` if they are unknown. Repeats each on `store`, to find out whether
+/// it is stale.
 pub(crate) fn undeclared_reads(
     task: &Task,
     result: &[u8],

@@ -67,7 +67,7 @@ impl Pair {
         pair
     }
 
-    /// Executes a command at a site, whatever its home, in database 0.
+    /// Executes a command at a site, whatever its home, in database 0. Then serves the blocked requests.
     fn call(&mut self, at: usize, line: &str) -> String {
         self.call_in(at, 0, line)
     }
@@ -102,10 +102,12 @@ impl Pair {
             .unwrap_err()
     }
 
+    /// Takes the reply to a request, if it has arrived.
     fn answer(&mut self, at: usize, number: u64) -> Option<String> {
         self.answers.remove(&(at, number))
     }
 
+    /// Returns the messages that a site has for the other one, without delivering them.
     fn send(&mut self, from: usize) -> Vec<Vec<u8>> {
         self.step(
             from,
@@ -150,6 +152,7 @@ impl Pair {
         self.carry_out(at, out)
     }
 
+    /// Records the answers among the effects, and returns the messages.
     fn carry_out(&mut self, at: usize, effects: Vec<Effect>) -> Vec<Vec<u8>> {
         let mut messages = Vec::new();
         for effect in effects {

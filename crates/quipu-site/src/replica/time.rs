@@ -1,4 +1,7 @@
 //! Connects the [`Clock`] to the store: passes it readings, and sets the store's time when it chooses another clock.
+//!
+//! A *reading* is the value of a site's clocks, which linked sites exchange. The time is *unverified* while the site
+//! waits for a peer's reading. A [`Due`] means that the caller must call [`Replica::decide_time`].
 
 use quipu_crdt::NodeName;
 use quipu_store::Store;
@@ -48,6 +51,7 @@ impl Replica {
         self.clock.receive(name, reading)
     }
 
+    /// Records whether a connection to another site exists. If so, an unverified clock waits longer for a reading.
     pub(crate) const fn set_link_expected(&mut self, is_connected: bool) {
         self.clock.set_link_expected(is_connected);
     }
@@ -61,7 +65,8 @@ impl Replica {
     }
 
     /// Chooses the site's time, and sets the store's clock if the time has jumped or has just been verified. In the
-    /// latter case, it also registers the site as a member.
+    /// latter case, it also registers the site as a member. A store that is more than [`MAX_CLOCK_SKEW`] ahead is
+    /// set back.
     pub(crate) fn decide_time(
         &mut self,
         store: &mut Store,

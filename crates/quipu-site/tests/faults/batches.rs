@@ -11,8 +11,8 @@ use crate::homes::Call;
 use crate::world::World;
 
 impl World {
-    /// Lets a consumer advance the position and add the skipped events to the count, in one transaction. The
-    /// transaction fails if the position that the consumer has read is stale.
+    /// Lets a consumer advance the position and add the number of events read to the count, in one transaction.
+    /// The transaction fails if the position that the consumer has read is stale.
     pub(crate) fn count_batch(&mut self, at: usize) {
         let position = self.read_integer(at, "xp");
         let next = position + self.rng.u64(1..9);

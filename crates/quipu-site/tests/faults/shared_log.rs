@@ -1,4 +1,7 @@
 //! A simulated engine for the shared log, in place of NATS JetStream, and its faults.
+//!
+//! A *session* is one connection of a site to the engine. It ends with a failed request, the next `Begin`, or the
+//! site's process.
 
 use quipu_crdt::NodeName;
 use quipu_site::{EngineReply, EngineRequest, Input, SnapshotStep, StoredMessage, WalOffset};
@@ -218,10 +221,11 @@ impl World {
         self.network.retain(|(_, to, _)| *to != at);
     }
 
-    /// Lets the engine answer one request. Returns false if there is none that it can answer.
+    /// Lets the engine answer a random request. If the class loses messages, the request or its answer may be lost, and
+    /// the site gets a failure. Returns false if there is no request that the engine can answer.
     pub(crate) fn serve_shared_log(&mut self) -> bool {
         let SharedLog { engine, calls, .. } = &self.shared_log;
-        // The reads of a session keep their order, and so do its other requests.
+        // A read is ready once there is a message for it. The other requests of a session keep their order.
         let is_first = |index: usize| {
             let same =
                 |call: &Call| (call.at, call.session) == (calls[index].at, calls[index].session);
@@ -298,6 +302,8 @@ impl World {
         true
     }
 
+    /// Passes an answer to a site. A failure ends its session. After any answer, a diskless site acknowledges the
+    /// writes that are in the shared log.
     fn deliver_answer(&mut self, at: usize, answer: &Answer) {
         if matches!(answer, Answer::Failed) {
             self.shared_log.end_session(at);

@@ -45,6 +45,7 @@ const FRAME_BYTES: u64 = 25;
 /// The whole state of one run: the machines, the network, the clients and their history.
 pub(crate) struct World {
     pub(crate) class: Class,
+    /// An assumption of the protocol that this run violates on purpose.
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) rng: fastrand::Rng,
     /// The true time, in milliseconds.
@@ -53,6 +54,7 @@ pub(crate) struct World {
     pub(crate) history: History,
     pub(crate) home_clients: HomeClients,
     pub(crate) escrow: Escrow,
+    /// The history of the clients that append to keys in strong mode.
     pub(crate) logs: Logs,
     pub(crate) pipelines: Pipelines,
     /// The key and the value of each write that has expired everywhere: all sites had received it, and none still

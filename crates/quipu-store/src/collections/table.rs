@@ -24,8 +24,8 @@ use super::slab::Slab;
 /// trying is faster.
 const TRIES: usize = 4;
 
-/// The number of cells in a block of a collection. Changing a [shared](Table::share) table copies
-/// one block.
+/// The number of cells that the [`Slab`] of a collection allocates together. Changing a [shared](Table::share) table
+/// copies one such allocation.
 const SMALL_BLOCK: usize = 512;
 
 /// A map from byte strings (*names*) to values. Each entry has a cell number that never changes.

@@ -1,7 +1,7 @@
 //! The counters that remember increment ids, and the removal of old ids.
 //!
 //! An id makes an increment idempotent. If two sites have counted the same id, the duplicate is *excluded*: it stays
-//! in its sum, and reads subtract it.
+//! in its sum, and reads subtract it. A *sum* is one entry of a counter: consecutive increments of one incarnation.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ impl Keyspace {
     }
 
     /// Forgets the ids whose increments satisfy `is_over`, in the next [`MAX_EXAMINED`] counters. `time` is how long
-    /// ids are retained, in milliseconds. Each counter is examined several times within it.
+    /// ids are retained, in milliseconds. A pass over a counter's ids begins at most once per sixteenth of that time.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
         let cells: Vec<u32> = self
             .with_ids
@@ -72,7 +72,7 @@ impl Keyspace {
 }
 
 impl Object {
-    /// Returns the known ids. They are never hidden, even if they were set aside at an earlier expiry.
+    /// Returns the known ids. They are never hidden, even if they are stored with the key's expired content.
     pub(crate) fn ids(&self) -> Option<&Ids> {
         self.all_parts().find_map(Ids::of)
     }
@@ -162,8 +162,8 @@ impl Object {
     }
 }
 
-/// Returns the name of the counter to which an increment belongs, and the first number of its sum there. The sums
-/// of several shares of a stock can span one sale.
+/// Returns the name of the counter to which an increment belongs, and the first change number of its sum there. The
+/// sums of several shares of a stock can span the change number of one sale. The oldest sum then counts.
 fn oldest_sum_with<'a, N>(
     dot: Dot,
     counters: impl Iterator<Item = (N, &'a Scalar)>,

@@ -12,6 +12,9 @@
 //! - A *retained* expiry repeats the one that the author of a write saw, so that a concurrent
 //!   removal cannot leave the written value without it. It never extends a TTL that a client set.
 //!
+//! The time of a change is *rounded* down to the start of its [`interval`]. The *epoch* of a write is that of the home
+//! which decided it, or 0. It is stored above the [`clock`] bits of the write's time.
+//!
 //! Changes of format 4 have no times. Their values count as older than any expiry, and their expiries all start at
 //! time 0. The latest expiry then hides everything, as in the releases that write this format.
 //!
@@ -339,7 +342,8 @@ impl Expiries {
         latest_mark.max(history.times.latest())
     }
 
-    /// Returns the number of the incarnation's latest mark, or 0. Increments before it are in an earlier sum.
+    /// Returns the change number of the incarnation's latest mark, or 0. Increments after it begin a new entry of a
+    /// counter.
     pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
         let marks = self
             .marks()

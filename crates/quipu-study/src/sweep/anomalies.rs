@@ -40,7 +40,7 @@ pub(super) fn section(sweep: &mut Sweep<'_>) -> Section {
     for roaming in [false, true] {
         for mechanism in Mechanism::ALL {
             let operations = sweep.operations(40_000);
-            // Local operations take half a millisecond; a think time makes the runs long enough for gossip to matter.
+            // Local operations take half a millisecond; a fixed pace makes the runs long enough for gossip to matter.
             let load = Load {
                 reads: 0.5,
                 zipf: 1.0,

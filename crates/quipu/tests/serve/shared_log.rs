@@ -134,7 +134,7 @@ fn a_read_replica_applies_a_patch_to_a_concurrent_value() {
     until_all(&sites.each_ref(), "STRLEN k", ":2000");
 
     nats.stop();
-    // `APPEND` is logged as a patch, after a concurrent `SET` that replaces the patch's base.
+    // The `APPEND` reaches the log after a concurrent `SET`, which replaces the value that it was appended to.
     assert_eq!(sites[1].client().call("SET k tokyo"), "+OK");
     assert_eq!(sites[0].client().call("APPEND k paris"), ":2005");
     sites[0].kill();

@@ -1,4 +1,6 @@
 //! Tests of positions: their order, their depth and their encoding.
+//!
+//! A position is a *path* of segments, and its *depth* is their number. The parent module describes the segments.
 
 use alloc::format;
 use alloc::string::String;
@@ -172,8 +174,8 @@ fn random_insertions_keep_paths_short() {
     }
 }
 
-/// Each author inserts two items into the middle at a time. The list has at most one segment for each item that
-/// it ever held. An unshared copy of a path would have hundreds of its own.
+/// The authors take turns, and each inserts two items into the middle. This makes paths hundreds of segments deep.
+/// Paths share their prefixes in memory, so the list needs at most one segment for each item that it ever held.
 #[test]
 fn deep_paths_share_their_common_prefix() {
     let inwards = list(2000, |number, len| (TURNS[0].1(number / 2), len / 2));

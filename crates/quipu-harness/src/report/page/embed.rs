@@ -1,4 +1,7 @@
 //! The part of a run that is embedded for the page's scripts, limited in size so that the page opens quickly.
+//!
+//! A *lane* is the row of one worker in the timeline. The *decisive* message is the one in which the cause of a failure
+//! shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,7 +117,7 @@ impl Embedded {
     }
 }
 
-/// Selects the data to embed.
+/// Selects the data to embed. A small run gets no messages, because the page has a static diagram of them.
 pub(super) fn embed(data: &PageData) -> Embedded {
     let clock = Clock { began: data.began };
     let (lanes, lanes_total) = lanes(data);

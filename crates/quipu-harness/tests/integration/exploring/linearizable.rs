@@ -58,7 +58,7 @@ pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64
 
 #[test]
 fn chain_is_linearizable_on_every_store_and_through_every_fault() {
-    // On Maelstrom's store, nodes that are 32 changes behind go back in time.
+    // Maelstrom's store can show a node that is 32 or more changes behind an older state than it has already seen.
     let busy = Options {
         node_count: 10,
         concurrency: 30,

@@ -34,7 +34,8 @@ fn nodes_get_their_verdicts() {
     );
 }
 
-/// A correct cart. Each addition and each setting is an entry. Of concurrent settings, the largest counts.
+/// A correct cart. Each `add_item` and each `set_quantity` is an entry. Of concurrently set quantities, the largest
+/// counts.
 fn cart(store: &mut Store, request: &Request) -> Reply {
     match request {
         Request::AddItem { product, quantity } => change_reply(
@@ -89,7 +90,7 @@ fn quantity(entry: &Value) -> u64 {
         .unwrap_or(0)
 }
 
-/// The lines of the cart, including those of quantity 0. `both` combines two settings.
+/// The lines of the cart, including those of quantity 0. `both` combines two set quantities.
 fn lines(store: &Store, both: fn(u64, u64) -> u64) -> Reply {
     let mut lines: BTreeMap<Arc<str>, (u64, u64)> = BTreeMap::new();
     for entry in store.live.values() {
@@ -298,6 +299,7 @@ fn refuse_later_checkouts(checkouts: &mut u32, _: &Cx<'_>, request: Request) -> 
     }
 }
 
+/// Counts the checkouts, and drops the reply to the second one. From then on, reads show an empty cart.
 fn show_empty(checkouts: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
     match &reply {
         Reply::Changed(change) if change.kind == ChangeKind::Checkout => {

@@ -124,7 +124,8 @@ pub(super) fn replicaof(
     }
 }
 
-/// `REPLICAOF NO ONE`: stops the replication, and replies once it has ended.
+/// `REPLICAOF NO ONE`: stops the replication, and replies once it has ended. If there is none, replies at once, with a
+/// warning if a restart has interrupted one.
 fn stop_following(server: &Server, session: &mut Session, range: u16) -> Result {
     let Some(Following {
         progress, source, ..
@@ -227,7 +228,7 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source> {
 
 /// Replies with the replication role, as `INFO` reports it:
 ///
-/// - A read-only site is a replica of its upstream.
+/// - A read-only site is a replica of one of the members.
 /// - A site that follows a Redis is a replica of that Redis.
 /// - With `sentinel-replica-role`, a site is a replica of the master that it names to Sentinel clients.
 /// - Any other site is a primary without replicas.

@@ -1,4 +1,7 @@
 //! Two sites and a witness, which is `C`.
+//!
+//! In `"vvw"`, each `v` is a voter with data and `w` is the witness. `A` leads at first. A *relay* is a site that
+//! passes requests on to a leader which their sender cannot reach.
 
 use quipu_store::{Position, Term};
 

@@ -1,4 +1,7 @@
 //! Transactions that watch keys.
+//!
+//! A request carries a digest of each small watched key. For a large key, the home instead searches the frames that the
+//! request's version lacks.
 
 use quipu_store::{FORMAT, HOMES, RaceKind};
 use serde_bytes::ByteBuf;
@@ -6,7 +9,7 @@ use serde_bytes::ByteBuf;
 use super::*;
 use crate::home::watch::is_digest;
 
-/// Returns two sites with a large hash under `k`, and an update of it.
+/// Returns two sites with a large hash under `k`, and the transaction of [`update`].
 fn with_hash(mut pair: Pair) -> (Pair, Task) {
     (0..200).for_each(|field| _ = pair.call(PARIS, &format!("HSET k {field} v")));
     pair.run_for(200);
@@ -14,7 +17,7 @@ fn with_hash(mut pair: Pair) -> (Pair, Task) {
     (pair, task)
 }
 
-/// Returns a transaction of tokyo that watches `k`.
+/// Returns a transaction of tokyo that watches `k` and increments `runs`.
 fn update(pair: &mut Pair) -> Task {
     let watched = vec![(ByteBuf::from("k"), pair.sites[TOKYO].watch_digest(b"k"))];
     Task {

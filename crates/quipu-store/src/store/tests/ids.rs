@@ -10,12 +10,12 @@ pub(crate) fn command(rng: &mut fastrand::Rng, key: &str) -> String {
         1 => format!("SET {key} {id}"),
         2 | 3 => format!("INCRBY {key} 10"),
         4 => format!("EXPIRE {key} {id}"),
-        // The number follows from the id, as with clients that repeat a command.
+        // The amount follows from the id, as with clients that repeat a command.
         _ => format!("QUIPU.INCRBY {key} {id} ID {id}"),
     }
 }
 
-/// Increments the counter `k` once for each of some ids.
+/// Increments the counter `k` once for each id below `ids`.
 fn count(site: &mut Store, ids: usize) {
     (0..ids).for_each(|id| _ = say(site, &format!("QUIPU.INCRBY k 1 ID {id}")));
 }
@@ -28,7 +28,7 @@ fn heal([one, other]: &mut [Store; 2]) {
     assert_eq!(one.dump(), other.dump());
 }
 
-/// Lets both sites forget old ids at a time.
+/// Lets the sites converge, sets their clocks to `now`, and lets them forget old ids.
 fn forget(sites: &mut [Store; 2], now: u64) {
     heal(sites);
     for (at, other) in [(0, "b"), (1, "a")] {

@@ -9,8 +9,8 @@ use crate::causal::{HELD, NEVER};
 use crate::collections::Cells;
 use crate::types::string::expiry::Timing;
 
-/// The expiry of a field, and its cell. A field with something to clean up also has an entry at
-/// time 0.
+/// The expiry of a field, and its cell. A field with marks to free, or with hidden values beside newer ones, also has
+/// an entry at time 0.
 pub(crate) type ScheduleEntry = (u64, u32);
 
 /// The fields of a hash that store an expiry.

@@ -98,7 +98,8 @@ impl HllShares {
     }
 
     /// Adds registers to the latest share of the incarnation of `dot`, unless that already has a later addition.
-    /// Starts a new share if there is none, or if its last addition precedes the change number `mark`.
+    /// Starts a new share if there is none, or if its last addition precedes `mark`: the change number at which
+    /// the incarnation last began to write to the expired key, or 0.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
         let own = self
             .shares_mut()

@@ -97,7 +97,8 @@ pub(crate) struct Added {
     id: Id,
     /// The number of the change.
     number: u64,
-    /// The arrival number if the entry was late, and otherwise 0. For a pending entry, the time of its delivery.
+    /// The [`Arrival::number`] if the entry was late, and otherwise 0. For a pending entry of a consumer group, the
+    /// time of its delivery.
     arrival: u64,
 }
 

@@ -1,6 +1,7 @@
 //! The encoding of a scalar in the [block](Block) of a small hash or sorted set.
 //!
-//! Change numbers and times are stored as differences from the block's [`Origin`].
+//! Change numbers and times are stored as differences from the block's [`Origin`]. A *sum* is one entry of a counter:
+//! the [`Increments`] of one incarnation, or the [`Folded`] ones of several.
 //!
 //! | encoding | content | bytes |
 //! |---|---|---|
@@ -31,7 +32,7 @@ use crate::varint::{take, unzigzag, write, zigzag};
 
 /// The sum is folded.
 const FOLDED: u64 = 1;
-/// A removed prefix follows the total.
+/// The first increments of the sum are removed. Their last change number and their total follow the sum's total.
 const REMOVED: u64 = 2;
 /// The total is an `i64`.
 const INTEGER: u64 = 4;

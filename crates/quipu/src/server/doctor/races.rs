@@ -65,8 +65,8 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
 impl<'a> RacedPrefix<'a> {
     /// Returns an empty group for the prefix under which a race is reported.
     ///
-    /// That is the longest prefix of a known package that owns the key. Without one, it is the prefix that the site has
-    /// guessed, or the prefix of the key's mode if that is longer.
+    /// That is the longest prefix of a preset that owns the key and needs strong mode, unless the prefix of the key's
+    /// mode is longer. Otherwise it is the longer of the mode's prefix and the one that the site has guessed.
     fn for_race(race: &'a RaceEntry, site: &'a SiteStatus) -> Self {
         let (mode_prefix, mode) = site.mode_of(&race.key);
         // The longest prefix decides the mode, so a suggestion for a shorter one would have no effect.

@@ -21,8 +21,11 @@ pub(super) enum Topology {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
     Restart,
+    /// Restores a site from a backup.
     Restore,
+    /// Moves a range to a new server if there are shards, and otherwise moves the home.
     Move,
+    /// Forgets a site, and adds a new one.
     Forget,
     Flush,
 }

@@ -61,7 +61,7 @@ impl UntimedExpiry {
         field.tidy();
     }
 
-    /// Returns the expiry that has the same effect under the rules of keys.
+    /// Returns the expiry that has the same effect under the [rules of keys](crate::types::expiries).
     pub(super) fn converted(&self, dot: Dot) -> Expiry {
         if self.is_retained {
             return Expiry::retained(dot, 0, self.until);
@@ -111,7 +111,8 @@ const fn tag(write: &ScalarWrite) -> (u64, u64) {
     (write.at, write.dot.number())
 }
 
-/// Decodes an annotation of format 6. Returns `None` for any other write.
+/// Decodes an expiry of format 6, which a field stores as an [annotation](super) among its writes. Returns `None` for
+/// any other write.
 pub(super) fn decode(write: &ScalarWrite) -> Option<UntimedExpiry> {
     if annotation_of(write) != Some(AnnotationKind::Untimed) {
         return None;
