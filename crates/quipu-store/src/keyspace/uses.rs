@@ -129,7 +129,9 @@ impl Uses {
             Measure::Time => self.time_at(now),
             Measure::Count => {
                 let count = self.count(cell, now);
-                let odds = u32::from(count.saturating_sub(INITIAL_COUNT)) * self.factor + 1;
+                let odds = u32::from(count.saturating_sub(INITIAL_COUNT))
+                    .saturating_mul(self.factor)
+                    .saturating_add(1);
                 // The command that creates a key does not count.
                 let grows = self.stamp(cell) != 0 && self.rng.u32(..odds) == 0;
                 self.count_stamp(count.saturating_add(grows.into()), now)

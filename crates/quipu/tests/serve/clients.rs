@@ -166,6 +166,23 @@ fn no_touch_leaves_the_frequency_of_keys_unchanged() {
 }
 
 #[test]
+fn a_huge_lfu_log_factor_stops_the_growth_of_frequencies() {
+    let site = Site::start("paris", "--maxmemory-policy allkeys-lfu");
+    site.client().expect(&[
+        ("CONFIG SET lfu-log-factor 0 lfu-decay-time 0", "+OK"),
+        ("SET k v", "+OK"),
+        ("GET k", "\"v\""),
+        ("GET k", "\"v\""),
+        ("GET k", "\"v\""),
+        ("OBJECT FREQ k", ":8"),
+        // At this frequency, the odds are 1 in 3 * 1431655765 + 1, which is 2^32.
+        ("CONFIG SET lfu-log-factor 1431655765", "+OK"),
+        ("GET k", "\"v\""),
+        ("OBJECT FREQ k", ":8"),
+    ]);
+}
+
+#[test]
 fn replies_keep_their_order_around_a_long_script() {
     let site = Site::start("paris", "--fsync always");
     let long = "EVAL \"for i = 1, 3000000 do end return 2\" 0";
