@@ -265,6 +265,9 @@ impl Selector {
         if let Some(name) = name.strip_prefix('@') {
             let category = category::find(name).ok_or(RuleError::UnknownName)?;
             self.commands.set_category(catalog, category, is_allowed);
+            for member in catalog.indexes_in(category) {
+                self.arguments.remove(&member);
+            }
         } else if let Some(index) = catalog.index_of(name.as_bytes()) {
             self.commands.set(catalog, index, is_allowed);
             for member in catalog.family(index) {

@@ -315,6 +315,8 @@ mod tests {
             ("+@all -client|kill", "off resetchannels +@all -client|kill"),
             ("+memory|doctor +memory", "off resetchannels -@all +memory"),
             ("+acl +select|0", "off resetchannels -@all +acl +select|0"),
+            ("+select|0 -@connection", "off resetchannels -@all"),
+            ("+select|0 -@hash", "off resetchannels -@all +select|0"),
             (
                 "%R~foo %W~foo %RW~bar %R~baz",
                 "off ~foo ~bar %R~baz resetchannels -@all",
