@@ -97,19 +97,24 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Skips one byte, and counts it if it is a newline.
-    fn skip_byte(&mut self) {
-        if self.peek() == Some(b'\n') {
+    /// Reads one byte, and counts it if it is a newline. As in Lua, CRLF is read as one LF.
+    fn take_byte(&mut self) -> Option<u8> {
+        if self.source[self.at..].starts_with(b"\r\n") {
+            self.at += 1;
+        }
+        let byte = self.peek()?;
+        if byte == b'\n' {
             self.line += 1;
         }
         self.at += 1;
+        Some(byte)
     }
 
     /// Skips whitespace and comments.
     fn skip_space(&mut self) -> Result<(), SyntaxError> {
         loop {
             match &self.source[self.at..] {
-                [b' ' | b'\t' | b'\n' | b'\r' | 11 | 12, ..] => self.skip_byte(),
+                [b' ' | b'\t' | b'\n' | b'\r' | 11 | 12, ..] => _ = self.take_byte(),
                 [b'-', b'-', ..] => {
                     self.begin = self.at;
                     self.at += 2;
@@ -174,24 +179,21 @@ impl<'a> Lexer<'a> {
         self.at += bracket_level + 2;
 
         // A newline right after the opening bracket is not part of the string.
-        if self.source[self.at..].starts_with(b"\r\n") {
-            self.at += 1;
-        }
-        if self.peek() == Some(b'\n') {
-            self.skip_byte();
+        if matches!(self.source[self.at..], [b'\n', ..] | [b'\r', b'\n', ..]) {
+            self.take_byte();
         }
 
-        let begin = self.at;
+        let mut text = Vec::new();
         while !self.source[self.at..].starts_with(&end) {
-            if self.at == self.source.len() {
+            let Some(byte) = self.take_byte() else {
                 self.begin = self.at;
                 return Err(self.error(Reason::UnfinishedLongString));
-            }
-            self.skip_byte();
+            };
+            text.push(byte);
         }
 
         self.at += end.len();
-        Ok(self.source[begin..self.at - end.len()].to_vec())
+        Ok(text)
     }
 
     /// Reads a string in single or double quotes.
@@ -224,11 +226,7 @@ impl<'a> Lexer<'a> {
 
     /// Reads the escape sequence after a backslash, and appends its byte to `text`.
     fn escape(&mut self, text: &mut Vec<u8>) -> Result<(), SyntaxError> {
-        let Some(byte) = self.peek() else {
-            return Ok(());
-        };
-
-        if byte.is_ascii_digit() {
+        if self.peek().is_some_and(|byte| byte.is_ascii_digit()) {
             let digits = self.source[self.at..]
                 .iter()
                 .take(3)
@@ -241,7 +239,9 @@ impl<'a> Lexer<'a> {
             return Ok(());
         }
 
-        self.skip_byte();
+        let Some(byte) = self.take_byte() else {
+            return Ok(());
+        };
         text.push(match byte {
             b'a' => 7,
             b'b' => 8,
@@ -253,5 +253,23 @@ impl<'a> Lexer<'a> {
             other => other,
         });
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn crlf_in_a_string_is_one_newline() {
+        for (source, line) in [("'a\\\r\nb'", 2), ("[[a\r\nb]]", 2), ("[[\r\na\r\nb]]", 3)] {
+            let mut lexer = Lexer::new(source.as_bytes());
+            assert_eq!(
+                lexer.next().unwrap(),
+                Token::Text(b"a\nb".to_vec()),
+                "{source:?}"
+            );
+            assert_eq!(lexer.line, line, "{source:?}");
+        }
     }
 }
