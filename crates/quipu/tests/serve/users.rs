@@ -60,7 +60,7 @@ fn all_sites_have_the_same_users() {
     )]);
     client.until("AUTH ana pw", |reply| reply == "+OK");
 
-    admin.expect(&[("ACL DELUSER ana", ":1")]);
+    admin.expect(&[("ACL DELUSER ana ana", ":1")]);
     assert!(
         client.read_until_closed().is_empty(),
         "the client is disconnected"

@@ -128,7 +128,9 @@ pub(super) fn deluser(
     range: u16,
     names: &[&[u8]],
 ) -> Result {
-    let names: Vec<String> = names.iter().map(|name| text(name)).collect();
+    let mut names: Vec<String> = names.iter().map(|name| text(name)).collect();
+    names.sort_unstable();
+    names.dedup();
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
