@@ -266,6 +266,10 @@ impl<'a> Reader<'a> {
     fn unicode(&mut self) -> Option<char> {
         let unit = |at: usize| {
             let digits = self.text.get(at..at + 6)?.strip_prefix(b"\\u")?;
+            // `from_str_radix` also accepts a sign.
+            if !digits.iter().all(u8::is_ascii_hexdigit) {
+                return None;
+            }
             u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
         };
 
