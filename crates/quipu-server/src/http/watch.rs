@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::oneshot;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::caller::HttpClient;
 use super::error::AccessError;
@@ -296,6 +296,7 @@ impl Watcher {
     ) {
         let events = self.watch.events.clone();
         let has_keepalives = matches!(self.watch.framing, Framing::ServerSent { .. });
+        let mut keepalive_at = Instant::now() + KEEPALIVE_INTERVAL;
 
         while !self.unsent.is_too_large() {
             let time_left = self.time_left();
@@ -306,11 +307,20 @@ impl Watcher {
                 continue;
             }
 
+            // This is outside of `select!`, whose timer never fires while messages keep arriving.
+            let now = Instant::now();
+            if now >= keepalive_at {
+                if has_keepalives {
+                    let _ = events.try_send(Bytes::from_static(b":\n\n"));
+                }
+                keepalive_at = now + KEEPALIVE_INTERVAL;
+            }
+
             let until_outage = self.report_outage();
             let wait = time_left
                 .into_iter()
                 .chain(until_outage)
-                .fold(KEEPALIVE_INTERVAL, Duration::min);
+                .fold(keepalive_at.duration_since(now), Duration::min);
             tokio::select! {
                 biased;
                 update = self.watch.updates.recv() => {
@@ -329,14 +339,11 @@ impl Watcher {
                     // The response to `HEAD` drops its stream, and would never release the chunk's count.
                     if !chunk.is_empty() && !events.is_closed() {
                         room.send(self.charge_chunk(caller, chunk));
+                        keepalive_at = Instant::now() + KEEPALIVE_INTERVAL;
                     }
                 }
                 () = events.closed() => return,
-                () = sleep(wait) => {
-                    if has_keepalives && wait == KEEPALIVE_INTERVAL {
-                        let _ = events.try_send(Bytes::from_static(b":\n\n"));
-                    }
-                }
+                () = sleep(wait) => {}
             }
         }
     }
