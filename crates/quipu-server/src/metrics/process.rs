@@ -141,8 +141,8 @@ fn cpu_time(of: &str) -> [f64; 2] {
     let ticks = |at: usize| {
         fields
             .get(at)
-            .and_then(|field| field.parse::<u32>().ok())
+            .and_then(|field| field.parse::<u64>().ok())
             .unwrap_or(0)
     };
-    [ticks(11), ticks(12)].map(|ticks| f64::from(ticks) / 100.0)
+    [ticks(11), ticks(12)].map(|ticks| ticks as f64 / 100.0)
 }
