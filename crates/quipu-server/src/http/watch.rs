@@ -83,8 +83,8 @@ pub(super) enum AnyEvent {
         presence: Text,
         error: String,
     },
-    /// Some keys have been unreadable for 5 s, so another site may serve the reader better. This is repeated, and
-    /// sent only if the request has `cursors`.
+    /// Some keys have been unreadable for 5 s, so another site may serve the reader better. This is repeated. A
+    /// WebSocket channel always gets it, and a stream of server-sent events only if its request has `cursors`.
     Outage {
         outage: String,
     },
