@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Context, Result, anyhow, bail};
 
 use super::{TOOLS, Tool, cache, python_program, requirements};
-use crate::command::{is_installed, run, run_quietly};
+use crate::command::{cargo, is_installed, run, run_quietly};
 use crate::dirs;
 use crate::release::previous;
 use crate::tools::toolchain;
@@ -91,6 +91,7 @@ fn describe(root: &Path, tool: Tool) -> String {
         }
         Tool::Python(_) | Tool::NpmPackage(_) => format!("into {TOOLS}"),
         Tool::NodeModules(project) => format!("into {project}/node_modules"),
+        Tool::CargoSubcommand(_) => "from source, with `cargo install`".to_owned(),
         Tool::RustTarget(target) => toolchain::describe(root, target),
         Tool::Release(commit) => {
             format!(
@@ -201,6 +202,9 @@ fn install(root: &Path, tool: Tool) -> Result<()> {
                 .args(["ci", "--include=dev", "--prefer-offline"]);
             run(npm.args(NPM_OPTIONS))?;
         }
+        Tool::CargoSubcommand(_) => {
+            run(cargo(root).args(["install", "--locked"]).arg(tool.name()))?
+        }
         Tool::RustTarget(target) => toolchain::install(root, target)?,
         Tool::Release(commit) => previous::install(root, commit)?,
     }
@@ -296,6 +300,15 @@ mod tests {
         let expected =
             "installed:\n  no-such-program: system-wide, with `sudo apt-get install one two`\n";
         assert!(agreed && printed.ends_with(expected), "{printed}");
+    }
+
+    #[test]
+    fn a_missing_cargo_subcommand_needs_a_yes() {
+        let (agreed, printed) = ask(&[Tool::CargoSubcommand("no-such-command")], Some("no\n"));
+        assert!(
+            !agreed && printed.contains("cargo-no-such-command: from source"),
+            "{printed}"
+        );
     }
 
     #[test]

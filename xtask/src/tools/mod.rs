@@ -1,7 +1,7 @@
 //! The programs and libraries that the checks need, and where they are.
 //!
 //! Existing tools are left alone. [`ensure`] lists the missing ones, asks for confirmation, and installs them. Tools
-//! that need no system-wide installation go into `target/tools` or `~/.cache/quipu`.
+//! that need no system-wide installation go into `target/tools`, `~/.cache/quipu` or cargo's own directory.
 
 mod install;
 pub(crate) mod toolchain;
@@ -13,7 +13,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::command::run_quietly;
+use crate::command::{cargo, is_installed, run_quietly};
 use crate::release::previous;
 pub(crate) use install::{assume_yes, ensure};
 
@@ -44,6 +44,8 @@ pub(crate) enum Tool {
     NpmPackage(&'static str),
     /// The dependencies of the npm project in this directory.
     NodeModules(&'static str),
+    /// A subcommand of cargo, such as `fuzz`, built from the crate `cargo-NAME`.
+    CargoSubcommand(&'static str),
     /// A Rust compiler for this target.
     RustTarget(&'static str),
     /// The program of an earlier release, built from this commit.
@@ -86,6 +88,7 @@ impl Tool {
                 self.is_stamped(root) && python_program(root, name, "python").exists()
             }
             Self::NpmPackage(_) | Self::NodeModules(_) => self.is_stamped(root),
+            Self::CargoSubcommand(name) => is_installed(cargo(root).get_program(), &[name]),
             Self::RustTarget(target) => toolchain::find(root, target).is_some(),
             Self::Release(commit) => previous::program(root, commit).exists(),
         }
@@ -104,6 +107,7 @@ impl Tool {
             Self::NodeModules(directory) => {
                 format!("the npm packages of {directory}/package-lock.json")
             }
+            Self::CargoSubcommand(name) => format!("cargo-{name}"),
             Self::RustTarget(target) => format!("a Rust compiler for {target}"),
             Self::Release(commit) => format!("the release {commit} of Quipu"),
         }

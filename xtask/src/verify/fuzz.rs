@@ -5,7 +5,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use crate::command::{cargo, is_installed, run, run_quietly};
+use crate::command::{cargo, run, run_quietly};
+use crate::tools::{self, Tool};
 
 /// The fuzz targets, as `fuzz/Cargo.toml` names them.
 const TARGETS: [&str; 7] = ["binary", "json", "resp", "log", "link", "rdb", "lua"];
@@ -115,11 +116,7 @@ pub(crate) fn pack(root: &Path) -> Result<String> {
 }
 
 fn ensure_cargo_fuzz(root: &Path) -> Result<()> {
-    if is_installed(cargo(root).get_program(), &["fuzz"]) {
-        return Ok(());
-    }
-    println!("cargo fuzz: missing, installing it from source");
-    run(cargo(root).args(["install", "cargo-fuzz"]))
+    tools::ensure(root, &[Tool::CargoSubcommand("fuzz")])
 }
 
 /// Returns a cargo-fuzz command without a sanitizer. There is no `unsafe` code to check, and sanitizers need nightly

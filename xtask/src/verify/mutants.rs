@@ -6,17 +6,15 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::command::{cargo, is_installed, run, run_quietly};
+use crate::command::{cargo, run, run_quietly};
+use crate::tools::{self, Tool};
 
 /// Changes the lines that differ from `commit`, one at a time, and runs the tests of their crate on each change.
 /// Installs `cargo-mutants` first if it is missing.
 ///
 /// `.cargo/mutants.toml` lists the files, and the mutants that no test can notice.
 pub(crate) fn test(root: &Path, commit: &str) -> Result<String> {
-    if !is_installed(cargo(root).get_program(), &["mutants"]) {
-        println!("cargo mutants: missing, installing it from source");
-        run(cargo(root).args(["install", "cargo-mutants", "--locked"]))?;
-    }
+    tools::ensure(root, &[Tool::CargoSubcommand("mutants")])?;
 
     let diff = run_quietly(
         Command::new("git").current_dir(root).args(["diff", commit]),
