@@ -176,19 +176,16 @@ impl Table {
     /// Formats the table as comma-separated values.
     pub fn to_csv(&self) -> String {
         let mut csv = String::new();
-        let quote = |text: &str| {
-            if text.contains([',', '"', '\n']) {
-                format!("\"{}\"", text.replace('"', "\"\""))
-            } else {
-                text.to_owned()
-            }
-        };
 
-        let headers: Vec<String> = self.columns.iter().map(|column| quote(column)).collect();
+        let headers: Vec<String> = self
+            .columns
+            .iter()
+            .map(|column| csv_field(column))
+            .collect();
         let _ = writeln!(csv, "{}", headers.join(","));
 
         for row in &self.rows {
-            let cells: Vec<String> = row.iter().map(|cell| quote(&cell.text())).collect();
+            let cells: Vec<String> = row.iter().map(|cell| csv_field(&cell.text())).collect();
             let _ = writeln!(csv, "{}", cells.join(","));
         }
         csv
@@ -300,4 +297,13 @@ pub(crate) fn escaped(text: &str) -> String {
         .replace('<', "&lt;")
         .replace('>', "&gt;")
         .replace('"', "&quot;")
+}
+
+/// Formats a text as one field of a CSV line, in quotes if necessary.
+pub fn csv_field(text: &str) -> String {
+    if text.contains([',', '"', '\n']) {
+        format!("\"{}\"", text.replace('"', "\"\""))
+    } else {
+        text.to_owned()
+    }
 }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use quipu_engines::measure::{Measured, Verdict};
 use quipu_engines::{EngineKind, Mechanism};
+use quipu_study::table::csv_field;
 use serde_json::json;
 
 use crate::terminal::Paint;
@@ -146,7 +147,7 @@ pub(super) fn csv(rows: &[Row]) -> String {
         let _ = writeln!(
             text,
             "{},{fsync},{},{},{:.1},{:.1},{:.1},{ratio},{:.3},{:.3},{:.3},{},{},{},{},{}",
-            row.setting.name,
+            csv_field(&row.setting.name),
             row.mechanism,
             row.clients,
             run.goodput(),
