@@ -72,6 +72,7 @@ fn print_summary(results: &Json, dir: &Path) {
     print_line("");
 
     match causes.first() {
+        Some(cause) if cause["lesson"] == "" => {}
         Some(cause) => print_line(format!(
             "lesson       quipu learn {}",
             text_of(&cause["lesson"])

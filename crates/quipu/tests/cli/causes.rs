@@ -46,6 +46,18 @@ fn a_counter_that_reads_old_states_gets_the_stale_read_as_its_cause() {
     );
 }
 
+#[test]
+fn a_saved_cause_without_a_lesson_recommends_none() {
+    let dir = TempDir::new();
+    let results = r#"{"valid?": false, "causes": [{"sentence": "No reply", "lesson": ""}]}"#;
+    fs::create_dir(dir.path("run")).unwrap();
+    fs::write(dir.path("run/results.json"), results).unwrap();
+
+    let outcome = dir.quipu("replay run");
+    assert_eq!(outcome.line("Possible cause:"), "No reply.");
+    assert!(!outcome.stdout.contains("quipu learn"), "{outcome:?}");
+}
+
 /// Runs `mistaken_counter.py` with a mistake, and returns the first cause that is reported. Checks that the summary and
 /// the page show the log of a node that the cause names.
 fn cause_of(dir: &TempDir, mistake: &str, options: &str) -> String {
