@@ -126,30 +126,31 @@ pub(super) fn explain_missed_write(
         .find(|(_, it)| it.sent > received && it.to == Endpoint::Node(reader));
 
     let label = timeline.label(next.map(|(id, _)| id));
-    let (kind, reason) = match next.map(|(_, it)| {
-        if it.received.is_empty() {
-            it.lost
-        } else {
-            None
-        }
-    }) {
+    let replied = op_messages.reply.map_or(usize::MAX, |(_, at)| at);
+    let (kind, reason) = match next {
         None => (
             CauseKind::NeverSent,
             format!("n{writer} sent n{reader} no message afterwards"),
         ),
-        Some(Some(loss)) => (
-            CauseKind::MessageLost,
-            format!(
-                "its next message to n{reader}, {label}, was lost ({}); send writes again until they are acknowledged",
-                loss_reason(loss)
-            ),
-        ),
-        Some(None) => (
+        Some((_, it)) if it.received.iter().any(|at| *at < replied) => (
             CauseKind::NeverSent,
             format!(
                 "its next message to n{reader}, {label}, arrived, but lacked the write or was not applied"
             ),
         ),
+        Some((_, it)) => match it.lost {
+            Some(loss) if it.received.is_empty() => (
+                CauseKind::MessageLost,
+                format!(
+                    "its next message to n{reader}, {label}, was lost ({}); send writes again until they are acknowledged",
+                    loss_reason(loss)
+                ),
+            ),
+            _ => (
+                CauseKind::NeverSent,
+                format!("its next message to n{reader}, {label}, did not arrive before the read"),
+            ),
+        },
     };
     let sentence = format!(
         "Write not replicated: n{reader} never applied {} of n{writer}: {reason}",
