@@ -58,7 +58,11 @@ pub(super) fn explain_reply(timeline: &Timeline<'_>, operation: usize) -> Option
         } else {
             "from its own memory"
         };
-        match incoming.last() {
+        // `incoming` is in the order of sending, and the network can reorder or duplicate messages.
+        let last = incoming
+            .iter()
+            .max_by_key(|(_, it)| it.received.iter().filter(|at| **at < replied).max());
+        match last {
             Some((id, last)) => {
                 format!(
                     "{how}; the last message that it had received was {} from {}",
