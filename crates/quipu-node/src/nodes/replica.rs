@@ -64,7 +64,8 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
         self.id
     }
 
-    /// The earlier incarnations of this node. All their changes have been recovered.
+    /// The earlier incarnations of this node that left a record. All their changes have been recovered, unless the disk
+    /// lost a durable record.
     pub(super) fn earlier_incarnations(&self) -> &[ReplicaId] {
         &self.earlier_incarnations
     }

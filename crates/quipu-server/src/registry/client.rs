@@ -100,7 +100,7 @@ impl Client {
         }
     }
 
-    /// Creates another client with the same addresses, for a worker of a WebSocket.
+    /// Creates another client with the same addresses, with which a WebSocket runs further requests.
     pub(crate) fn sibling(&self, user: &str, now: u64) -> Self {
         Self {
             address: self.address.clone(),

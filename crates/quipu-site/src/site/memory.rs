@@ -101,7 +101,8 @@ impl Site {
         self.store.keys.take_lazy_free()
     }
 
-    /// Returns the encoded size of the changes that wait for the next [`Site::commit`], in bytes.
+    /// Returns the encoded size of the changes that wait for the next [`Site::commit`], in bytes. The increments of
+    /// the open frame do not count.
     #[inline]
     pub fn pending_bytes(&self) -> usize {
         self.store.outbox.uncommitted_bytes()

@@ -610,6 +610,7 @@ fn is_stable_after(cluster: &mut Cluster, millis: u64) -> bool {
     cluster.sites[0].history.stable().has(dot)
 }
 
+/// A Raft group ends *by consent* if it commits the move of its home itself, without `FORCE`.
 #[test]
 fn changes_become_stable_once_the_raft_group_has_seen_them_or_has_ended_by_consent() {
     const DAY: u64 = 24 * 60 * 60 * 1000;

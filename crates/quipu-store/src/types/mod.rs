@@ -19,7 +19,8 @@
 //!
 //! # Files
 //!
-//! - `string/`, `counter/`: scalars. Every key holds one inline.
+//! - `string/`, `counter/`: scalars. Every key holds one inline. `counter/` also has two parts: the ids of increments,
+//!   and the flag that protects a client session's position from eviction.
 //! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`, `state/`: each implements [`Part`], and is listed below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.

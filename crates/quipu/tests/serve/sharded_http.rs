@@ -292,7 +292,7 @@ fn a_token_works_where_the_default_user_cannot_log_in() {
 }
 
 #[test]
-fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
+fn a_prefix_is_refused_unless_the_asked_server_has_all_its_keys() {
     let machine = start(2, "--requirepass sesame");
     let status = |process: u16, prefix: &str| {
         let line = format!("HEAD /v1/events?prefix={prefix}");
@@ -464,7 +464,7 @@ fn an_event_has_the_position_in_the_slot_of_its_key() {
 }
 
 #[test]
-fn a_transaction_stores_its_own_errors() {
+fn a_resent_batch_repeats_its_errors_after_a_crash_before_they_were_copied() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
     let batch = [
