@@ -64,11 +64,8 @@ const OPERATIONS: [(&str, Operation); 9] = [
         Operation::Command(&["DEL", "counters"]),
     ),
     ("1,000,000 keys expire in one second", Operation::Expire),
-    ("the content is saved while it is written", Operation::Save),
-    (
-        "the content is sent to a server that joins",
-        Operation::Join,
-    ),
+    ("a snapshot is saved while a client writes", Operation::Save),
+    ("a snapshot is sent to a new replica", Operation::Join),
 ];
 
 /// Measures each operation and prints the table. `only` selects the operations whose name contains it.
