@@ -203,7 +203,7 @@ fn install(root: &Path, tool: Tool) -> Result<()> {
             run(npm.args(NPM_OPTIONS))?;
         }
         Tool::CargoSubcommand(_) => {
-            run(cargo(root).args(["install", "--locked"]).arg(tool.name()))?
+            run(cargo(root).args(["install", "--locked"]).arg(tool.name()))?;
         }
         Tool::RustTarget(target) => toolchain::install(root, target)?,
         Tool::Release(commit) => previous::install(root, commit)?,

@@ -126,13 +126,13 @@ pub(super) fn explain_missed_write(
         .find(|(_, it)| it.sent > received && it.to == Endpoint::Node(reader));
 
     let label = timeline.label(next.map(|(id, _)| id));
-    let replied = op_messages.reply.map_or(usize::MAX, |(_, at)| at);
+    let read_ended = op_messages.reply.map_or(usize::MAX, |(_, at)| at);
     let (kind, reason) = match next {
         None => (
             CauseKind::NeverSent,
             format!("n{writer} sent n{reader} no message afterwards"),
         ),
-        Some((_, it)) if it.received.iter().any(|at| *at < replied) => (
+        Some((_, it)) if it.received.iter().any(|at| *at < read_ended) => (
             CauseKind::NeverSent,
             format!(
                 "its next message to n{reader}, {label}, arrived, but lacked the write or was not applied"
