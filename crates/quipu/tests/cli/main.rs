@@ -44,6 +44,10 @@ impl TempDir {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let path = std::env::temp_dir().join(format!("quipu-cli-{}-{number}", std::process::id()));
+        // A killed test with the same process id may have left its data here.
+        if path.exists() {
+            fs::remove_dir_all(&path).unwrap();
+        }
         fs::create_dir_all(&path).unwrap();
         Self(path)
     }

@@ -304,6 +304,10 @@ impl TempDir {
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         let path =
             std::env::temp_dir().join(format!("quipu-serve-{}-{number}", std::process::id()));
+        // A killed test with the same process id may have left its data here.
+        if path.exists() {
+            std::fs::remove_dir_all(&path).unwrap();
+        }
         std::fs::create_dir_all(&path).unwrap();
         Self(path)
     }
