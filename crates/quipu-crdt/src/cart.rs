@@ -53,8 +53,8 @@ type Line = (ResettableCounter, MvRegister<u32>, MvRegister<String>);
 /// # Checkout
 /// [`Causal::checkout`] moves the lines that it has seen from the cart into an order. Two replicas may order
 /// the same lines at the same time. No cart can prevent that without coordination, so both orders stand.
-/// Before fulfilling an order, look for others that [overlap](Order::overlaps) with it, and
-/// [close](Causal::close) all but one.
+/// Before fulfilling an order, look for others that [overlap](Order::overlaps) with it. Reconcile their lines,
+/// because each may also have some that the others lack, and then [close](Causal::close) all but one.
 ///
 /// # Cost
 /// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
@@ -307,8 +307,8 @@ impl<K> Order<K> {
         &self.taken
     }
 
-    /// True if both orders took some of the same quantities. They were then made at the same time, and one is
-    /// a duplicate.
+    /// True if both orders took some of the same quantities. They were then made concurrently. Each may also have
+    /// quantities that the other lacks.
     pub fn overlaps(&self, other: &Self) -> bool {
         !self.taken.intersection(&other.taken).is_empty()
     }

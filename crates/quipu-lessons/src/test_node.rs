@@ -23,7 +23,7 @@ pub struct TestNode {
 
 impl fmt::Debug for TestNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Specimen")
+        f.debug_struct("TestNode")
             .field("label", &self.label)
             .finish_non_exhaustive()
     }

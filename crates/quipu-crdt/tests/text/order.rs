@@ -387,7 +387,7 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
 }
 
 #[test]
-fn an_anchor_at_the_beginning_stays_there_when_its_character_is_deleted() {
+fn a_left_anchor_goes_to_the_beginning_or_behind_the_text_that_replaces_its_character() {
     let mut text = Text::default();
     insert(&mut text, "m", 0, "ab");
     let anchor = text.anchor(Offset::Chars(1), Bias::Left).expect("in range");

@@ -9,7 +9,7 @@ pub enum Anomaly {
     Cycle(Cycle, Order),
     /// A read of a value that a failed transaction wrote (G1a; Adya, 1999).
     AbortedRead,
-    /// A read of a value that its transaction replaced later (G1b; Adya, 1999).
+    /// A read of a value that its writer overwrote later in the same transaction (G1b; Adya, 1999).
     IntermediateRead,
     /// A read of a value that the reading transaction writes later (Cerone, Bernardi and Gotsman, 2015: axiom EXT).
     FutureRead,

@@ -28,7 +28,10 @@ pub(super) enum Admission {
     Refuse(Rejection),
 }
 
-/// Decides whether a command runs, waits or is refused. The checks are in the same order as in Redis.
+/// Decides whether a command runs, waits or is refused.
+///
+/// The checks are, in this order: another client's script, the rate limit, arguments and session, availability, the
+/// ACL, and pauses.
 ///
 /// It also counts the command against the client's rate limit, and records a denial in `ACL LOG`. If a check fails
 /// while memory is full, it evicts keys, and lets the command retry if that has made room.

@@ -139,7 +139,7 @@ impl Sites {
     }
 }
 
-/// Measures the latency and the throughput of `SET NX PX`, and prints them. Returns the missed targets.
+/// Measures the latency and the throughput of `SET NX PX`, and prints them. They have no targets to miss.
 pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
     let columns = [
         "home, round trip, client",

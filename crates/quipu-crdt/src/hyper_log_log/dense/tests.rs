@@ -54,7 +54,7 @@ fn a_register_is_raised_and_joined_independently_of_its_neighbours() {
     }
 }
 
-/// Raises the registers that share a nibble. A higher one in one half must not hide the other half.
+/// Raises two registers that share a nibble to the same rank. `includes` and `join` must notice both.
 #[test]
 fn both_halves_of_a_block_are_compared() {
     for lane in 0..16 {

@@ -1,4 +1,5 @@
-//! Hash fields follow the expiry rules of keys: each random history runs on both, and all replies must agree.
+//! Hash fields follow the expiry rules of keys: each random history runs on both, and after each step every site must
+//! show the same value and expiry for both.
 
 use std::ops::Range;
 
