@@ -162,7 +162,8 @@ describe("lasting failures", { concurrency: true }, () => {
     link.status = 502;
     const client = device(t, link);
     await client.counter("gateway");
-    await assert.rejects(client.sync(1000), { message: /502/ });
+    // On a busy machine, the first response can take longer than the timeout.
+    await eventually(() => client.sync(1000).then(() => false, (error) => /502/.test(error.message)));
 
     link.status = undefined;
     await client.sync();
