@@ -311,6 +311,7 @@ impl Watcher {
             let now = Instant::now();
             if now >= keepalive_at {
                 if has_keepalives {
+                    // A full queue has events to send anyway, and a closed one ends the loop below.
                     let _ = events.try_send(Bytes::from_static(b":\n\n"));
                 }
                 keepalive_at = now + KEEPALIVE_INTERVAL;

@@ -511,6 +511,7 @@ fn replication(server: &Server, info: &mut Info) {
     {
         info.add("master_host", &source.host);
         info.add("master_port", source.port);
+        // Writing to a string cannot fail.
         let _ = progress.write_info(&mut info.0);
     } else if site.is_read_replica() {
         let (host, port) = shards.first().upstream();

@@ -18,7 +18,7 @@ fn application(invariant: Invariant) -> Application {
     }
 }
 
-/// Where a plain CRDT breaks the invariant, the advice has a counterexample for it, and none for the chosen mechanism.
+/// If a plain CRDT breaks the invariant, the advice has a counterexample for it, and none for the chosen mechanism.
 #[test]
 fn each_invariant_gets_the_cheapest_mechanism_that_keeps_it() {
     for (invariant, mechanism, is_refuted) in [
