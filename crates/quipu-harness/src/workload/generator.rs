@@ -132,7 +132,7 @@ impl Keys {
         }
     }
 
-    /// A random key.
+    /// Draws a key in use. The choice is exponentially skewed: see [`Self::draw_slot`].
     pub(crate) fn draw(&self, rng: &mut Rng) -> u64 {
         self.in_use[self.draw_slot(rng)].0
     }

@@ -45,6 +45,9 @@ pub(crate) struct Recovered {
 }
 
 /// Locks and reads a data directory, or creates it, and starts its disk threads.
+///
+/// Also writes to it: saves the site's name, and truncates a torn tail of the WAL. A directory whose WAL has lost
+/// synced bytes gets a new id, and the site thereby loses its vote until a leader adds it again.
 pub(crate) fn recover(
     config: &Config,
     dir: &Path,

@@ -116,7 +116,8 @@ impl Audience {
         }
     }
 
-    /// Sends a peer one message of changed counts, if there are any. Returns true if nothing remains to be sent.
+    /// Sends a peer one message, if counts have changed or a barrier is queued. The barrier goes with the last of the
+    /// counts. Returns true if nothing remains to be sent.
     pub(crate) fn send(&mut self, to: NodeName, out: &mut Vec<Effect>) -> bool {
         let has_unsent =
             |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();

@@ -108,7 +108,8 @@ impl Site {
         self.store.outbox.uncommitted_bytes()
     }
 
-    /// Returns the memory of the changes that wait for the next [`Site::commit`], without shared values.
+    /// Returns the memory of the changes that wait for the next [`Site::commit`], without the values that they share by
+    /// reference counting.
     pub fn pending_memory(&self) -> usize {
         self.store.outbox.unsent_memory()
     }

@@ -22,7 +22,7 @@ pub(super) enum Handler {
 
 impl CommandSpec {
     /// Translates the keys among `args` to their stored names, executes the command, and writes the reply. Not for
-    /// scripts.
+    /// scripts. Before a write, raises the pending `expired` events of all keys.
     pub(crate) fn call(
         &self,
         store: &mut Store,

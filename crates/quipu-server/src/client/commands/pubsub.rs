@@ -68,8 +68,9 @@ pub(super) fn publish<const IS_SHARDED: bool>(
 
 /// `QUIPU.RELAY channel message`: delivers a message that another server has published.
 ///
-/// With the option `DROPPED`, the message lists the channels on which that server has dropped messages. With `AFTER`,
-/// it is a stamp, and the connection waits until this server has the writes of that stamp.
+/// With the option `DROPPED`, the message lists the channels on which that server has dropped messages, and the
+/// subscribers that have missed one are disconnected. With `AFTER`, it is a stamp, and the connection waits until this
+/// server has the writes of that stamp, for at most [`HOLD_TIMEOUT`].
 pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     match args {
         [channel, payload] => Ok(server

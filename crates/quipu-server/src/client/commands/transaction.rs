@@ -141,7 +141,9 @@ fn share_large(args: &mut [Vec<u8>]) -> Vec<(usize, SharedBytes)> {
         .collect()
 }
 
-/// Runs a transaction. It is atomic: one thread serves all clients, and its changes form one frame.
+/// Runs a transaction. No other client runs meanwhile, because one thread serves all. The changes of a large one span
+/// several frames, and spilling those to the WAL blocks the thread. Skips a batch that has run before, and stores the
+/// errors of a new one.
 fn run_queue(
     server: &mut Server,
     session: &mut Session,
