@@ -15,6 +15,9 @@ use crate::history::{NemesisKind, Options, TimedFault};
 ///
 /// Such a schedule may cut no link at all, or only for a moment. In a thorough run, the first partition therefore
 /// splits the cluster in two, for at least a quarter of the load or one interval, whichever is shorter.
+///
+/// With `ends_partitioned` and the partition nemesis, one split replaces all partitions in the last quarter of the
+/// load, including scripted ones.
 pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
     let mut faults = options.faults.clone();
     for kind in &options.nemesis {

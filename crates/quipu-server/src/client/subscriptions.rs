@@ -50,6 +50,9 @@ impl Subscriptions {
     }
 
     /// Executes a call, and writes or defers its reply. A transaction cannot wait, so it asks no home.
+    ///
+    /// Reports each subscription to a *weakened* channel: a strong one that a shard or a read replica can only treat
+    /// as an ordinary one.
     pub(super) fn change(
         &mut self,
         server: &mut Server,
@@ -223,7 +226,8 @@ impl Subscriptions {
 }
 
 /// Returns the other sites that must confirm a change of these topics: their reachable homes. Fails if the client
-/// subscribes to a topic whose required home is unreachable.
+/// subscribes to a topic whose *required* home is unreachable: the home of a strong channel, or of the strong prefix
+/// that contains a pattern's literal prefix. The homes of other strong channels that a pattern matches are *optional*.
 fn homes_to_ask(
     server: &Server,
     call: SubscriptionCall<'_>,

@@ -102,6 +102,7 @@ impl Leader {
     }
 
     /// Handles an envelope that has arrived from the linked site `via`, or from this one.
+    /// The first envelope of a session drops the requests of its site's earlier session, which the site resends.
     pub(super) fn receive(
         &mut self,
         via: NodeName,
@@ -233,6 +234,8 @@ impl Leader {
     }
 
     /// Ends silent sessions, serves requests, trims the draft, and proposes changes of the voters.
+    /// Also reduces the clock lag, reports the group's progress to garbage collection, and makes this site a fixed
+    /// home if the cluster is [too small](Self::suspend_without_quorum) for elections.
     pub(super) fn tick(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
         let now = host.cx.now;
         while let Some((site, session)) = self.sessions.end_silent(peers, host.cx.store, now) {

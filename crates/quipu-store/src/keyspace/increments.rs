@@ -137,7 +137,8 @@ impl Keyspace {
     }
 
     /// Takes the pending counters in which this site's sum has a fraction or exceeds 64 bits. Each entry has the
-    /// cell, and the sum before the pending increments.
+    /// cell, and the sum before the pending increments. Counters with 64-bit sums can be among them, because
+    /// [`Self::increment`] moves all pending counters to this list when the sum of one stops being a 64-bit integer.
     pub(crate) fn take_pending_decimals(&mut self) -> Vec<(u32, Number)> {
         std::mem::take(&mut self.pending_decimals)
     }

@@ -125,6 +125,7 @@ fn ping(_: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Result {
     }
 }
 
+/// Executes `SELECT` in a script. It never changes the database, and fails for any but the client's own.
 fn select(caller: &mut dyn Caller, args: Args<'_>, out: &mut dyn Output) -> Result {
     if args[0] != caller.database().to_string().as_bytes() {
         return Err(ErrorReply::new(
