@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
-use std::sync::mpsc::{TrySendError, sync_channel};
 use std::time::Duration;
 
 use tokio::task::{JoinHandle, LocalSet, spawn_blocking, spawn_local, yield_now};
@@ -18,7 +17,7 @@ use crate::replication::{handshake, shared_log};
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::shard::Shard;
-use crate::shard::saves::write_rdb;
+use crate::shard::saves::{chunk_queue, write_rdb};
 use crate::tasks::{TICK, essential, spawn};
 
 /// A commit follows after this many consecutive yields in which no client sent a command.
@@ -37,10 +36,7 @@ const MAX_CHUNK: usize = 256 << 10;
 /// The approximate speed at which keys are serialized.
 const BYTES_PER_MICROSECOND: u128 = 256;
 
-/// The maximum number of chunks of `dump.rdb` that wait for the disk.
-const MAX_QUEUED_CHUNKS: usize = 16;
-
-/// The interval at which a task retries while eviction is held back, or the disk is busy.
+/// The interval at which a task retries while eviction is held back.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The interval at which the certificate files are checked for changes.
@@ -193,7 +189,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
     let version = shard.get()?.site.export_version();
-    let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
+    let (sender, chunks) = chunk_queue();
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
 
     let mut size = MIN_CHUNK;
@@ -202,20 +198,15 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
         shard.with(Shard::commit)?;
 
         let chunk = shard.get()?.site.export_chunk(size);
-        let mut chunk = chunk.ok_or_else(|| {
+        let (bytes, is_last) = chunk.ok_or_else(|| {
             io::Error::other("the data was replaced by a snapshot from another site")
         })?;
-        let is_last = chunk.1;
 
-        while let Err(error) = sender.try_send(chunk) {
-            let TrySendError::Full(unsent) = error else {
-                shard.get()?.site.cancel_export();
-                return file.await?;
-            };
-            chunk = unsent;
-            sleep(RETRY_INTERVAL).await;
+        if !sender.send(bytes, is_last).await {
+            // The thread has failed, and returns the reason.
+            shard.get()?.site.cancel_export();
+            return file.await?;
         }
-
         if is_last {
             return file.await?;
         }

@@ -5,11 +5,12 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::mpsc::Receiver;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use quipu_rdb::Writer;
 use quipu_site::Site;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::clock;
 
@@ -18,6 +19,9 @@ pub(crate) const NAME: &str = "dump.rdb";
 
 /// Bytes after which the file is synced. One long sync at its end would delay those of the WAL.
 const SYNC_AFTER: usize = 4 << 20;
+
+/// The maximum number of bytes that wait for the disk. A larger chunk waits alone.
+const MAX_QUEUED_BYTES: u32 = 4 << 20;
 
 /// The saves since the start, numbered from 1.
 #[derive(Default)]
@@ -129,12 +133,51 @@ pub(crate) fn foreign_dump(directory: &Path) -> Option<ForeignDump> {
     quipu_rdb::is_from_redis(&head).then_some(ForeignDump(path))
 }
 
-/// Writes `dump.rdb` from chunks, each with a flag that is true for the last one. The old file stays until the new one
-/// is complete. Fails if the old file is a [`ForeignDump`].
+/// A part of `dump.rdb` on its way to the disk.
+pub(crate) struct Chunk {
+    bytes: Vec<u8>,
+    is_last: bool,
+    /// Frees the chunk's space in the queue when it is dropped.
+    _permit: OwnedSemaphorePermit,
+}
+
+/// The sending end of the queue to [`write_rdb`].
+pub(crate) struct ChunkSender {
+    sender: Sender<Chunk>,
+    free_bytes: Arc<Semaphore>,
+}
+
+/// Creates a queue that holds at most [`MAX_QUEUED_BYTES`].
+pub(crate) fn chunk_queue() -> (ChunkSender, Receiver<Chunk>) {
+    let (sender, receiver) = channel();
+    let free_bytes = Arc::new(Semaphore::new(MAX_QUEUED_BYTES as usize));
+    (ChunkSender { sender, free_bytes }, receiver)
+}
+
+impl ChunkSender {
+    /// Queues a chunk as soon as there is space for it. Returns false if the receiver is gone.
+    pub(crate) async fn send(&self, bytes: Vec<u8>, is_last: bool) -> bool {
+        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        let space = Arc::clone(&self.free_bytes).acquire_many_owned(size.min(MAX_QUEUED_BYTES));
+        let Ok(permit) = space.await else {
+            return false;
+        };
+
+        let chunk = Chunk {
+            bytes,
+            is_last,
+            _permit: permit,
+        };
+        self.sender.send(chunk).is_ok()
+    }
+}
+
+/// Writes `dump.rdb` from chunks. The old file stays until the new one is complete. Fails if the old file is a
+/// [`ForeignDump`].
 pub(crate) fn write_rdb(
     directory: &Path,
     version: u16,
-    chunks: &Receiver<(Vec<u8>, bool)>,
+    chunks: &Receiver<Chunk>,
 ) -> io::Result<()> {
     if let Some(dump) = foreign_dump(directory) {
         return Err(io::Error::other(dump));
@@ -150,20 +193,20 @@ pub(crate) fn write_rdb(
     written.and_then(|()| File::open(directory)?.sync_all())
 }
 
-fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+fn write_to(path: &Path, version: u16, chunks: &Receiver<Chunk>) -> io::Result<()> {
     let file = File::create(path)?;
     let mut writer = Writer::with_version(BufWriter::new(&file), version)?;
     let mut unsynced = 0;
 
     loop {
         // The server can end before the file does.
-        let (chunk, is_last) = chunks.recv().map_err(|_| io::ErrorKind::Interrupted)?;
-        writer.add(&chunk)?;
-        if is_last {
+        let chunk = chunks.recv().map_err(|_| io::ErrorKind::Interrupted)?;
+        writer.add(&chunk.bytes)?;
+        if chunk.is_last {
             return writer.finish()?.into_inner()?.sync_all();
         }
 
-        unsynced += chunk.len();
+        unsynced += chunk.bytes.len();
         if unsynced >= SYNC_AFTER {
             file.sync_data()?;
             unsynced = 0;
@@ -173,14 +216,43 @@ fn write_to(path: &Path, version: u16, chunks: &Receiver<(Vec<u8>, bool)>) -> io
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::channel;
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
 
     use super::*;
 
+    const LIMIT: usize = MAX_QUEUED_BYTES as usize;
+
+    /// Sends a last chunk of this size, unless that would have to wait.
+    fn try_send(sender: &ChunkSender, size: usize) -> Poll<bool> {
+        pin!(sender.send(vec![0; size], true)).poll(&mut Context::from_waker(Waker::noop()))
+    }
+
     fn save(directory: &Path) -> io::Result<()> {
-        let (sender, chunks) = channel();
-        sender.send((Vec::new(), true)).unwrap();
+        let (sender, chunks) = chunk_queue();
+        assert_eq!(try_send(&sender, 0), Poll::Ready(true));
         write_rdb(directory, quipu_rdb::REDIS_7_0, &chunks)
+    }
+
+    #[test]
+    fn the_queue_is_limited_in_bytes_and_takes_a_larger_chunk_alone() {
+        let (sender, chunks) = chunk_queue();
+        assert_eq!(try_send(&sender, LIMIT - 1), Poll::Ready(true));
+        assert_eq!(try_send(&sender, 2), Poll::Pending);
+        assert_eq!(try_send(&sender, 2 * LIMIT), Poll::Pending);
+
+        chunks.recv().unwrap();
+        assert_eq!(try_send(&sender, 2 * LIMIT), Poll::Ready(true));
+        assert_eq!(try_send(&sender, 1), Poll::Pending);
+    }
+
+    #[test]
+    fn a_full_queue_does_not_block_after_the_writer_has_failed() {
+        let (sender, chunks) = chunk_queue();
+        assert_eq!(try_send(&sender, LIMIT), Poll::Ready(true));
+
+        drop(chunks);
+        assert_eq!(try_send(&sender, 1), Poll::Ready(false));
     }
 
     #[test]
