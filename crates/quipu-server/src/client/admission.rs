@@ -20,8 +20,6 @@ pub(super) enum Admission {
     Run,
     /// The command is tried again later.
     Wait,
-    /// The command is tried again after another client's script. It has not counted against the rate limit.
-    WaitForScript,
     /// The command is tried again when the queues of published messages have room.
     Throttle,
     /// The reply is this error.
@@ -30,11 +28,11 @@ pub(super) enum Admission {
 
 /// Decides whether a command runs, waits or is refused.
 ///
-/// The checks are, in this order: another client's script, the rate limit, arguments and session, availability, the
-/// ACL, and pauses.
+/// The checks are, in this order: the rate limit, arguments and session, the ACL, another client's script,
+/// availability, and pauses. As in Redis, a client that may not call a command learns nothing about the server's state.
 ///
-/// It also counts the command against the client's rate limit, and records a denial in `ACL LOG`. If a check fails
-/// while memory is full, it evicts keys, and lets the command retry if that has made room.
+/// It also counts the command against the client's rate limit, and records a denial in `ACL LOG`. If the shard is
+/// unavailable while memory is full, it evicts keys, and lets the command retry if that has made room.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
@@ -44,16 +42,6 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         args,
     } = call;
 
-    if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
-        let busy = server
-            .global
-            .script
-            .busy_error(server.tunables.script_timeout);
-        return Ok(busy.map_or(Admission::WaitForScript, |busy| {
-            Admission::Refuse(Rejection::Busy(busy))
-        }));
-    }
-
     let shard = server.shard(range)?;
     let max = server.global.config.max_commands;
     if max > 0
@@ -62,19 +50,32 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         return Ok(Admission::Refuse(error.into()));
     }
 
-    if let Err(error) = check(server, shard, session, call) {
-        return Ok(if recheck_if_full(server, range) {
-            Admission::Wait
-        } else {
-            Admission::Refuse(error)
-        });
+    if let Err(error) = check_call(session, call) {
+        return Ok(Admission::Refuse(error));
     }
-
     if !command.has(flag::NO_AUTH)
         && let Err(error) =
             server.check_permission(session.client(), command, args, CallContext::Sent)
     {
         return Ok(Admission::Refuse(error.into()));
+    }
+
+    if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
+        let busy = server
+            .global
+            .script
+            .busy_error(server.tunables.script_timeout);
+        return Ok(busy.map_or(Admission::Wait, |busy| {
+            Admission::Refuse(Rejection::Busy(busy))
+        }));
+    }
+
+    if let Err(error) = check_availability(server, server.shard(range)?, session, call) {
+        return Ok(if recheck_if_full(server, range) {
+            Admission::Wait
+        } else {
+            Admission::Refuse(error)
+        });
     }
 
     let shard = server.shard(range)?;
@@ -94,21 +95,29 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     })
 }
 
-/// Makes the checks that all commands have in common, and returns the error of the first that fails.
+/// Fails if the arguments are invalid, or if the session's state does not allow the command.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
-fn check(
-    server: &Server,
-    shard: &Shard,
-    session: &Session,
-    call: Routed<'_>,
-) -> Result<(), Rejection> {
+fn check_call(session: &Session, call: Routed<'_>) -> Result<(), Rejection> {
     let Routed { command, args, .. } = call;
     command.check(&args[1..]).map_err(Rejection::InvalidCall)?;
     session.check(command)?;
     if command.has_reserved_key(args) {
         return Err(Rejection::ReservedKey);
     }
+    Ok(())
+}
+
+/// Fails if the keys are served elsewhere, or if the shard cannot run the command now.
+#[expect(clippy::inline_always, reason = "each command passes here")]
+#[inline(always)]
+fn check_availability(
+    server: &Server,
+    shard: &Shard,
+    session: &Session,
+    call: Routed<'_>,
+) -> Result<(), Rejection> {
+    let Routed { command, args, .. } = call;
 
     // The argument of a command that moves a home is a key prefix, which spans all ranges.
     if server.ranges.is_some() && !command.has(flag::MOVES_HOME) && !shard.site.is_witness() {

@@ -47,6 +47,33 @@ fn a_client_in_wait_can_be_unblocked() {
 }
 
 #[test]
+fn a_client_without_permission_gets_no_error_about_the_state_of_the_server() {
+    const DENIED: &str = "-NOPERM User ann has no permissions to run the 'set' command";
+    let site = Site::start("paris", "");
+    let mut admin = site.client();
+    let mut endless = site.client();
+    endless.expect(&[("PING", "+PONG")]);
+    admin.expect(&[
+        ("ACL SETUSER ann on >secret ~* +get", "+OK"),
+        ("CONFIG SET lua-time-limit 1 requirepass secret", "+OK"),
+    ]);
+    let mut anonymous = site.client();
+    let mut ann = site.client();
+    ann.expect(&[("AUTH ann secret", "+OK")]);
+
+    endless.send(b"EVAL \"while true do end\" 0\r\n");
+    admin.until("GET n", |reply| reply.contains("BUSY"));
+    anonymous.expect(&[("SET n 1", "-NOAUTH Authentication required.")]);
+    ann.expect(&[("SET n 1", DENIED)]);
+    admin.expect(&[("SCRIPT KILL", "+OK")]);
+    assert!(endless.reply().contains("killed by user"));
+
+    admin.expect(&[("CONFIG SET maxmemory 1", "+OK")]);
+    admin.until("SET n 1", |reply| reply.starts_with("-OOM"));
+    ann.expect(&[("SET n 1", DENIED)]);
+}
+
+#[test]
 fn a_busy_error_aborts_the_transaction() {
     const BUSY: &str =
         "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";

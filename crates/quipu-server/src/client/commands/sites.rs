@@ -5,7 +5,6 @@ use quipu_site::{ElectionStatus, Site, Wal, WalOffset};
 use quipu_store::{ELECTED, Output, flag};
 
 use super::{Response, Result, array, integer, is, text, timeout};
-use crate::acl::CallContext;
 use crate::client::error::Rejection;
 use crate::client::fan_out::{Routed, in_each_shard};
 use crate::client::session::Session;
@@ -220,12 +219,6 @@ pub(crate) fn move_home_unlogged(
     // An election begins only with a move that is on disk.
     if !is_move || is(args[2], "auto") || !is_due_to_wal {
         return false;
-    }
-
-    if let Err(error) = server.check_permission(session.client(), command, args, CallContext::Sent)
-    {
-        session.out().error(&error.to_string());
-        return true;
     }
 
     let is_home = |site: &Site| site.home_of(args[1]) == Some(site.name().as_str());

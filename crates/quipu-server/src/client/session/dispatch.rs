@@ -125,10 +125,6 @@ impl Session {
 
         match admit(server, self, call)? {
             Admission::Wait => self.postpone(server, Stop::Retry(range)),
-            Admission::WaitForScript => {
-                server.global.counters.commands -= 1;
-                self.stop = Some(Stop::Retry(range));
-            }
             Admission::Throttle => self.postpone(server, Stop::Throttle),
             Admission::Refuse(error) => {
                 if !sites::move_home_unlogged(server, self, call, &error) {
