@@ -94,7 +94,7 @@ pub(crate) fn persist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 }
 
 /// `TTL`, `PTTL`, `EXPIRETIME` and `PEXPIRETIME`. Replies with -1 if there is no expiry, or -2 if there is no key.
-/// A TTL is rounded to the nearest unit, and an absolute time is rounded down.
+/// Times are rounded to the nearest unit.
 pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Output) -> Result {
     let ttl: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,
@@ -102,8 +102,7 @@ pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Outpu
         Ttl::Until(expiry) => {
             let from = if unit.from_now { store.now() } else { 0 };
             let millis = i64::try_from(expiry.saturating_sub(from)).unwrap_or(i64::MAX);
-            let half = if unit.from_now { unit.millis / 2 } else { 0 };
-            millis.saturating_add(half) / unit.millis
+            millis.saturating_add(unit.millis / 2) / unit.millis
         }
     };
     reply(out, ttl)
