@@ -92,22 +92,27 @@ impl<'a> Lexer<'a> {
     }
 
     fn skip_line(&mut self) {
-        while self.peek().is_some_and(|byte| byte != b'\n') {
+        while self.peek().is_some_and(|byte| !is_newline(byte)) {
             self.at += 1;
         }
     }
 
-    /// Reads one byte, and counts it if it is a newline. As in Lua, CRLF is read as one LF.
+    /// Reads one byte, and counts it if it is a newline. As in Lua, each of CR, CRLF and LFCR is read as one LF.
     fn take_byte(&mut self) -> Option<u8> {
-        if self.source[self.at..].starts_with(b"\r\n") {
+        let byte = self.peek()?;
+        self.at += 1;
+        if !is_newline(byte) {
+            return Some(byte);
+        }
+
+        if self
+            .peek()
+            .is_some_and(|next| is_newline(next) && next != byte)
+        {
             self.at += 1;
         }
-        let byte = self.peek()?;
-        if byte == b'\n' {
-            self.line += 1;
-        }
-        self.at += 1;
-        Some(byte)
+        self.line += 1;
+        Some(b'\n')
     }
 
     /// Skips whitespace and comments.
@@ -148,7 +153,7 @@ impl<'a> Lexer<'a> {
         while let Some(byte) = self.peek() {
             let is_sign = matches!(byte, b'+' | b'-')
                 && matches!(self.source[self.at - 1], b'e' | b'E')
-                && !self.source[self.begin..].starts_with(b"0x");
+                && !matches!(self.source[self.begin..], [b'0', b'x' | b'X', ..]);
             if !(byte.is_ascii_alphanumeric()
                 || matches!(byte, b'.' | b'_')
                 || is_sign && self.at > self.begin)
@@ -179,7 +184,7 @@ impl<'a> Lexer<'a> {
         self.at += bracket_level + 2;
 
         // A newline right after the opening bracket is not part of the string.
-        if matches!(self.source[self.at..], [b'\n', ..] | [b'\r', b'\n', ..]) {
+        if self.peek().is_some_and(is_newline) {
             self.take_byte();
         }
 
@@ -256,13 +261,31 @@ impl<'a> Lexer<'a> {
     }
 }
 
+const fn is_newline(byte: u8) -> bool {
+    matches!(byte, b'\n' | b'\r')
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn crlf_in_a_string_is_one_newline() {
-        for (source, line) in [("'a\\\r\nb'", 2), ("[[a\r\nb]]", 2), ("[[\r\na\r\nb]]", 3)] {
+    fn an_e_in_a_hexadecimal_number_begins_no_exponent() {
+        for source in ["0x1e+1", "0X1E+1"] {
+            let first = Lexer::new(source.as_bytes()).next().unwrap();
+            assert_eq!(first, Token::Number(30.0), "{source}");
+        }
+    }
+
+    #[test]
+    fn every_line_ending_is_one_newline() {
+        for (source, line) in [
+            ("'a\\\r\nb'", 2),
+            ("[[a\r\nb]]", 2),
+            ("[[\r\na\r\nb]]", 3),
+            ("[[\ra\n\rb]]", 3),
+            ("-- comment\r\r[[a\rb]]", 4),
+        ] {
             let mut lexer = Lexer::new(source.as_bytes());
             assert_eq!(
                 lexer.next().unwrap(),
