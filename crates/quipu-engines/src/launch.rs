@@ -220,6 +220,11 @@ impl Launched {
     /// Kills the engine and waits for it. PostgreSQL has several processes, so it first gets `SIGQUIT`, which stops
     /// them all at once and leaves its data as a crash does.
     fn kill(&mut self) {
+        // The id of a reaped process may belong to another one by now.
+        if self.has_exited() {
+            return;
+        }
+
         // Each of these fails only if the process has already ended.
         if self.kind == EngineKind::Postgres {
             let _ = kill_process(Pid::from_child(&self.child), Signal::QUIT);
@@ -231,15 +236,20 @@ impl Launched {
         let _ = self.child.wait();
     }
 
+    /// Returns true if the engine's process has ended, and reaps it.
+    fn has_exited(&mut self) -> bool {
+        self.child.try_wait().is_ok_and(|status| status.is_some())
+    }
+
     /// Fails if the engine has exited, or if the time is up. `error` is the error of the last attempt to connect.
     fn check_starting(&mut self, error: &KvError, time_is_up: bool) -> Result<(), LaunchError> {
-        let ended = self.child.try_wait().is_ok_and(|status| status.is_some());
-        if !ended && !time_is_up {
+        let has_exited = self.has_exited();
+        if !has_exited && !time_is_up {
             return Ok(());
         }
         Err(LaunchError::NotReady {
             kind: self.kind,
-            has_exited: ended,
+            has_exited,
             error: error.clone(),
             log_tail: self.log_tail(),
         })
