@@ -148,6 +148,8 @@ fn restore_libraries(
 }
 
 /// Fails if a library that stays has a function with the same name as one of the new ones.
+///
+/// The new libraries are not compared with each other: after concurrent loads at two sites, a dump can have a name twice.
 fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
     let stays = |name: &String| new.iter().all(|(new, _)| new != name);
     let others = store

@@ -1,7 +1,7 @@
 //! Messages between a leader and the other nodes, as short lists of numbers.
 //!
 //! Every message may be lost. An unanswered request times out with its operation and is never resent. If the network
-//! duplicates a request, the leader detects that only for `Apply`.
+//! duplicates a request, the leader detects that for `Apply`, and for a `Swap` or fenced `Commit` that has succeeded.
 
 use std::fmt;
 
