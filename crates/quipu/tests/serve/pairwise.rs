@@ -225,7 +225,10 @@ impl Trial {
         let mut client = self.cluster.client(self.cluster.sites[1].port);
         client.call("HELLO 3");
         client.expect(&[("CLIENT TRACKING ON", "+OK")]);
-        assert!(!client.call("GET count").starts_with('-'));
+
+        // A server that has just started redirects to another holder of the range until it has announced its own copy.
+        let reply = client.until("GET count", |reply| !reply.starts_with("-MOVED"));
+        assert!(!reply.starts_with('-'), "{reply}");
         client
     }
 
