@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
-import { LIMIT, raceLimit } from "./races.js";
+import { LIMIT, raceLimit, settle } from "./races.js";
 import { URL1, URL2, done } from "./sites.js";
 
 const limiters = [URL1, URL2].map(
@@ -20,6 +20,8 @@ await raceLimit((site) =>
   ),
 );
 await limiters[1].penalty("you", 2);
+// `get` reads locally, and an elected leader can apply a decision later than the site that asked for it.
+await settle();
 assert.equal((await limiters[0].get("you"))?.consumedPoints, 2);
 assert(await limiters[0].delete("you"));
 done();

@@ -25,8 +25,8 @@ SITES = (0, 1)
 URLS = (URL, OTHER)
 PORTS = (PORT, OTHER_PORT)
 
-# The number of requests that a limiter must admit.
-LIMIT = 6
+# The number of requests that a limiter must admit. It is odd, so that two sites that race in lockstep exceed it.
+LIMIT = 7
 # The number of jobs that each site enqueues.
 JOBS = 8
 # The number of times that a race is repeated.
