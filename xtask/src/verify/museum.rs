@@ -8,6 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, bail};
 
+use crate::ci::rust_tests::WRAPPER;
 use crate::command::{cargo, run, run_quietly};
 use crate::tools::path_with_tools;
 use crate::tree;
@@ -153,6 +154,8 @@ impl Bug {
             .env("CARGO_TARGET_DIR", root.join("target/museum/target"))
             .args(&self.found_by);
         command.env("PATH", path_with_tools(root)?);
+        // Compiling takes most of the time, so the tests are not optimized. Incremental builds pay off even in CI.
+        command.envs([WRAPPER, ("CARGO_INCREMENTAL", "1")]);
         let finished = run_quietly(&mut command, &[0, 1, 101]);
         git(copy, &["checkout", "--quiet", "--force", "."])?;
 

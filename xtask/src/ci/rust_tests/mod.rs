@@ -14,7 +14,7 @@ use crate::tools::{NEXTEST, path_with_tools};
 
 /// The environment variable that compiles test binaries without optimization. Every build of the tests must set it, or
 /// cargo compiles them again. Tests that call cargo inherit it.
-const WRAPPER: (&str, &str) = (
+pub(crate) const WRAPPER: (&str, &str) = (
     "RUSTC_WORKSPACE_WRAPPER",
     concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"),
 );
