@@ -60,6 +60,8 @@ export function freeMemory() {
  * @throws {MemoryLimit} also if the program has caught the error
  */
 export function limited(step) {
+  // `RegExp.$1` and the like tell what another node has searched for. Firefox cannot delete them, so this overwrites them.
+  /(?:)/.test("");
   isCounting = true;
   try {
     step();
@@ -212,8 +214,6 @@ function closeObjects(common) {
     let sig;
     if (typeof item === "function") Object.defineProperty(item, "sig", { get: () => sig, set: (value) => { if (!isCounting) sig = value; } });
   }
-  // `RegExp.$1` and the like tell what another node has searched for.
-  for (const [name, { get }] of Object.entries(Object.getOwnPropertyDescriptors(RegExp))) if (get) delete /** @type {any} */ (RegExp)[name];
   const known = new Set();
   const close = (/** @type {any} */ item) => {
     if ((typeof item !== "object" && typeof item !== "function") || item === null || known.has(item)) return;

@@ -166,7 +166,7 @@ test("a node that allocates without end is stopped", async () => {
 test("a program reaches neither the worker nor the network, and shares nothing with other nodes", async () => {
   const ways = ["fetch('/')", "self.postMessage({})", "Function('return this')()", "(() => {}).constructor('return this')()", "(0, eval)('this')",
     "(async () => {}).constructor('return 1')()", "import('data:text/javascript,')", "indexedDB.open('x')", "globalThis.x", "JSON.shared = 1", "Object.prototype.x = 1",
-    "Object.prototype.toString = 1", "Array.prototype.at = 1", "Object.defineProperty(Map.prototype, 'size', { value: 1 })", "RegExp.input = '1'",
+    "Object.prototype.toString = 1", "Array.prototype.at = 1", "Object.defineProperty(Map.prototype, 'size', { value: 1 })",
     "Error.stackTraceLimit = 1", "arguments[1].constructor.prototype.persist = 1"];
   for (const way of ways) {
     const { problem } = await calls.test(javascript(`function node() {\n  ${way};\n}`), LOAD);
@@ -174,6 +174,8 @@ test("a program reaches neither the worker nor the network, and shares nothing w
   }
   const own = "function node(event, cx) { const error = new TypeError(); error.name = cx.me; cx.state.toString = 1; cx.state.name = error.name; }";
   assert.equal((await calls.test(javascript(own), LOAD)).problem, null);
+  const search = "function node(event, cx) { if (RegExp.$1 || RegExp.input) throw new Error('shared'); /(n.)/.test(cx.me); }";
+  assert.equal((await calls.test(javascript(search), LOAD)).problem, null);
   // The names of hidden objects are free.
   const free = "const name = 1, status = 2, fetch = 3;\nfunction node(event, cx) { cx.state.sum = name + status + fetch; }";
   assert.equal((await calls.test(javascript(free), LOAD)).problem, null);

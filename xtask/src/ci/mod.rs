@@ -97,6 +97,19 @@ const TESTS: Step = step(
 const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
 const NPM_MODULES: Tool = Tool::NodeModules("npm");
 const WEB_MODULES: Tool = Tool::NodeModules("web");
+const COURSE_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    CHROMIUM,
+    Tool::Debian("chromedriver", "chromium-driver"),
+    Tool::Debian("firefox", "firefox-esr"),
+    Tool::Conda("geckodriver"),
+    GO,
+    PYTHON,
+    REDIS_CLI,
+    WEB_MODULES,
+    Tool::RustTarget(WASM),
+];
 const BUNDLER_TOOLS: &[Tool] = &[
     NODE,
     NPM,
@@ -128,8 +141,7 @@ const CHECK: &[Step] = &[
     step("format", "rustfmt, and gofmt on the course", &[GO], format::check),
     step("workflows", "actionlint on .github/workflows", &[Tool::Conda("actionlint")], workflows),
     step("clippy", "Clippy on all targets, with all features and with none", &[], clippy),
-    step("course", "Build the course, and test it in Node and Chromium",
-        &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM)], web::check),
+    step("course", "Build the course, and test it in Node, Chromium and Firefox", COURSE_TOOLS, web::check),
     step("npm", "Build the npm package, and test it in Node and Chromium",
         &[NODE, NPM, CHROMIUM, NATS, NGINX, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)], npm::check),
     step("macos", "Compile the workspace and its tests for macOS",
@@ -155,11 +167,7 @@ const LONG: &[Step] = &[
     step("lessons", "Run every lesson of `quipu learn`; check numbers, claims and site", &[], lessons::check),
     step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
         &[GO, NODE, PYTHON], projects),
-    step("full-course", "All tests of the course: every program in every task, and Firefox",
-        &[NODE, NPM, CHROMIUM, GO, PYTHON, REDIS_CLI, WEB_MODULES, Tool::RustTarget(WASM),
-            Tool::Debian("chromedriver", "chromium-driver"), Tool::Debian("firefox", "firefox-esr"),
-            Tool::Conda("geckodriver")],
-        web::check_all),
+    step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all),
     step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
         npm::check_bundlers),
     step("study", "Compare docs/compare with the report of `quipu compare`", &[], study::check),

@@ -11,10 +11,10 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 
-import { program } from "../../../npm/tests/programs.js";
-import { page as build } from "../../build.mjs";
-import { readTasks } from "../../site/tasks.mjs";
-import { inFolder } from "../native.mjs";
+import { program } from "../../npm/tests/programs.js";
+import { page as build } from "../build.mjs";
+import { readTasks } from "../site/tasks.mjs";
+import { inFolder } from "./native.mjs";
 
 const BROWSERS = {
   geckodriver: { browserName: "firefox", "moz:firefoxOptions": { args: ["-headless"] } },
