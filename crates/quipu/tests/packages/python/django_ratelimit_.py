@@ -5,7 +5,6 @@
 # Needs: the default entry :1:rl:
 
 import threading
-import time
 
 from django.conf import settings
 from django.core.cache.backends.redis import RedisCache
@@ -13,6 +12,17 @@ from django.test import RequestFactory
 from django_ratelimit import core
 
 from races import LIMIT, URLS, race_limit
+
+
+class LockstepCache(RedisCache):
+    """Lets racing threads increment at the same moment, however long their `cache.add` has taken."""
+
+    barrier = threading.Barrier(len(URLS), timeout=30)
+
+    def incr(self, key: str, delta: int = 1, version: int | None = None) -> int:
+        if threading.current_thread() is not threading.main_thread():
+            self.barrier.wait()
+        return super().incr(key, delta, version)
 
 
 class Caches(threading.local):
@@ -27,12 +37,10 @@ class Caches(threading.local):
 def request(site: int) -> bool:
     """Returns whether a request is admitted."""
     core.caches.site = site
-    # Each request begins with a round trip for `cache.add`. The home must still be counting after that.
-    time.sleep(0.03)
     return not core.is_ratelimited(RequestFactory().get("/"), "view", key="ip", rate=f"{LIMIT}/d", increment=True)
 
 
 settings.configure()
-backends = [RedisCache(url, {}) for url in URLS]
+backends = [LockstepCache(url, {}) for url in URLS]
 core.caches = Caches()
 race_limit(request)
