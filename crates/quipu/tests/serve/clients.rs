@@ -48,7 +48,7 @@ fn a_client_in_wait_can_be_unblocked() {
 
 #[test]
 fn a_client_without_permission_gets_no_error_about_the_state_of_the_server() {
-    const DENIED: &str = "-NOPERM User ann has no permissions to run the 'set' command";
+    const DENIED: &str = "-NOPERM this user has no permissions to run the 'set' command";
     let site = Site::start("paris", "");
     let mut admin = site.client();
     let mut endless = site.client();
