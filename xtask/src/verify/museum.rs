@@ -197,4 +197,22 @@ mod tests {
             );
         }
     }
+
+    /// After a test is renamed, a filter with its old name runs nothing, and passes.
+    #[test]
+    #[ignore = "needs git"]
+    fn every_test_that_a_patch_names_exists() {
+        let root = crate::root();
+        let bugs = bugs(&root).unwrap();
+        for bug in bugs.iter().filter(|bug| bug.found_by[0] == "test") {
+            let filter = bug.found_by.last().unwrap();
+            let name = filter.trim_end_matches(':').rsplit(':').next().unwrap();
+
+            let mut grep = Command::new("git");
+            grep.current_dir(&root)
+                .args(["grep", "--no-index", "-qFe", name, "--", "crates/*.rs"]);
+            let is_found = run_quietly(&mut grep, &[0, 1]).unwrap().code == 0;
+            assert!(is_found, "{}: no test `{name}`", bug.patch.display());
+        }
+    }
 }
