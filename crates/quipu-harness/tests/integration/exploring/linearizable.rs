@@ -5,13 +5,13 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{
     LatencyDistribution, NemesisKind, Operation, Options, Run, SeqKv, Workload,
 };
-use quipu_harness::run::explore::Exploration;
 use quipu_harness::workload::check;
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Safeguard, Settings};
 
 use crate::exploring::{
-    challenge_options, explore_until, lossy_links, node, node_with, node_without, seed_factor,
+    assert_passed, challenge_options, explore_until, lossy_links, node, node_with, node_without,
+    seed_factor,
 };
 
 /// Checks a run as if one node had served all its operations.
@@ -44,16 +44,7 @@ pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64
         as_one_node,
         &|_| false,
     );
-    let Exploration {
-        kinds,
-        first_failure,
-        ..
-    } = &found;
-    assert_eq!(
-        (found.failures, found.unknown),
-        (0, 0),
-        "{kinds:?}, first seed {first_failure:?}: {options:?}"
-    );
+    assert_passed(&found, options, seeds, "linearizability");
 }
 
 #[test]

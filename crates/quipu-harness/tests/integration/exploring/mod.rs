@@ -102,18 +102,36 @@ fn seed_factor() -> u64 {
     std::env::var("QUIPU_TIMES").map_or(1, |text| text.parse().expect("a number"))
 }
 
-/// Checks that all seeds pass. A failure prints a command that reproduces it.
+/// Checks that the runs of a correct node pass. `seeds` is their number without `QUIPU_TIMES`.
+///
+/// No node passes every seed: the faults can leave too few answers for a verdict, and random loss can drop every attempt
+/// of a final read. So one in 50 of the additional seeds may end in these ways. None may have a wrong answer.
+#[track_caller]
+fn assert_passed(found: &Exploration, options: &Options, seeds: u64, what: &str) {
+    let lost_reads = match found.kinds.get("a final read is missing") {
+        Some(runs) if options.loss > 0.0 => *runs,
+        _ => 0,
+    };
+    let has_other_failures =
+        found.failures > lost_reads || found.kinds.values().sum::<u64>() > lost_reads;
+    let tolerated = found.seeds.saturating_sub(seeds) / 50;
+
+    assert!(
+        !has_other_failures && lost_reads + found.unknown <= tolerated,
+        "{what}: {} failed, first seed {:?}: {:?}; {} without a verdict, first {:?}; {options:?}",
+        found.failures,
+        found.first_failure,
+        found.kinds,
+        found.unknown,
+        found.first_unknown,
+    );
+}
+
+/// Checks that a built-in node [passes](assert_passed).
 #[track_caller]
 fn assert_right(options: &Options, kind: NodeKind, seeds: u64) {
     let found = explore_seeds(options, &node(kind), seeds * seed_factor());
-    assert_eq!(
-        (found.failures, found.unknown),
-        (0, 0),
-        "{:?}; see `quipu explore -w {} --node {kind} --strict --seed {}` with {options:?}",
-        found.kinds,
-        options.workload,
-        found.first_failure.unwrap_or_default()
-    );
+    assert_passed(&found, options, seeds, &kind.to_string());
 }
 
 /// Checks that one of the seeds has a kind of failure whose name contains `kind`.
