@@ -172,9 +172,14 @@ fn chain_is_linearizable_when_an_answer_is_lost() {
         lose: 1,
         ..chain_bounds()
     };
-    for rule in [Rule::Definition, Rule::Maelstrom] {
-        assert_right(NodeKind::Chain, &settings(), rule, bounds);
-    }
+    assert_right(NodeKind::Chain, &settings(), Rule::Definition, bounds);
+
+    // On Maelstrom's store, a timer takes the search beyond its limit of states.
+    let bounds = Bounds {
+        timers: 0,
+        ..bounds
+    };
+    assert_right(NodeKind::Chain, &settings(), Rule::Maelstrom, bounds);
 }
 
 #[test]
