@@ -20,7 +20,7 @@ const BITS: usize = 38;
 /// The largest difference between two clocks in the fault classes that test expiry, in milliseconds.
 pub(crate) const SKEW: u64 = 4_000;
 /// The interval to which the times of writes are rounded, in milliseconds.
-const INTERVAL: u64 = 200;
+pub(crate) const INTERVAL: u64 = 200;
 
 impl World {
     /// Skews the clocks, and writes a change in the newest format at each site. The expiry rules of that format then

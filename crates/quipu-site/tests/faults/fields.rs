@@ -5,6 +5,7 @@
 
 use quipu_store::Reply;
 
+use crate::expiry::INTERVAL;
 use crate::history::{Change, Operation};
 use crate::world::World;
 
@@ -64,15 +65,17 @@ impl World {
                     None
                 }
             };
-            let has_value = alive.iter().any(|(_, op)| op.value().is_some());
-            let until = alive
-                .iter()
-                .filter_map(expiry)
-                .max()
-                .filter(|until| has_value && *until > now);
+            let write = alive.iter().find(|(_, op)| op.value().is_some());
+            let written = write.map(|(_, op)| op.time - op.time % INTERVAL);
+            let until = alive.iter().filter_map(expiry).max();
 
             // The reply is -2 without a field, and -1 without an expiry.
-            let expected = until.map_or(-2, u64::cast_signed);
+            let expected = match written.zip(until) {
+                // A clock that is behind can set an expiry that lies before the write. As for a key, the value stays.
+                Some((written, until)) if until <= written => -1,
+                Some((_, until)) if until > now => until.cast_signed(),
+                _ => -2,
+            };
             let shown = self.call(site, &format!("HPEXPIRETIME xh FIELDS 1 {field}"));
             if shown != Reply::Array(vec![Reply::Integer(expected)]) {
                 return Err(format!(
