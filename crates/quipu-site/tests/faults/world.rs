@@ -658,22 +658,24 @@ impl World {
             }
         }
 
+        let machines = 0..self.machines.len();
         let state = |at: usize| {
-            let site = self.machines[at].site.as_ref()?;
-            let loads = site.is_loading();
             let begin = self.machines[at].directory.wal.begin();
+            let site = self.machines[at].site.as_mut()?;
+            let loads = site.is_loading();
+            let lacks = site.keys_with_missing_values();
             let links: Vec<_> = site
                 .peers()
                 .filter(|(_, peer)| peer.is_linked())
                 .map(|(name, _)| name)
                 .collect();
             Some(format!(
-                "\ns{at} ({}) loads: {loads}, WAL from {begin}, linked to {links:?}, has {:?}",
+                "\ns{at} ({}) loads: {loads}, WAL from {begin}, linked to {links:?}, lacks the values {lacks:?}, has {:?}",
                 site.id(),
                 site.inspect().version()
             ))
         };
-        let states: String = (0..self.machines.len()).filter_map(state).collect();
+        let states: String = machines.filter_map(state).collect();
         Err(format!("the sites do not converge{states}"))
     }
 

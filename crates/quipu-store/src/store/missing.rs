@@ -61,9 +61,10 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 
 #[cfg(test)]
 mod tests {
+    use super::patched;
     use crate::store::outbox::KEPT_BUFFER_BYTES;
     use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
-    use crate::{Cursor, OLDEST, Store};
+    use crate::{CommonProgress, Cursor, FORMAT, OLDEST, Store, fold_edits, rewrite_string};
 
     /// The last format in which sites with peers write patches.
     const PATCHING: u8 = crate::format::EDITS - 1;
@@ -137,6 +138,41 @@ mod tests {
         // Others still lack it.
         filled.write_out(b"k");
         assert_eq!(filled.take_frames().count(), 1);
+    }
+
+    #[test]
+    fn a_value_that_was_folded_with_an_edit_reaches_the_site_that_lacks_it() {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
+        paris.upgrade_format(PATCHING);
+        call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
+        apply(&mut tokyo, &frames_of(&mut paris));
+
+        paris.set_time(1);
+        say(&mut paris, "APPEND k patch");
+        say(&mut tokyo, "SET k tokyo");
+        apply(&mut paris, &frames_of(&mut tokyo));
+        paris.upgrade_format(FORMAT);
+        say(&mut paris, "APPEND k edit");
+        apply(&mut tokyo, &frames_of(&mut paris));
+        assert_eq!(tokyo.missing_values().len(), 1);
+
+        let maintain = |store: &mut Store| {
+            let all = CommonProgress {
+                version: store.version(),
+                time: 60_000,
+            };
+            for (key, _) in fold_edits(store, &["tokyo".into()], &all, &all, None) {
+                rewrite_string(store, &key);
+            }
+        };
+        maintain(&mut paris);
+        assert_eq!(patched(&paris.keys, &paris.history, b"k"), []);
+
+        paris.write_out(b"k");
+        maintain(&mut paris);
+        apply(&mut tokyo, &frames_of(&mut paris));
+        assert_eq!(tokyo.missing_values(), []);
+        assert_eq!(say(&mut tokyo, "GET k"), say(&mut paris, "GET k"));
     }
 
     #[test]

@@ -26,7 +26,7 @@ use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, Object, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
 use crate::number::Number;
-use crate::types::{Change, Scalar, Target};
+use crate::types::{Change, EditLog, Scalar, Target};
 
 /// The result of receiving a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -777,7 +777,15 @@ impl Store {
     }
 
     /// Replicates the full values of a patched key, for sites that could not apply the patches.
+    ///
+    /// Values that were folded with later edits no longer exist by themselves. The whole string is then rewritten.
     pub fn write_out(&mut self, key: &[u8]) {
+        self.keys.change_edited_string(key, &|string| {
+            if string.edits().is_some_and(EditLog::has_folded) {
+                string.mark_conflicting();
+            }
+        });
+
         for (of, value) in patched(&self.keys, &self.history, key) {
             // Nothing changes for the clients of this site.
             self.change_silently(&Change::Value {

@@ -91,6 +91,10 @@ impl LoggedEdit {
 
 /// Reads.
 impl EditLog {
+    pub(crate) const fn has_folded(&self) -> bool {
+        self.folded.is_some()
+    }
+
     /// Returns true if there are logged or folded edits. They form a string even without a written value.
     pub(crate) fn is_alive(&self) -> bool {
         self.folded.is_some() || self.logged().next().is_some()
