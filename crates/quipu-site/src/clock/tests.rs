@@ -300,6 +300,16 @@ fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
 }
 
 #[test]
+fn a_recovered_time_that_is_a_few_seconds_ahead_is_set_back() {
+    let mut cluster = Cluster::of(&[0, 0]);
+    cluster.restart(0, -20_000);
+    let recovered = BEGIN + cluster.now + 8000;
+    cluster.hosts[0].site.store.set_time(recovered);
+
+    cluster.link(0).pass(1000).expect(0, &[0]);
+}
+
+#[test]
 fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
     for (lead, trust) in [(HOUR, Trust::Unconfirmed), (-HOUR, Trust::Suspect)] {
         let mut cluster = Cluster::of(&[0, 0]);

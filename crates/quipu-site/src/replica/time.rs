@@ -65,8 +65,8 @@ impl Replica {
     }
 
     /// Chooses the site's time, and sets the store's clock if the time has jumped or has just been verified. In the
-    /// latter case, it also registers the site as a member. A store that is more than [`MAX_CLOCK_SKEW`] ahead is
-    /// set back.
+    /// latter case, it also registers the site as a member. A store whose time is ahead is set back, but a verified
+    /// time only if that is by more than [`MAX_CLOCK_SKEW`].
     pub(crate) fn decide_time(
         &mut self,
         store: &mut Store,
@@ -85,7 +85,9 @@ impl Replica {
             return TimeChange::default();
         };
 
-        let is_ahead = store.now() > now.saturating_add(MAX_CLOCK_SKEW);
+        // An unverified time can come from the WAL of a process whose clock was wrong, so it gets no tolerance.
+        let tolerance = if was_unverified { 0 } else { MAX_CLOCK_SKEW };
+        let is_ahead = store.now() > now.saturating_add(tolerance);
         if is_ahead {
             store.set_time_back(now);
         }
