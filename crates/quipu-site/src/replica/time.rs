@@ -65,8 +65,8 @@ impl Replica {
     }
 
     /// Chooses the site's time, and sets the store's clock if the time has jumped or has just been verified. In the
-    /// latter case, it also registers the site as a member. A store whose time is ahead is set back, but a verified
-    /// time only if that is by more than [`MAX_CLOCK_SKEW`].
+    /// latter case, it also registers the site as a member. If the store's clock is ahead, it is set back: always
+    /// when the time has just been verified, and otherwise only if it is more than [`MAX_CLOCK_SKEW`] ahead.
     pub(crate) fn decide_time(
         &mut self,
         store: &mut Store,
