@@ -28,8 +28,9 @@ pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
     lines
 }
 
-/// The report as lines of at most `width` columns. Only a single word, a rate or a line of code may be longer. `bold`
-/// is applied to headings. `quipu` is the command that starts this program.
+/// The report as lines, wrapped to `width` columns. Words, headings, table cells, the figures of a rate and lines of
+/// code are never broken, and may be longer. `bold` is applied to headings. `quipu` is the command that starts this
+/// program.
 pub fn report(
     lesson: &Lesson,
     report: &Report,
@@ -73,7 +74,7 @@ pub fn report(
     page.lines
 }
 
-/// Markdown as lines of at most `width` columns. Lines of code and of tables keep their length.
+/// Markdown as lines, wrapped to `width` columns. Headings and lines of code and of tables keep their length.
 pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<String> {
     let mut lines = Vec::new();
     for (index, part) in format!("\n{text}").split("\n```").enumerate() {

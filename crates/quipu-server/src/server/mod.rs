@@ -215,8 +215,9 @@ impl Server {
         }
     }
 
-    /// Does the periodic work of [migrations](crate::migration::state): releases a batch of held TTLs unless a client
-    /// is replaying commands, and logs the state of the followed Redis.
+    /// Does the periodic work of [migrations](crate::migration::state). Keeps TTLs held in all shards while a client is
+    /// replaying commands, and otherwise releases a batch of them. Logs the state of the followed Redis, and makes its
+    /// replication fail if this server's ranges have changed.
     fn tick_migration(&mut self) {
         let Global {
             migration,

@@ -630,7 +630,8 @@ impl Peer {
         self.skip_confirmed(cx);
     }
 
-    /// Sends a heartbeat with this site's encoded version.
+    /// Sends a heartbeat with this site's encoded version. If the site has reported its latest snapshot, this also
+    /// confirms the WAL up to the beginning of that snapshot.
     pub(crate) fn send_heartbeat(&mut self, name: NodeName, version: &[u8], cx: &mut Cx<'_>) {
         // After a snapshot, the site writes as a new incarnation, and its progress starts over.
         if let Some(until) = self.snapshot_until

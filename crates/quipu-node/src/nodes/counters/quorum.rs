@@ -77,7 +77,8 @@ impl Quorum {
         }
     }
 
-    /// Recovers all changes on this node's disk, including changes that were never acknowledged.
+    /// Recovers all changes on this node's disk, including changes that were never acknowledged. Persists a record of
+    /// this start, so that operation numbers and log positions begin above those of all earlier starts.
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
         for (key, delta) in recovered.iter().filter_map(decode) {
             let value = self.values.entry(key).or_default();

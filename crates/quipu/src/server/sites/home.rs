@@ -317,8 +317,8 @@ impl HomeCommand {
         Ok(member.map(|[_, address, _]| self.access.with_address(address)))
     }
 
-    /// Sets the mode of each `(prefix, mode)` in every range. Then waits up to [`WAIT_MS`] for each linked site to have
-    /// the change, and warns about sites without a link.
+    /// Sets the mode of each `(prefix, mode)` in every range. Unless the server holds several ranges, it then waits up
+    /// to [`WAIT_MS`] for each linked site to have the change, and warns about sites without a link.
     fn set_modes(&self, modes: &[(&str, &str)]) -> Result<(), Exit> {
         if modes.is_empty() {
             return Ok(());

@@ -15,7 +15,7 @@ use crate::TIMEOUT;
 /// The first fields of a hello, the first message of a link: site, incarnation, cluster, address and challenge.
 type HelloPrefix<'a> = (&'a str, (&'a str, u64), u64, &'a str, u128);
 
-/// Returns the proof for the challenge in `hello`, with an empty secret. The first byte of `hello` is the format.
+/// Returns the proof for the challenge in `hello`, with an empty secret. The first byte of `hello` is a constant.
 fn compute_proof(hello: &[u8]) -> Vec<u8> {
     let (site, _, _, _, challenge): HelloPrefix = postcard::from_bytes(&hello[1..]).unwrap();
     let mut code = Hmac::<sha2::Sha256>::new_from_slice(b"").unwrap();
