@@ -156,7 +156,8 @@ impl<'a> Lab<'a> {
         Rate::new(label, hits, seeds)
     }
 
-    /// The shortest failing run, found by shrinking the run of a seed. None if the seed does not fail.
+    /// The shortest failing run, found by shrinking the run of a seed. None if the seed does not fail. An
+    /// interruption is not an error here: it returns the shortest run found so far.
     pub(crate) fn shortest(
         &self,
         node: &TestNode,

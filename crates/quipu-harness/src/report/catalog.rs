@@ -64,7 +64,7 @@ impl Catalog {
         self.link("current", run);
     }
 
-    /// Links `latest` and `WORKLOAD/latest` to a run that has ended, and rewrites the page that lists all runs.
+    /// Links `latest` and `WORKLOAD/latest` to a run that has ended, and rewrites the page of the newest runs.
     pub fn end(&self, run: &Path) -> Result<(), StoreError> {
         self.link("latest", run);
         if let Some(workload) = run.parent().and_then(Path::file_name) {

@@ -72,6 +72,7 @@ impl Transport {
 }
 
 /// Authenticates a site that has connected and sent `hello`, and then runs the link until one end stops.
+/// A hello from an existing cluster pauses this site's bootstrap, even before its sender is authenticated.
 pub(crate) async fn accept(
     shard: ShardHandle,
     mut reader: impl AsyncRead + Unpin,
@@ -391,6 +392,7 @@ fn is_expected_error(shard: &Shard, error: &io::Error) -> bool {
 }
 
 /// Announces the stop to peers, after queued messages. Returns once they acknowledge, or on a timeout.
+/// It also [ends publishing](Shard::end_publishing), which decides whether the next start reports lost messages.
 pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.get()?.links.all_mut().for_each(Link::announce_stop);
 

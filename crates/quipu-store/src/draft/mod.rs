@@ -88,6 +88,7 @@ pub fn run(
 }
 
 /// Returns true if a command would find the same in the source as in the draft. Reads then copy nothing.
+/// Also true for `OBJECT IDLETIME` and `OBJECT FREQ` of a key that both have, which only the source can answer.
 fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: &[u8]) -> bool {
     if command.writes || command.blocking.is_some() || command.reads_by_pattern() {
         return false;

@@ -9,6 +9,8 @@
 //! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::collections::Block), a chunk or a table |
 //! | everything else | 5 | an [`Object`] |
 //!
+//! A list's *chunk* packs consecutive elements into one allocation. It is unrelated to the chunks of a snapshot.
+//!
 //! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A
 //! counter needs an object if it has a written value, an expiry, a fraction, a removed part, or numbers
 //! beyond those of [`PackedSum`].
@@ -331,7 +333,8 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Appends the RDB type byte, the key if one is given, and the visible content.
+    /// Appends the RDB type byte, the key if one is given, and the visible content. The shares of a stock are written
+    /// with their refunds added: see [`Object::put_refunded`].
     pub(crate) fn put_rdb(self, bytes: &mut Vec<u8>, key: Option<&[u8]>, history: &History) {
         // The type byte is corrected once the type is known.
         let start = bytes.len();

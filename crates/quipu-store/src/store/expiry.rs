@@ -88,6 +88,8 @@ pub(super) struct FoundField {
 
 impl FieldSweep {
     /// Returns at most `max` fields of the keys at `cells` whose expiry is among `times`, and that `is_due` accepts.
+    /// It examines at most [`MAX_MISSES`] times `max` fields, so a short result does not mean that none are left: see
+    /// [`Self::has_more`].
     pub(super) fn find(
         &mut self,
         keys: &Keyspace,

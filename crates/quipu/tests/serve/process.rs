@@ -70,6 +70,7 @@ impl Process {
     }
 
     /// Runs `quipu` in `dir` until it exits. Returns its exit code, and its stdout followed by its stderr.
+    /// The process trusts only the certificate authority in `ca.crt` there, instead of the system's.
     pub(crate) fn run(dir: &TempDir, line: &str) -> (Option<i32>, String) {
         let mut command = Command::new(program());
         // Replace the system's certificate authorities by the test's.
