@@ -16,6 +16,7 @@ thread_local! {
 }
 
 /// Converts a document's value to JavaScript. A conflict becomes the value that [`Json::resolved`] prefers.
+/// Integers and counters beyond 2^53 are rounded.
 pub(crate) fn to_js(value: Json) -> JsValue {
     match value {
         Json::Null => JsValue::NULL,

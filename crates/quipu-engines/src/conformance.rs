@@ -3,8 +3,8 @@
 //! An [`EngineUnderTest`] opens clients, may lose replies, and may be restarted. [`run`] runs each [`Case`] on its
 //! own keys, and returns for each either success or its first violation.
 //!
-//! Only the cases about deadlines and leases depend on time. Effects that need several servers of one engine, such as
-//! reads from a delayed replica, are not tested.
+//! All calls have deadlines, so a very slow engine can fail any case. Effects that need several servers of one engine,
+//! such as reads from a delayed replica, are not tested.
 //!
 //! ```
 //! use std::time::Duration;
@@ -168,7 +168,8 @@ impl Violation {
     }
 }
 
-/// Tries every case. `run` is part of every key, so runs with different names do not interfere.
+/// Tries every case. `run` is part of every key, so runs with different names share no keys. The last case restarts
+/// the engine, which disturbs its other clients.
 pub async fn run<S: EngineUnderTest>(subject: &S, run: &str) -> Vec<(Case, Result<(), Violation>)> {
     let mut outcomes = Vec::new();
     for case in Case::ALL {

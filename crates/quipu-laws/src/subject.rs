@@ -194,7 +194,8 @@ pub trait Subject: Clone + 'static {
         None
     }
 
-    /// Checks laws that are specific to this type, on any two reached states. An error describes the violation.
+    /// Checks laws that are specific to this type, on pairs of reached states. An error describes the violation.
+    /// Executions in which replicas share ids do not call it.
     fn own_laws(&self, other: &Self) -> Result<(), String> {
         let _ = other;
         Ok(())

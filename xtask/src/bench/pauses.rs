@@ -70,7 +70,7 @@ const OPERATIONS: [(&str, Operation); 9] = [
 
 /// Measures each operation and prints the table. `only` selects the operations whose name contains it.
 ///
-/// Fails if a client waits longer with Quipu than with Redis.
+/// Fails if, in the median round, a client waits longer with Quipu than with Redis and than with an idle server.
 pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
     ensure_programs(&[("redis-server", "redis-server"), ("taskset", "util-linux")])?;
     println!("{}\n", machine());

@@ -19,7 +19,8 @@ pub struct Sentence {
     pub text: String,
     /// The kind of the event.
     pub kind: SentenceKind,
-    /// The ids of the messages that it describes: none, one, or a request and its answer.
+    /// The ids of the messages that it describes: none, one, or a request and its answer. An event of a node, such as a
+    /// crash, has the id 0.
     pub messages: Vec<u64>,
 }
 
@@ -174,7 +175,7 @@ pub fn lines(story: &[Sentence]) -> Vec<String> {
     story.iter().enumerate().map(line).collect()
 }
 
-/// Describes one event of the trace; none if it repeats what another event says.
+/// Describes one event of the trace; none if it repeats what another event says, or is the drop of an unwanted reply.
 fn describe_event(event: &TraceEvent) -> Option<(SentenceKind, String)> {
     use SentenceKind::{Other, Reply, Request};
 

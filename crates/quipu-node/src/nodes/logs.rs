@@ -9,7 +9,7 @@
 //! Each send and each poll transfers a whole log. This suits logs of some hundred messages.
 //!
 //! `lossy-kafka` writes the longer list instead of swapping it. If two nodes do this at the same time, both messages get
-//! the same offset, and one of them is lost. It uses no tags.
+//! the same offset, and one of them is lost. A committed offset can go back in the same way. It uses no tags.
 
 use std::sync::Arc;
 
@@ -158,7 +158,8 @@ impl Store {
     }
 
     /// Runs a read-modify-write loop on `key`. Given the stored value, `next` returns the value to store and the result
-    /// to return. It returns no value to store if the stored one already contains the change.
+    /// to return. It returns no value to store if the stored one already contains the change. Gives up after
+    /// `attempts` rounds.
     async fn change<T: Send>(
         &self,
         key: &str,

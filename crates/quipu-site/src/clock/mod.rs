@@ -6,7 +6,8 @@
 //! - **Sites compare their clocks by round trips.** A reading carries a lower bound on the receiver's monotonic
 //!   clock. Network delay therefore only widens the bounds, and is never mistaken for a wrong clock.
 //! - **After a start or a long pause, the time is unverified.** It stands still until a linked site has sent its
-//!   time. The monotonic clock cannot help: it resets at a start, and can jump together with the wall clock.
+//!   time, or the wait times out. The monotonic clock cannot help: it resets at a start, and can jump together with
+//!   the wall clock. A site does not wait if it is the only member, or restarts shortly after its last write.
 
 mod rule;
 #[cfg(test)]

@@ -185,7 +185,7 @@ pub(crate) fn placement_of_key(store: &Store, key: &[u8], from: Mode) -> Placeme
     }
 }
 
-/// Returns the home that runs a task, or `None` if the task needs no home.
+/// Returns the home that runs a task, or `None` if the task needs no home or this site is a read replica.
 ///
 /// A non-blocking task stays with the home even if the mode changes. Otherwise it could run at both sites.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {

@@ -385,8 +385,8 @@ fn position_in(cells: &[u32], cell: u32) -> usize {
 
 /// Returns the number of cells that pass the test, which must be a prefix of the leaf.
 ///
-/// A binary search would stall on one cache miss after another. This search stalls only twice: once for the
-/// last entry of every group, and once for the remaining entries of the chosen group.
+/// If the scores exceed the CPU cache, a binary search would stall on one miss after another. The search then stalls
+/// only twice: once for the last entry of every group, and once for the remaining entries of the chosen group.
 fn search_leaf(cells: &[u32], scores: &impl Scores, passes: impl Fn(u32) -> bool) -> usize {
     let passes = |cell: &u32| passes(*cell);
     if !scores.exceed_cache() {

@@ -3,7 +3,7 @@
 //!
 //! The closed network of queues is solved by mean value analysis (Reiser and Lavenberg, 1980): an arriving user finds
 //! the queue as it would be with one user less. The service time is constant instead of exponential, so on average
-//! only half of the current one remains. This is the only correction.
+//! only half of the current one remains. The result is capped at what the busiest queue can serve.
 
 use super::{Prediction, Times};
 

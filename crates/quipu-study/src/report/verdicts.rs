@@ -1,5 +1,5 @@
-//! The conclusions: the best mechanism for each invariant, and the cases in which replicated types are worse. Each
-//! claim takes its numbers from the tables.
+//! The conclusions: the best mechanism for each invariant, and the cases in which replicated types are worse. The
+//! recommendations are fixed text. Only the measured numbers in them come from the tables.
 
 use crate::mechanism::Mechanism;
 use crate::sweep::{Section, Study};
@@ -34,7 +34,8 @@ fn with_unit(number: Option<f64>, unit: &str) -> String {
     )
 }
 
-/// A number for a sentence: whole and with thousands separators from 10 on, and with two significant digits below.
+/// A number for a sentence: whole and with thousands separators from 10 on, and with two significant digits below,
+/// but at most three decimals.
 fn readable(number: f64) -> String {
     if number < 10.0 {
         let decimals = if number < 0.1 {

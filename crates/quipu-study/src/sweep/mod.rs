@@ -92,7 +92,7 @@ pub(crate) struct Sample {
 pub struct Study {
     /// The sections in their order.
     pub sections: Vec<Section>,
-    /// All predictions beside their measurements.
+    /// The errors of the predictions that the sweeps have checked.
     pub checks: Vec<Check>,
     /// The number of runs.
     pub runs: u64,
@@ -230,7 +230,8 @@ impl Sweep<'_> {
         sample
     }
 
-    /// Runs one plan of adds, and records a [`Check`] of its predicted goodput under the description `setting`.
+    /// Runs one plan of adds, and records a [`Check`] of its predicted goodput under the description `setting`. If
+    /// timeouts may explain a large error, it also makes a longer run without them.
     pub(crate) fn sample_and_check(
         &mut self,
         mechanism: Mechanism,

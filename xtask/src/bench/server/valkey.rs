@@ -1,8 +1,8 @@
 //! The benchmark `valkey`: common commands, compared with Valkey at the same durability. Both sync their log every
 //! second and have one replica.
 //!
-//! After each workload, the data is read back from all four servers. Each replica must equal its primary. The keys are
-//! random, so Quipu and Valkey need only hold about the same amount of data.
+//! After each workload, all four servers answer a command that reads its data, or only the size of that data. Each
+//! replica must answer like its primary. The keys are random, so Quipu and Valkey need only hold about the same amount.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::thread::sleep;
@@ -304,7 +304,8 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
     })
 }
 
-/// Fails unless each replica has the same data as its primary, and Quipu has about as much data as Valkey.
+/// Fails unless each replica answers the workload's `check` like its primary, and Quipu's answers show about as much
+/// data as Valkey's.
 fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<()> {
     let mut amounts = [0.0; 2];
     // Keys can expire between two reads, so the comparison is retried until the timeout.

@@ -117,7 +117,7 @@ fn wrong() -> Vec<Case> {
     ]
 }
 
-/// Nodes that count correctly, but leave some requests unserved.
+/// Nodes that count correctly, but leave some requests unserved, and one that stays available.
 fn unavailable() -> Vec<Case> {
     let too_few_served = "serves too few requests";
     let require_availability = |options: &mut Options| options.node_availability = Some(0.95);

@@ -46,7 +46,7 @@ pub(super) enum SettingError {
 }
 
 impl SettingError {
-    /// Returns the message. It is that of Redis, where Redis has the setting.
+    /// Returns the message. Some are Redis's, and the others are specific to this server.
     pub(super) const fn as_str(self) -> &'static str {
         match self {
             Self::NotInteger => "argument couldn't be parsed into an integer",

@@ -5,7 +5,7 @@
 //!
 //! - An expiry belongs to the written values that its author had seen. If a concurrent `HSET` wins, the field
 //!   has the expiry of that value, or none.
-//! - Of concurrent expiries the latest wins. `HPERSIST` sets the expiry [`NEVER`].
+//! - Of concurrent expiries, the one that expires last wins. `HPERSIST` sets the expiry [`NEVER`].
 //! - An increment *retains* the expiry that its author saw. That one counts only if no client has set one.
 
 use serde::{Deserialize, Serialize};
