@@ -1,4 +1,5 @@
-//! Histories of sets with removal, registers, carts, stocks and texts, with a known verdict.
+//! Histories of sets with removal, registers, carts and stocks, with a known verdict. The tests of texts use the
+//! same builder.
 //!
 //! A reply *names* changes: it gives the unique ids, such as `"a"`, of the change that it made and of those that it
 //! removed.
@@ -57,7 +58,7 @@ impl History {
         self
     }
 
-    /// A time after all operations so far. Each restart takes two seconds.
+    /// The time of the next invocation. Operations that time out may still be open. Each restart takes two seconds.
     fn now(&self) -> Time {
         Time::from_millis(10 * self.operations.len() as u64 + 1000 * self.faults.len() as u64)
     }

@@ -27,8 +27,8 @@ pub(super) struct Merge {
     optional: bool,
 }
 
-/// Describes the laws and examples that a node's merges break, each with a counterexample. An error of the node is
-/// ignored if all merges are optional.
+/// Describes the laws that each merge of a node breaks, with counterexamples, or else its first wrong example. An
+/// error of the node is ignored if all merges are optional.
 pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, SubjectError> {
     if merges.is_empty() {
         return Ok(Vec::new());

@@ -217,7 +217,8 @@ pub(crate) fn applied_at(site: &Site) -> Option<AppliedSource> {
     })
 }
 
-/// Records the source of a site. A site that has never had users in its configuration writes nothing.
+/// Records the source of a site. Writes nothing for `UserSourceKind::None`, or for empty `user` lines unless a source
+/// is recorded already.
 pub(crate) fn record_applied(site: &mut Site, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",

@@ -1,7 +1,7 @@
 //! The classification of the errors of a [`RemoteConnection`](super::remote::RemoteConnection).
 //!
-//! The other end may run an older release, and one error code such as `LOADING` can have several causes. This is the
-//! only place that recognizes a cause by a phrase. Released clients look for the same phrases, so they must not change.
+//! The other end may run an older release, and one error code such as `LOADING` can have several causes. So some
+//! causes are recognized by a phrase. Released clients look for the same phrases, so they must not change.
 
 use std::io;
 

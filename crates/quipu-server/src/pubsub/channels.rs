@@ -244,8 +244,8 @@ impl Channels {
             .chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))
     }
 
-    /// Returns the subscribers of both the channel and the shard channel with a name. A list of lost messages does not
-    /// distinguish the two.
+    /// Returns the subscribers of the channel and the shard channel with a name, and of the patterns that match it. A
+    /// list of lost messages does not distinguish the two kinds of channel.
     fn receivers(&self, channel: &[u8]) -> impl Iterator<Item = &Subscriber> {
         let kinds = [TopicKind::Channel, TopicKind::ShardChannel].into_iter();
         kinds

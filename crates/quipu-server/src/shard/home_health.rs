@@ -133,7 +133,8 @@ impl HomeHealth {
         self.log_problems(logger);
     }
 
-    /// Logs new problems once they have lasted for a while, and the end of all problems.
+    /// Logs new problems once there have been problems for `LOG_AFTER`, or at once if the cluster has no home. Also
+    /// logs the end of all problems.
     fn log_problems(&mut self, logger: &Logger) {
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
         self.problems_since =

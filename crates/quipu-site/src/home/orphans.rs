@@ -28,8 +28,8 @@ pub(crate) struct Orphans {
 }
 
 impl Orphans {
-    /// Encodes the orphans, together with the requests that this incarnation has sent and that are still open.
-    /// Returns `None` if there are none.
+    /// Encodes the orphans, together with the open requests that this incarnation has sent and whose elements or units
+    /// can be put back. Returns `None` if there are none.
     pub(crate) fn save(&self, open: &Requests, incarnation: ReplicaId) -> Option<Vec<u8>> {
         let mut all = self.requests.clone();
         for (home, serial, task) in open.sent().filter(|(.., task)| task.can_put_back()) {

@@ -6,6 +6,8 @@
 //!
 //! A digest misses a change that was undone (the ABA problem). The home therefore searches these frames for
 //! small keys too.
+//!
+//! Before `FORMAT_BY_VERSION`, keys of any size are hashed, and no frames are searched.
 
 use std::collections::VecDeque;
 
@@ -29,7 +31,7 @@ const ALSO_BY_VERSION: [u8; 20] = [1; 20];
 /// In place of a digest: the key has changed.
 const CHANGED: [u8; 20] = [u8::MAX; 20];
 
-/// Maximum size of the frames that one comparison reads, in bytes. Beyond it, the keys count as changed. The
+/// Maximum size of the frames that one `search` reads, in bytes. Beyond it, the keys count as changed. The
 /// reply follows these frames, so the client's next attempt has fewer of them.
 const MAX_UNSEEN: usize = 32 << 20;
 

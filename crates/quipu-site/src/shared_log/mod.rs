@@ -85,7 +85,7 @@ pub(crate) struct SharedLog {
     kept: (WalOffset, WalOffset, MonotonicTime),
     /// The position of this site's last message.
     last_own: u64,
-    /// The number of messages that the site has made.
+    /// The number of payloads that the site has begun to append.
     message_count: u64,
     /// While a payload is being appended: the version of its frames, and whether it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
@@ -243,6 +243,9 @@ impl SharedLog {
 
     /// Opens the session for appends once the site has read up to the fence. Ends the loading state once the site has
     /// the data. If the site is new and wrote the log's very first message, this creates the cluster.
+    ///
+    /// If the site reaches the fence without all changes of the newest snapshot, the session ends instead, and the
+    /// next one loads that snapshot.
     pub(crate) fn open_if_caught_up(&mut self, cx: &mut Cx<'_>) {
         // A read-only site has no message of its own to wait for.
         let read =
@@ -516,7 +519,8 @@ impl SharedLog {
         self.append_frames(cx);
     }
 
-    /// Applies the messages that the engine has delivered, and requests the next ones.
+    /// Applies the messages that the engine has delivered, and requests the next ones. Ends the session if a payload
+    /// cannot be applied, or if the engine has lost messages; in that case, the next session rereads the log.
     fn receive_messages(
         &mut self,
         messages: &[StoredMessage],

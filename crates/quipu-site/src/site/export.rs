@@ -14,8 +14,8 @@ impl Site {
         self.store.save_version()
     }
 
-    /// Returns the next chunk of about `limit` bytes, and true if it is the last one. Returns `None` if no
-    /// export is running, as after a snapshot from another site has replaced the content.
+    /// Returns the next chunk of about `limit` bytes, and true if it is the last one. Any chunk can be shorter or
+    /// empty. Returns `None` if no export is running, as after a snapshot from another site has replaced the content.
     pub fn export_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         self.store.save_chunk(limit)
     }

@@ -2,7 +2,8 @@
 //! acknowledged write is lost, that none is applied twice, and that all sites converge.
 //!
 //! `QUIPU_SEEDS=10000 cargo test --package quipu-site --test faults class:: -- --nocapture` runs more seeds, from
-//! `QUIPU_FIRST_SEED` on, and `QUIPU_SEED=7` runs one seed and prints its events. Each class of faults is a test.
+//! `QUIPU_FIRST_SEED` on, and `QUIPU_SEED=7` runs one seed and prints its events if it fails. Each class of faults is a
+//! test.
 //!
 //! `classes.rs` has the main loop, `world.rs` the sites, and `history.rs` the expected results. Most other files add
 //! clients or faults to `World`. `failover/` is a separate simulation for an elected home. In all of them, a parameter

@@ -1,5 +1,5 @@
-//! The documented results of concurrent commands. Two disconnected sites execute one command each and then exchange
-//! their changes. Both must show the same result.
+//! The documented results of concurrent commands. Two disconnected sites execute commands and then exchange their
+//! changes. Both must show the same result.
 
 use std::time::{Duration, Instant};
 

@@ -38,7 +38,7 @@ impl Scale {
         }
     }
 
-    /// Adds room at both ends. A linear axis then includes zero.
+    /// Adds room at both ends of a logarithmic axis. A linear one gets room at the top, and extends down to zero.
     pub(super) fn with_margin(self) -> Self {
         let (low, high) = self.range;
         let range = if self.is_logarithmic {

@@ -89,7 +89,8 @@ impl Text {
     }
 
     /// Loads a text that was saved by the application itself. Its history is read at the first edit, join or
-    /// comparison, so opening a text only to show it costs little.
+    /// comparison, so opening a text only to show it costs little. It is read at once if the text is longer than
+    /// 256 MiB, or holds changes that wait for missing ones.
     ///
     /// Also reads what [`wire::encode`](crate::wire::encode) wrote, in the time of
     /// [`wire::decode`](crate::wire::decode).

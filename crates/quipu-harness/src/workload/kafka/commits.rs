@@ -130,7 +130,7 @@ impl Listing<'_> {
     }
 
     /// Describes the violation if the listed offset is below every commit that may still be in effect. A commit is out
-    /// of effect once a later one in `due` has replaced it.
+    /// of effect if it was acknowledged, and `due` has a later one of the same node.
     fn violation(&self, due: &[&Commit<'_>]) -> Option<String> {
         // Commits from another node may be reordered on their way to the listing node.
         let lag = |op: &Operation| {

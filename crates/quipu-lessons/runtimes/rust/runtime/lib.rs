@@ -27,7 +27,8 @@ use node::{Event, Node};
 /// Calls `handle` for each event, until stdin ends. The node's state begins as `S::default()`.
 ///
 /// The events are `{"type": "start"}`, `{"type": "timer", "name": …}` and the bodies of messages, decoded into `E`.
-/// `E` may leave out `start`. If the handler of a request fails, the sender learns that the outcome is unknown.
+/// `E` may leave out `start`. Any other event that does not fit `E` ends the process. If the handler of a request
+/// fails, the sender learns that the outcome is unknown.
 pub fn run<S, E, F>(handle: fn(Context<S>, E) -> F)
 where
     S: Default + 'static,
