@@ -329,7 +329,7 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
         self.change(replica, |cart, writer| cart.add(writer, product, quantity))
     }
 
-    /// Replaces the known quantity of a product and returns the delta.
+    /// Replaces the known quantity of a product and returns the delta. Setting 0 removes the product.
     ///
     /// # Errors
     /// As for [`Cart::set_quantity`].

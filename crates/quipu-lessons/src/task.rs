@@ -6,7 +6,7 @@
 //! | `tasks/DIR/task.json` | the options and requirements of a task |
 //! | `tasks/DIR/text.md` | its [`Text`] |
 //! | `tasks/DIR/start.*`, `solution.*` | its programs, one for each [`Language`] |
-//! | `challenges/` | the same for each [`challenge`] |
+//! | `challenges/` | the text and the starting programs of each [`challenge`], and some solutions |
 //! | `runtimes/LANGUAGE/` | the other files of a project |
 
 pub mod challenge;

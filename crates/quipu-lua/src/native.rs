@@ -94,6 +94,7 @@ pub struct Call<'a> {
 }
 
 /// A handle that creates strings and tables, and counts them against one machine's memory limit.
+/// Creating them never fails, so check `has_room` before a large allocation.
 #[derive(Clone)]
 pub struct Factory(pub(crate) Rc<Meter>);
 
@@ -177,7 +178,7 @@ impl Call<'_> {
             .ok_or_else(|| self.wrong_type(index, "number"))
     }
 
-    /// Like [`number`](Self::number), but truncates the fraction.
+    /// Like [`number`](Self::number), but truncates the fraction. NaN and numbers out of range become `i64::MIN`.
     #[inline(never)]
     pub fn integer(&self, index: usize) -> Result<i64, Error> {
         self.number(index).map(to_integer)

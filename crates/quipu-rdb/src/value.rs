@@ -125,7 +125,7 @@ pub enum Value {
 
 impl Value {
     /// Decodes the content of a [dump](crate::open_dump). Hash fields that have expired at `now`, in milliseconds since
-    /// 1970, are omitted. Returns `None` if the bytes are corrupt, or if the type is unknown.
+    /// 1970, are omitted. Returns `None` for corrupt bytes, a module's type, an array, or an unknown type.
     pub fn read(content: &[u8], version: u32, now: u64) -> Option<Self> {
         let (&kind, rest) = content.split_first()?;
         let mut rest = Cursor(rest);

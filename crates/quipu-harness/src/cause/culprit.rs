@@ -5,7 +5,8 @@ use quipu_sim::Endpoint;
 use crate::check::{CauseKind, Checked, Validity};
 use crate::history::{Operation, Options, Run, StderrTail};
 
-/// The index of the first operation whose reply, or lack of one, fails a check.
+/// The index of an operation whose reply, or lack of one, fails a check. It comes from the first failed check that
+/// names one. The checks in `checked.reads` come last, and count only in a strict run or as the goal of a challenge.
 pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
     let first = |is_wrong: &dyn Fn(&Operation) -> bool| run.history.iter().position(is_wrong);
     let never_succeeds = |op: &Operation| checked.stats.by_function[op.action.name()].ok == 0;

@@ -28,8 +28,8 @@
 //!
 //! # Limits
 //! An operation sends or polls once, as in Maelstrom, so there are no transactions that mix sends and polls. A server
-//! may forget commits or delay them; only offsets that nobody committed are wrong. A history that lists committed
-//! offsets has to contain all commits.
+//! may forget commits or delay them; a listed offset is wrong only if it skips a known message that no commit covers.
+//! A history that lists committed offsets has to contain all commits.
 
 mod anomaly;
 mod clients;

@@ -10,8 +10,8 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 const MAX_MESSAGES: usize = 40;
 
 /// Removes the messages between nodes that were sent before the first request. With `remove_repeats`, also removes
-/// messages that repeat the same node's last message to the same receiver, if that one arrived. Returns the number of
-/// removed messages.
+/// a message with the same label as the last one that its receiver got from its sender, unless some node has crashed
+/// since. Returns the number of removed messages.
 pub fn trim(run: &mut Run, remove_repeats: bool) -> usize {
     remove(run, remove_repeats, None)
 }

@@ -21,7 +21,7 @@ const ROUND: Duration = Duration::from_millis(200);
 /// The span over which changes are collected into one message per peer.
 const FLUSH: Duration = Duration::from_millis(20);
 
-/// The maximum size of a message to a peer, in bytes of frames.
+/// The approximate limit on the size of a message to a peer, in bytes of frames.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 const COUNTER: &[u8] = b"counter";
@@ -236,7 +236,8 @@ impl StoreNode {
         effects.into_iter().filter_map(message).collect()
     }
 
-    /// Sends every peer the frames that it lacks, and in each round also a heartbeat. Every message includes the site's
+    /// Sends every peer the next frames that it lacks, up to about `MAX_MESSAGE_BYTES`. Unless `is_round`, a peer with
+    /// no data to get is skipped, and the site's other messages for it are dropped. Every message includes the site's
     /// hello, because any message can be the first that arrives.
     fn send_to_peers(&mut self, cx: &mut Cx<'_>, is_round: bool) {
         let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));

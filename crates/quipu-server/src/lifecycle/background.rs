@@ -185,7 +185,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     }
 }
 
-/// Exports a shard in chunks to a thread that writes `dump.rdb`.
+/// Exports a shard in chunks to a thread that writes `dump.rdb`. Commits before each chunk.
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
     let version = shard.get()?.site.export_version();

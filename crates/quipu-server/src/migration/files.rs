@@ -191,7 +191,8 @@ impl Dataset<'_, '_> {
     }
 
     /// Prepares for replaying commands, on the first call: chooses between the server and a scratch store, and begins
-    /// the replay there. Call it before the first key is sent, if possible.
+    /// the replay there. Call it before the first key is sent, if possible. Fails if the server has keys that may not
+    /// be replaced.
     fn expect_commands(&mut self, path: &Path) -> ImportStep {
         if std::mem::replace(&mut self.has_commands, true) {
             return Ok(());

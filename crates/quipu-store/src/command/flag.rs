@@ -86,7 +86,7 @@ pub const NEEDS_DATA: Flags = 1 << 47;
 pub const NEEDS_CLOCK: Flags = 1 << 48;
 /// Is followed by messages, a file or nothing instead of a reply.
 pub const NO_REPLY: Flags = 1 << 49;
-/// Is not shown by `MONITOR`.
+/// Is not shown by `MONITOR`, unless its handler does that itself, as that of `EXEC` does.
 pub const UNMONITORED: Flags = 1 << 50;
 /// Has only the ACL categories that its entry lists, and not those that its group and flags imply.
 pub(super) const OWN_CATEGORIES: Flags = 1 << 51;

@@ -4,7 +4,8 @@
 //!
 //! Only the site that runs a command knows its events. It writes those that another site needs into its
 //! frames. They then arrive exactly once and together with the write, by every route that frames take. Each
-//! site declares its [`EventFilter`] in the reserved key, so nothing is written that no site needs.
+//! site declares its [`EventFilter`] in the reserved key. Read replicas cannot, so a site whose own filter includes
+//! remote writes also writes the events of that filter.
 
 use std::borrow::Cow;
 
@@ -40,7 +41,7 @@ const REMOTE_WRITES: char = '*';
 pub struct EventFilter {
     /// The characters of the classes, as in `notify-keyspace-events`.
     pub classes: String,
-    /// True if the writes of other sites' clients are included.
+    /// True if the writes of other sites' clients are included. Those to keys in the mode `strong` always are.
     pub has_remote_writes: bool,
 }
 

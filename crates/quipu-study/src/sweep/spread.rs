@@ -165,7 +165,7 @@ fn convergence_row(sweep: &mut Sweep<'_>, mechanism: Mechanism, setup: &Setup) -
     ]
 }
 
-/// For each add, the time from its acknowledgement until the last node had it, sorted.
+/// For each add that reached all nodes, the time from its acknowledgement until the last node had it, sorted.
 fn convergence_times(sample: &Sample, replicas: usize) -> Vec<Duration> {
     let mut by_node: BTreeMap<&NodeId, Vec<_>> = BTreeMap::new();
     // The node that adds receives no changes from the others, so leave it out.

@@ -326,7 +326,8 @@ impl Trial {
         }
     }
 
-    /// Calls every command with arguments that it may not expect. This comes last, because it ruins the data.
+    /// Calls every command except `SHUTDOWN`, `SYNC` and `PSYNC` with arguments that it may not expect. This comes
+    /// last, because it ruins the data.
     fn call_every_command(&self) {
         // These end the server, or reply outside the protocol.
         const SKIPPED: [&str; 3] = ["shutdown", "sync", "psync"];

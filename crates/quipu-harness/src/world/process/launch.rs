@@ -98,7 +98,8 @@ impl Launch {
         })
     }
 
-    /// The program's full path, and its arguments.
+    /// The program's full path, and its arguments. For a script that cannot be executed itself, the program is the
+    /// interpreter, and the script is the first argument.
     pub(crate) fn into_parts(self) -> (PathBuf, Vec<String>) {
         (self.program, self.arguments)
     }
@@ -209,7 +210,7 @@ const EXEC_FORMAT: i32 = 8;
 /// The reason why a program cannot be started, displayed as one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaunchError {
-    /// The program as it was given.
+    /// The program as it was given, or the full path of the executable if spawning it failed.
     pub program: PathBuf,
     /// The reason.
     pub kind: LaunchErrorKind,

@@ -46,7 +46,7 @@ impl SocketWorker {
         })
     }
 
-    /// Returns false after `CLIENT KILL`, or after a limit on the client's memory has ended it.
+    /// Returns false once `CLIENT KILL`, a limit on the client's memory or a panic has ended it.
     pub(super) fn is_alive(&self) -> bool {
         !self.task.is_finished()
     }

@@ -25,7 +25,7 @@ use crate::strong::{LIST, Logs, STRING, read_command, values};
 /// The keys that hold jobs, each with the command that lists them.
 pub(super) const QUEUES: [&str; 3] = ["LRANGE queue 0 -1", "LRANGE active 0 -1", "SMEMBERS set"];
 
-/// A log that is not in strong mode. Only scripts use it.
+/// A log that is not in strong mode. Only scripts append to it.
 pub(super) const SCRIPTED: &str = "scripted";
 
 /// The TTL of a lock that outlasts the run, in milliseconds. Its elapsed part shows the clock on which locks expire.
@@ -200,7 +200,7 @@ impl Cluster {
         }
     }
 
-    /// Runs one client action at a site.
+    /// Runs one client action at a site. A site that is full or loading skips all but `Pop`, `Peek` and `Flush`.
     pub(super) fn run_work(&mut self, at: usize, work: Work) {
         self.set_time(at);
         // A full site refuses most commands before they reach a home.
@@ -502,7 +502,8 @@ impl Cluster {
         }
     }
 
-    /// Sends one or two log accesses on the site's connection for pipelines.
+    /// Sends one or two log accesses on the site's connection for pipelines, unless that must wait at the home. If they
+    /// are forwarded and the first appends to the list, a `PUBLISH` of its value follows.
     fn send_pipelined(&mut self, at: usize) {
         let placement = self
             .site(at)
@@ -553,7 +554,8 @@ impl Cluster {
         }
     }
 
-    /// Runs commands at their home: at once if that is this site, and otherwise as a request.
+    /// Runs commands at their home: at once if that is this site, and otherwise as a request. Commands that are
+    /// rejected, or would have to wait before they are sent, are recorded as refused.
     fn submit(&mut self, at: usize, purpose: Purpose, lines: &[&str]) {
         let database = if matches!(purpose, Purpose::Flushed(_)) {
             self.profile.flushed

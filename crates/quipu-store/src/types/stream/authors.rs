@@ -1,8 +1,8 @@
 //! The entries of a stream by the incarnations that added them.
 //!
 //! The cursor of a [group](super::groups) has, for each incarnation, the change number of its last delivered entry.
-//! These summaries answer queries about a cursor without a walk over the entries. They are derived from the entries,
-//! and never stored or sent. A group's *lag* is the number of its undelivered entries, as in `XINFO GROUPS`.
+//! These summaries shorten or avoid the walk over the entries in queries about a cursor. They are derived from the
+//! entries, and never stored or sent. A group's *lag* counts its undelivered entries, as in `XINFO GROUPS`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
