@@ -294,8 +294,8 @@ macro_rules! windowed {
 
 /// The number of events in the last minute, by seconds.
 ///
-/// Events count by the time at which they happened. Those that are more than 10 seconds older than the newest
-/// one are late.
+/// Events count by the time at which they happened. Those more than 10 one-second buckets before the
+/// newest event's bucket are late.
 #[wasm_bindgen]
 pub struct MinuteCounter(Replica<WindowedCounter<1000, 60, 10>>);
 
@@ -303,8 +303,8 @@ windowed!(MinuteCounter, 10_000);
 
 /// The number of events in the last hour, by minutes.
 ///
-/// Events count by the time at which they happened. Those that are more than 5 minutes older than the newest
-/// one are late.
+/// Events count by the time at which they happened. Those more than 5 one-minute buckets before the
+/// newest event's bucket are late.
 #[wasm_bindgen]
 pub struct HourCounter(Replica<WindowedCounter<60_000, 60, 5>>);
 
@@ -312,8 +312,8 @@ windowed!(HourCounter, 300_000);
 
 /// The number of events in the last 24 hours, by hours.
 ///
-/// Events count by the time at which they happened. Those that are more than an hour older than the newest
-/// one are late.
+/// Events count by the time at which they happened. They are kept in one-hour buckets. Those more than one
+/// bucket before the newest event's bucket are late.
 #[wasm_bindgen]
 pub struct DayCounter(Replica<WindowedCounter<3_600_000, 24, 1>>);
 

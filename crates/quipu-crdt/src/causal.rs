@@ -436,7 +436,7 @@ impl<S: fmt::Debug> fmt::Debug for Causal<S> {
 impl<S: DotStore> From<S> for Causal<S> {
     /// Creates the state that has seen the live changes of the store, and no others.
     ///
-    /// A peer's causal context cannot be made into a state. Such a state would claim that the peer has
+    /// Do not make a peer's causal context alone into a state. Such a state would claim that the peer has
     /// removed everything, and its [`difference`](Lattice::difference) would lack all removals. Send a
     /// [`Version`](crate::Version) instead.
     fn from(store: S) -> Self {

@@ -82,7 +82,8 @@ pub struct Assessment {
     pub scenes: u64,
 }
 
-/// Grades a node: `runs` test runs with consecutive seeds, then the task's scenes.
+/// Grades a node: `runs` test runs with consecutive seeds, then the task's scenes. A run that fails, other than by
+/// being late, ends the test runs; of the scenes, only the merge laws and the trials follow, without progress reports.
 ///
 /// `watch` receives the progress. A `Break` before a test run or before the first scene interrupts the grading; between
 /// scenes it is ignored.

@@ -86,7 +86,8 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Re
     Ok(())
 }
 
-/// Runs the README's first command as written, and then the tests of that build, which lacks the server.
+/// Runs the README's first command as written and `cargo build-counter`. That build lacks the server, so the tests
+/// `without_server::` follow.
 pub(crate) fn check_first_run(root: &Path) -> Result<()> {
     check_output(root, cargo(root).arg("quipu"))?;
     run(cargo(root).args(["build-counter", "--quiet"]))?;

@@ -125,7 +125,7 @@ impl<K: Clone + PartialEq> History<K> {
     }
 
     /// Records a local edit and clears the redo stack. Call it right after the edit, with the edited text and
-    /// the edit's delta.
+    /// the edit's delta. An empty delta is ignored.
     ///
     /// `selection` is the selection before the edit. `now_ms` is the time in milliseconds, from any origin.
     pub fn record(
@@ -164,7 +164,8 @@ impl<K: Clone + PartialEq> History<K> {
         self.last_edit_ms = None;
     }
 
-    /// Reverts the newest step that has a visible effect. Returns `None` if there is none.
+    /// Reverts the newest step that has a visible effect. Returns `None` if there is none. The steps that it skips
+    /// leave the stack.
     ///
     /// # Errors
     /// [`TextError::Exhausted`] if the replica has no numbers left for the restored text; then no text is

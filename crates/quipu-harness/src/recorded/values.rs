@@ -88,7 +88,8 @@ pub(super) fn read(
     }
 }
 
-/// Reads JSON as [`read`] does: one value on each line, or any other layout.
+/// Reads JSON as [`read`] does. If the first non-blank line is a whole object without indentation, each value must be
+/// on one line of its own. Otherwise any layout is accepted.
 pub(super) fn read_json(text: &str, sink: ValueSink<'_>) -> Result<Option<usize>, ParseError> {
     let mut lines = (1..)
         .zip(text.lines())
@@ -131,7 +132,8 @@ fn next_json(text: &str) -> Result<Option<(Value, &str)>, ValueError> {
     Ok(Some((value, &text[values.byte_offset()..])))
 }
 
-/// True if no other event begins after this one. An event without an end in the middle hides all later ones.
+/// True if no later line begins like an event, with `{`, `#` or `[`. This tells a truncated last event from one in the
+/// middle that lacks its end, and so hides all later ones.
 fn is_last_event(event: &str) -> bool {
     event
         .lines()

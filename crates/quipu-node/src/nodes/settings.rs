@@ -55,7 +55,8 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The time at which a request with this reply deadline times out.
+    /// The time at which a request with this reply deadline times out: `answer_within` after its arrival, but never
+    /// after the deadline.
     pub(super) fn give_up_at(&self, deadline: Time) -> Time {
         deadline - REPLY_WITHIN.saturating_sub(self.answer_within)
     }
@@ -106,9 +107,9 @@ pub enum Remedy {
     /// `text`: an insertion stays between the characters where it was made. Without it, edits are replayed by character
     /// position, on a text that differs from the one they were made for.
     Origins,
-    /// All nodes of causal types, `chain` and `slots`: each start of a node numbers its changes anew, under its own
-    /// boot number. Causal types also make their changes durable. Without it, a restarted node reuses the ids of
-    /// earlier changes, and of two changes with the same id, one is lost.
+    /// `chain`, `slots`, and nodes that persist a replica, such as `or-set`, `text` and `store`: each start of a node
+    /// numbers its changes anew, under its own boot number. Without it, replicas are not persisted, a restarted node
+    /// reuses the ids of earlier changes, and of two changes with the same id, one is lost.
     Incarnation,
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn available_memory() -> u64 {
         .unwrap_or(0)
 }
 
-/// Returns the user and system CPU time of the process in seconds, then that of this thread, each if known.
+/// Returns the user and system CPU time of the process in seconds, then that of this thread. Unknown times are 0.
 #[cfg(not(target_os = "macos"))]
 pub(crate) fn cpu_times() -> [Option<[f64; 2]>; 2] {
     ["self", "thread-self"].map(|of| Some(cpu_time(of)))

@@ -14,7 +14,7 @@ const MAX_ARGS: usize = (1 << 30) / MIN_ARG_SIZE;
 /// Maximum number of digits of a number that is read the fast way.
 const MAX_FAST_DIGITS: usize = 10;
 
-/// Maximum length of a line, which is an inline command or a length.
+/// Maximum length of an inline command. A line with a length is refused much earlier if it has not ended.
 const MAX_LINE: usize = 64 << 10;
 
 /// The limits for clients that have not authenticated, as in Redis.
@@ -73,7 +73,7 @@ impl From<ProtocolError> for Request<'_> {
     }
 }
 
-/// Reads the command at the beginning of a buffer, without copying its arguments.
+/// Reads the command at the beginning of a buffer. Only the arguments of an inline command are copied.
 pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     match buffer.first() {
         None => Request::Partial(1),

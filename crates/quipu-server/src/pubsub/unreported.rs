@@ -31,7 +31,7 @@ impl UnreportedMark {
         }
     }
 
-    /// Creates the file, unless it exists.
+    /// Creates the file, unless it exists, without waiting until it is durable. A failure is logged and not retried.
     #[inline]
     pub(crate) fn set(&mut self, logger: &Logger) {
         if !std::mem::replace(&mut self.is_set, true)

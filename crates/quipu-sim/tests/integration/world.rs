@@ -372,7 +372,7 @@ impl Node for Busy {
     }
 }
 
-/// Two seconds of a busy cluster, with every kind of fault.
+/// Two seconds of a busy cluster, with every kind of fault except partitions from the services.
 fn trace_with_all_faults(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
     let latency = Latency {
         mean: Duration::from_millis(5),

@@ -70,7 +70,7 @@ pub enum FrameError {
     Version(u8),
     /// The bytes are invalid.
     Malformed {
-        /// Position of the first invalid byte.
+        /// The approximate position of the damage, in bytes, such as the start of the invalid change. 0 if unknown.
         at: usize,
     },
 }

@@ -1,6 +1,6 @@
-//! `cargo xtask jobs`: runs popular job queues at two distant sites, and checks that each job runs once although the
-//! link is cut and each site is killed. With `--failover`, three sites elect their home, which is killed and never
-//! restarted.
+//! `cargo xtask jobs`: runs popular job queues at two distant sites while the link is cut and each site is killed. It
+//! checks that each job runs once, apart from the few that a queue may lose or repeat in a fault (see `tolerance`).
+//! With `--failover`, three sites elect their home, which is killed and never restarted.
 //!
 //! Each queue has a script `jobs_NAME` in `crates/quipu/tests/packages`. The arguments `work NUMBER` run a worker, and
 //! `add FIRST COUNT` adds jobs. A job writes its number into the file that the variable `DONE` names.

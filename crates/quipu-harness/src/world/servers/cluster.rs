@@ -20,8 +20,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a server for each name, without waiting until it is ready. The servers listen on consecutive ports from
-    /// `first_port`; a port that is in use is replaced by a random one.
+    /// Empties the data directory of each name and starts its server, without waiting until it is ready. The servers
+    /// listen on consecutive ports from `first_port`; a port that is in use is replaced by a random one.
     pub fn start(
         start: Start,
         names: Vec<String>,

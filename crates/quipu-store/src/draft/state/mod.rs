@@ -72,7 +72,10 @@ impl Draft {
 /// Creates the draft of a new leader, which writes as `group`. It replaces any earlier draft of `source`.
 ///
 /// The draft inherits the `open` frames, except those that the source has applied. Its clock starts at the
-/// Raft group's last time. Fails if a frame is corrupt, or does not follow the source and the frames before it.
+/// Raft group's last time. This seals the source's open frame.
+///
+/// Fails if a frame is corrupt, contains a flush, or does not follow the source and the frames before it. Also fails
+/// if the source has no room for another incarnation.
 pub fn new(
     source: &mut Store,
     group: ReplicaId,
@@ -176,7 +179,8 @@ pub fn release(draft: &mut Store, source: &mut Store) {
     draft.draft.copied = 0;
 }
 
-/// Returns true if the source has changed something that the draft holds, such as an awaited key.
+/// Returns true if the source has changed something that the draft holds, such as an awaited key, or if the draft
+/// must be rebuilt, as after `release`.
 #[inline]
 pub const fn has_changes(_draft: &Store, source: &Store) -> bool {
     source.feed.has_changes()

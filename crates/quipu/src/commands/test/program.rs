@@ -79,7 +79,8 @@ pub(crate) struct ProgramFlags {
 }
 
 impl ProgramFlags {
-    /// Checks that the program can be started, before anything is written or run. Builds it for virtual time.
+    /// Checks that the workload is one for nodes and that the program can be started, before anything is written or
+    /// run. Builds the program for virtual time.
     pub(crate) fn check(&self, workload: Workload) -> Result<(), Exit> {
         check_node_workload(workload)?;
         match &self.bin {
