@@ -46,8 +46,8 @@ impl Reached<'_> {
         self.bottom.joined_with(states, &[])
     }
 
-    /// Checks states that may share ids: all their joins can be encoded and decoded, and a decoded state joins like the
-    /// encoded one.
+    /// Checks states that may share ids: `a`, its join with `b`, and the join of all three survive encoding, and the
+    /// decoded `a` joins like the original. The joins are skipped if the type cannot join whole states.
     pub(crate) fn check_read_back(&self) -> Result<(), Broken> {
         let Self { a, b, c, .. } = *self;
         let decoded = check_round_trip(Law::ReadBack, a)?;
@@ -77,7 +77,8 @@ impl Reached<'_> {
         })
     }
 
-    /// Checks the laws of `a` alone: encoding, the empty delta, the neutral element and idempotence.
+    /// Checks the laws of `a` alone: encoding, the empty delta, the neutral element and idempotence. The last two are
+    /// skipped if the type cannot join whole states.
     pub(crate) fn check_single(&self) -> Result<(), Broken> {
         let Self { a, bottom, .. } = *self;
         check_round_trip(Law::Recode, a)?;
@@ -128,7 +129,7 @@ impl Reached<'_> {
     }
 
     /// Checks that `delta`, the difference from `a` to `b` as a state, is empty if and only if `a` lacks nothing of
-    /// `b`, and that `b` includes it.
+    /// `b`, and that `b` includes it. Does nothing if the type has no `includes`.
     fn check_difference_size(&self, delta: &State, lacks_nothing: bool) -> Result<(), Broken> {
         let Self { a, b, bottom, .. } = *self;
         // A type without `includes` may compare only its views, which do not show whether a delta is empty.
@@ -153,7 +154,7 @@ impl Reached<'_> {
         })
     }
 
-    /// Checks that the join of `a`, `b` and `c` is associative.
+    /// Checks that the join of `a`, `b` and `c` is associative. Does nothing if the type cannot join whole states.
     fn check_associativity(&self) -> Result<(), Broken> {
         let Self { a, b, c, .. } = *self;
         if !a.rules().pulls {

@@ -15,7 +15,7 @@ pub enum RightsError {
     Insufficient(InsufficientRights),
     /// A transfer from a replica to itself.
     ToItself,
-    /// Rights can be inherited only from an earlier incarnation of the same node.
+    /// The two replicas of an inheritance are not different incarnations of one node. Their order is not checked.
     #[doc(alias = "NotAnEarlierIncarnation")]
     NotAnEarlierLife {
         /// The replica whose rights were requested.

@@ -60,7 +60,7 @@ pub(super) fn explain_unanswered_request(timeline: &Timeline<'_>) -> Option<Caus
 }
 
 /// Explains the first of `suspects` that reached its node, and that neither an outage nor [`is_explained`] accounts
-/// for.
+/// for. If unanswered requests to the same node directly precede it, explains the earliest suitable one instead.
 fn explain_first_wait(
     timeline: &Timeline<'_>,
     suspects: impl IntoIterator<Item = usize>,
@@ -87,7 +87,8 @@ fn explain_first_wait(
     Some(first.unwrap_or(suspect).cause())
 }
 
-/// True if the end of the run or a protocol mistake explains the operation. The summary reports these separately.
+/// True if the end of the run or a protocol mistake explains the operation. The summary reports these separately. A
+/// mistake of its node at any time counts, except for lateness, flooding and silence, which are only symptoms.
 fn is_explained(timeline: &Timeline<'_>, op: &Operation) -> bool {
     let node = Endpoint::Node(op.node).to_string();
     let is_symptom = |kind| {

@@ -5,7 +5,7 @@
 //! [`Ledger`] lists every contribution with the operations that removed it.
 //!
 //! Replies name the contributions that were made and removed ([`super::names`]), so the specification is exact: *a
-//! contribution is present if and only if no removal had seen it*. An operation without a successful answer may have
+//! contribution is present if and only if no removal had seen it*. An operation with an unknown outcome may have
 //! made its contribution. It may also have removed anything under its key that was made while it could still take
 //! effect, or earlier ([`super::incarnations`]).
 
@@ -41,7 +41,7 @@ pub(crate) struct Contribution {
     pub(crate) op: usize,
     /// The acknowledged operations that removed it.
     removed_by: Vec<usize>,
-    /// The earliest invocation among the operations that may have removed the contribution without naming it.
+    /// The earliest invocation among the operations that may have removed the contribution, but have not confirmed it.
     maybe_removed_at: Option<Time>,
     /// True if there are such operations, and all their clients had timed out before the contribution was made.
     is_overdue: bool,

@@ -42,7 +42,7 @@ named!(ScriptedKind {
 });
 
 impl ScriptedFault {
-    /// Returns the faults in order of time. Fails if one of them could not happen in a run with these options.
+    /// Returns the faults in order of time. Fails if one is not within the load, or names a node that does not exist.
     pub fn schedule(script: &[Self], options: &Options) -> Result<Vec<TimedFault>, OptionError> {
         let mut faults = Vec::new();
         for scripted in script {

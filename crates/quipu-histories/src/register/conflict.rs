@@ -46,7 +46,8 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, max_steps: u64) -> V
 }
 
 /// Finds the indices of a minimal set of contradicting tasks, among those that completed no later than the task `end`.
-/// The flag is false if a search was inconclusive, so that the set may not be minimal.
+/// Each search gets a sixteenth of `max_steps`. The flag is false if one was inconclusive, so that the set may not be
+/// minimal.
 ///
 /// Each round bisects for the shortest suffix of the candidates that still contradicts the tasks found so far. The
 /// first task of that suffix belongs to the conflict, and the earlier candidates are dropped.

@@ -164,6 +164,9 @@ impl Read<'_> {
     /// Checks the read against the list's order and its own transaction, and adds its wr and rw dependencies. Adds the
     /// transaction to `final_readers` if it read the whole order, and to the candidates for lost updates if
     /// [`Self::is_update`] holds.
+    ///
+    /// Only the checks run if the read shows a later append of its own transaction, if it is not a prefix of the order,
+    /// or if the order has a duplicate.
     fn infer(&self, list: &mut List<'_>, write_index: &Writes, evidence: &mut Evidence) {
         let Self {
             transaction,

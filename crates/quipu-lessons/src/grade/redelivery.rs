@@ -30,7 +30,8 @@ pub(super) enum Redelivery {
     Delayed,
 }
 
-/// Describes the first old message that changes a read. `None` if there is none, or if the nodes never converge.
+/// Delivers a sample of at most `MAX_MESSAGES` old messages, the newest first, and describes the first that changes a
+/// read. `None` if there is none, if an earlier request fails, or if the nodes do not converge.
 pub(super) fn find_changed_read(
     stage: &Stage<'_>,
     redelivery: Redelivery,

@@ -75,7 +75,8 @@ impl Pause {
         }
     }
 
-    /// Waits until the pause expires, is resumed, or is replaced by that of a shutdown.
+    /// Waits until the pause expires, is resumed, or is replaced by that of a shutdown. This copy does not see a later
+    /// extension, so the caller must check the pause again.
     pub(crate) async fn wait_until_over(self) {
         let rest = Duration::from_millis(self.end.unwrap_or(0).saturating_sub(monotonic()));
         let _ = timeout(rest, self.ended.notified()).await;

@@ -91,7 +91,7 @@ pub(super) struct Eviction {
 /// The result of comparing the used memory with `maxmemory`, before or after an eviction.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemoryStatus {
-    /// No eviction is needed.
+    /// No eviction is needed. Also used if one is needed but the WAL is unwritable, which refuses writes by itself.
     WithinLimit,
     /// Memory is over the limit, and keys must be evicted now.
     MustEvict,

@@ -13,7 +13,7 @@ use crate::replication::Peers;
 /// Time after which a site asks again, in milliseconds.
 const RETRY_AFTER: u64 = 1000;
 
-/// Time for which only the author's site is asked, so that only one site answers, in milliseconds.
+/// Time for which only the author's site is asked if it is linked, so that only one site answers, in milliseconds.
 const AUTHOR_ONLY_FOR: u64 = 5000;
 
 /// Time after which a value that no member has counts as lost, in milliseconds. A killed process can lose a

@@ -1,7 +1,7 @@
 //! Replication: local changes become frames, and the frames of other sites become changes.
 //!
-//! Every change of a key goes through these parts in order: the feed of a draft, a running save, the records of a
-//! replay, the keyspace, and the clients that watch or track the key.
+//! An ordinary change of a key goes through these parts in order: the feed of a draft, a running save, the records of a
+//! replay, the keyspace, and the clients that watch or track the key. Silent changes and retained expiries skip some.
 //!
 //! A *save* writes a snapshot. A *replay* runs the commands of a Redis during a migration. Local increments are
 //! *pending* until they get their change numbers, usually when the frame is sealed. The *recent* frames are kept to be
@@ -778,7 +778,8 @@ impl Store {
 
     /// Replicates the full values of a patched key, for sites that could not apply the patches.
     ///
-    /// Values that were folded with later edits no longer exist by themselves. The whole string is then rewritten.
+    /// Values that were folded with later edits no longer exist by themselves. The string is then marked as
+    /// conflicting, so that it is rewritten as a whole later.
     pub fn write_out(&mut self, key: &[u8]) {
         self.keys.change_edited_string(key, &|string| {
             if string.edits().is_some_and(EditLog::has_folded) {

@@ -52,8 +52,7 @@ pub(crate) trait Process: Debug + Send {
     /// Queues a line for its stdin. Does nothing if the process has ended.
     fn write(&self, line: Vec<u8>);
 
-    /// Kills the process and everything that it started, and waits for the end. Returns the exit status, if it is
-    /// known.
+    /// Kills the process and its process group, and waits for the process. Returns the exit status, if it is known.
     fn end(&mut self) -> Option<ExitStatus>;
 
     /// Pauses or resumes the process.

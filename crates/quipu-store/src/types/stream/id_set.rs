@@ -1,4 +1,5 @@
-//! An ordered set of ids for a stream's indexes. An id takes 1 to 5 bytes. It is never stored or sent.
+//! An ordered set of ids for a stream's indexes. Ids are delta-encoded, so most take a few bytes. The set is never
+//! stored or sent.
 
 use std::cmp::Ordering;
 

@@ -69,7 +69,7 @@ pub(crate) struct EditLog {
     undone: VecDeque<LoggedEdit>,
     /// The estimated memory of both lists, in bytes.
     bytes: usize,
-    /// The latest edit of each incarnation, folded or not.
+    /// The latest edit of each incarnation, folded or not. It can also be a folded write or `SETBIT`.
     latest: Vec<Dot>,
     /// The changes involved in conflicts. A removal that has seen all of them ends the conflicts.
     conflicts: Vec<Dot>,
@@ -124,7 +124,7 @@ impl EditLog {
         &self.conflicts
     }
 
-    /// Returns the latest edit of each incarnation.
+    /// Returns the latest edit of each incarnation, which can also be a folded write or `SETBIT`.
     pub(crate) fn latest(&self) -> &[Dot] {
         &self.latest
     }
@@ -498,7 +498,7 @@ impl Scalar {
         }
     }
 
-    /// Records a conflict, because another site reports that its value of this string may differ.
+    /// Records a conflict, because another site's value of this string may differ. Does nothing without an edit log.
     pub(crate) fn mark_conflicting(&mut self) {
         if let Some(latest) = self.edits().map(|log| log.latest.clone()) {
             self.add_conflicts(&latest);

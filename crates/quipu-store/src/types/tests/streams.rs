@@ -1,4 +1,5 @@
-//! Streams at several sites: readers and groups get every entry once, across restarts and moves of the home.
+//! Streams at several sites: readers and groups get every entry once, across restarts and moves of the home. Only
+//! after a forced move may a group get an entry twice.
 
 use std::collections::BTreeSet;
 

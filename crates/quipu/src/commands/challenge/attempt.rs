@@ -1,7 +1,7 @@
 //! One attempt at a challenge: its runs with one seed, and the verdict on all of them.
 //!
-//! An *official* run has the options of the challenge's own Maelstrom test. An *extra* run ([`ExtraRun`]) checks a
-//! requirement that only the challenge's text states. A [`Goal`] is one requirement, with its verdict.
+//! An *official* run has the options of the challenge's own Maelstrom test. An *extra* run ([`ExtraRun`]) provokes a
+//! bug that those find only by luck. A [`Goal`] is one requirement, with its verdict.
 
 use std::path::{Path, PathBuf};
 

@@ -88,7 +88,8 @@ impl EngineFlags {
         !self.engines.is_empty()
     }
 
-    /// Installs missing engines, measures all targets, and prints the results or writes them to `out`.
+    /// Installs missing engines, measures all targets, and prints the results or writes them to `out`. `quick` limits
+    /// each measurement to 0.3 seconds.
     pub(super) fn run(&self, out: Option<&Path>, quick: bool) -> Result<(), Exit> {
         let targets = self.targets()?;
         let started: Vec<_> = targets.iter().filter_map(Target::kind_to_start).collect();

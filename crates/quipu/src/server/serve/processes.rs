@@ -93,7 +93,8 @@ pub(super) fn end_with_parent() {
 
 /// Starts the workers, and restarts each one that exits. On SIGINT or SIGTERM, stops them and returns their exit code.
 ///
-/// If a worker exits before all are ready, the others are stopped too.
+/// If a worker exits before all are ready, the others are stopped too. Fails if a worker cannot be spawned, even for a
+/// restart. Ignores SIGHUP.
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn run(
     config: &Config,

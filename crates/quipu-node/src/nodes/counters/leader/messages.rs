@@ -38,7 +38,8 @@ pub enum LeaderMessage {
         /// The new value.
         value: i64,
     },
-    /// To the leader: add `delta`, unless the counter would overflow or fall below zero. Answer: `Done` or `Empty`.
+    /// To the leader: add `delta`, unless that overflows or takes a keyed counter below zero. Answer: `Done` or
+    /// `Empty`.
     Apply {
         /// The operation.
         op: u64,
@@ -54,8 +55,8 @@ pub enum LeaderMessage {
         /// The counter.
         key: u64,
     },
-    /// To the leader, by the holder of the lock: write this value and release the lock. Answer: `Done`, or `Refused` for
-    /// an old token.
+    /// To the leader, by the holder of the lock: write this value and release the lock. Answer: `Done`, or, with
+    /// fencing, `Refused` for an old token.
     Commit {
         /// The operation.
         op: u64,
@@ -92,7 +93,7 @@ pub enum LeaderMessage {
         /// The operation.
         op: u64,
     },
-    /// From the leader: the counter would overflow or fall below zero. Nothing was changed.
+    /// From the leader: the add would overflow, or take a keyed counter below zero. Nothing was changed.
     Empty {
         /// The operation.
         op: u64,

@@ -1,8 +1,8 @@
 //! Commands that count an event once, however often they are repeated.
 //!
-//! `QUIPU.INCRBY` remembers the id of each event. `QUIPU.FROM` remembers the position up to which a source of
-//! events is counted, as a string under the source's name. The key's home decides whether a batch of events is
-//! new, so a batch counts once regardless of the site at which its consumer runs.
+//! `QUIPU.INCRBY` remembers the id of each event for a retention time. `QUIPU.FROM` remembers the position up to which
+//! a source of events is counted, as a string under the source's name. The key's home decides whether a batch of events
+//! is new, so a batch counts once regardless of the site at which its consumer runs.
 
 use serde_bytes::Bytes;
 
