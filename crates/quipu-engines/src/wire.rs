@@ -55,7 +55,7 @@ impl Wire {
         self.set(CUT, 0);
     }
 
-    /// Counts one reply and returns its fate. If that is [`Fate::Cut`], the wire stays cut from then on.
+    /// Counts one reply and returns its fate. If that is [`Fate::Cut`], the wire stays cut until it is set again.
     pub fn next_fate(&self) -> Fate {
         let fault = self.0.fault.load(Ordering::SeqCst);
         let decrement = |remaining: u64| remaining.checked_sub(1);

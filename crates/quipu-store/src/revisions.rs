@@ -66,7 +66,7 @@ fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
 }
 
 /// Sets or deletes the field of the reserved key that holds a user or a library. In the store of a range, this also
-/// writes a revision.
+/// writes a revision, if the store's format has them.
 pub fn set_shared_field(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     set_reserved(store, field, value);
     if !store.is_range() || store.format() < REVISIONS_FORMAT {

@@ -17,9 +17,9 @@ pub fn check_run(options: &Options, run: &Run) -> Checked {
     checked
 }
 
-/// Checks an interrupted run. It is never valid. It is invalid only through violations that later operations could not
-/// have repaired: a wrong final read, a duplicate identifier, a wrong echo, a register that is not linearizable, an
-/// anomaly of transactions or, under `strict`, a wrong read.
+/// Checks an interrupted run. It is never valid. It is invalid if the workload's own check fails, provided that a final
+/// read has succeeded or the workload has none. Under `strict`, it is also invalid if any read check fails, except the
+/// one for missing final reads.
 fn check_interrupted(options: &Options, run: &Run) -> Checked {
     let has_final_reads = rules(options.workload).has_final_reads();
     let mut checked = check(options, &run.history, &run.faults);

@@ -155,8 +155,8 @@ impl Operation {
 }
 
 /// Writes a history as JSON lines, one event per line in order of time. The fields are index, time (in nanoseconds),
-/// type (invoke, ok, fail, info), process, f, value and node, and error or final where they apply. Faults are events of
-/// the process `nemesis`.
+/// type (invoke, ok, fail, info), process, f, value and node, and error, malformed or final where they apply. Faults
+/// are events of the process `nemesis`.
 pub fn write_history(
     history: &[Operation],
     faults: &[(Time, Fault)],
@@ -305,7 +305,8 @@ pub struct HistoryEvent {
     pub is_completion: bool,
 }
 
-/// The events of all operations in order of time. At equal times, completions come before invocations.
+/// The events of all operations in order of time. At equal times, completions come before invocations, except for
+/// operations that take no time.
 pub fn events(history: &[Operation]) -> Vec<HistoryEvent> {
     let mut events: Vec<_> = history
         .iter()

@@ -325,8 +325,8 @@ fn find_stale_fencing_tokens(history: &[Operation], holds: &[Hold]) -> Vec<Anoma
     anomalies
 }
 
-/// Returns each rejected request for the lock, with true if the lock must have been free. With `counts_releases`, a
-/// released lock is free at once. Otherwise only its expiry counts.
+/// Returns each request for the lock whose reply says that it is taken, with true if it must have been free. Error
+/// replies do not count. With `counts_releases`, a released lock is free at once. Otherwise only its expiry counts.
 fn refusals<'a>(
     incarnations: &Incarnations,
     history: &'a [Operation],

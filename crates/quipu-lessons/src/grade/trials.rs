@@ -38,7 +38,7 @@ pub(super) struct Trial {
     numbered: bool,
     /// The limit on the median latency of an add.
     median_ms: Option<f64>,
-    /// True if each add must write to [`PRINTER`] exactly once.
+    /// True if there must be exactly as many writes to [`PRINTER`] as adds.
     #[serde(default)]
     prints_once: bool,
 }

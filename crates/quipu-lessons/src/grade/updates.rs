@@ -10,7 +10,7 @@ pub(super) fn update(workload: Workload, index: u16) -> Json {
     update_with_number(workload, index, amount(index))
 }
 
-/// Like [`update`], with a small number that is easy to read.
+/// Like [`update`], with a small number that is easy to read. Not for use with `includes_update`.
 pub(super) fn small_update(workload: Workload, index: u16) -> Json {
     update_with_number(workload, index, i64::from(index) + 2)
 }

@@ -108,7 +108,8 @@ impl Server {
         }
     }
 
-    /// Applies the pending users of a range, and disconnects the clients whose logins have changed.
+    /// Applies the pending users of a range, and only logs a failure. For the first range, it also disconnects the
+    /// clients whose logins have changed.
     fn apply_pending(&mut self, range: u16, pending: &Pending) {
         let provisional_users = Arc::clone(self.acl.users());
         if let Err(error) = self.apply_to_store(range, pending) {
@@ -250,6 +251,7 @@ impl Server {
     }
 
     /// Makes `requirepass` the only password of the stored user `default`, unless that user needs no password.
+    /// Without `requirepass`, the user becomes `nopass`.
     pub(crate) fn apply_password(&mut self) -> Result<(), UserError> {
         let first = self.shards.first();
         let stored = stored_users(self.acl.catalog(), &first.site).remove(DEFAULT);

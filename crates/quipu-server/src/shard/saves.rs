@@ -1,4 +1,4 @@
-//! `SAVE` and `BGSAVE`: exporting a shard as `dump.rdb`, which Redis can load. The server never reads this file, and
+//! `SAVE` and `BGSAVE`: exporting a shard as `dump.rdb`, which Redis can load. The server never loads this file, and
 //! recovers from its own WAL and snapshots.
 
 use std::fs::{self, File};
@@ -147,7 +147,7 @@ pub(crate) struct ChunkSender {
     free_bytes: Arc<Semaphore>,
 }
 
-/// Creates a queue that holds at most [`MAX_QUEUED_BYTES`].
+/// Creates a queue that holds at most [`MAX_QUEUED_BYTES`], or a single larger chunk.
 pub(crate) fn chunk_queue() -> (ChunkSender, Receiver<Chunk>) {
     let (sender, receiver) = channel();
     let free_bytes = Arc::new(Semaphore::new(MAX_QUEUED_BYTES as usize));

@@ -4,7 +4,8 @@
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
 //! - `time.rs`: the site's clock, and its effects on the store.
 //!
-//! A flush is *stuck* in the causal buffer if it needs earlier frames that the store no longer keeps in memory.
+//! A *flush* is a frame with a `FLUSHALL`. It is *stuck* in the causal buffer if it needs earlier frames that the store
+//! no longer keeps in memory.
 
 mod causal_buffer;
 mod confirmed;
@@ -269,7 +270,8 @@ impl Cx<'_> {
     }
 
     /// Applies another site's frame, or buffers it until its causal dependencies arrive. Each applied frame is appended
-    /// to the WAL, after this site's own earlier changes.
+    /// to the WAL, after this site's own earlier changes. If a flush becomes stuck, this scans the whole WAL to apply
+    /// it.
     pub(crate) fn receive_frame(&mut self, frame: Rope) -> Result<(), FrameError> {
         let was_stuck = self.replica.buffer.stuck().is_some();
         let learned = self.replica.buffer.receive(self.store, frame)?;

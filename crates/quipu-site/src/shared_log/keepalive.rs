@@ -1,6 +1,6 @@
 //! Keepalive messages in the shared log. They tell expiry whether an unlinked member may still be reading the log.
 //!
-//! A member without a link could still read the shared log, and extend a TTL. So a site that lacks a link to any
+//! A member without a link could still read the shared log, and extend a TTL. So a site that lacks a link to some
 //! member appends a message every two seconds. A member that has neither a link nor recent messages is assumed to
 //! receive nothing.
 //!
@@ -27,7 +27,7 @@ pub(super) struct Keepalives {
     last_read: BTreeMap<NodeName, u64>,
     /// The number and time of an own message that was not read yet.
     unread: Option<(u64, u64)>,
-    /// The time at which this site appended the latest own message that it has read back.
+    /// The time of the latest message that was in `unread` and has been read back.
     read_until: u64,
     /// The latest time at which the site could append.
     open_until: u64,
@@ -47,7 +47,7 @@ impl Keepalives {
         }
     }
 
-    /// Records the number and time of a message that this site appends.
+    /// Records the number and time of a message that this site appends, unless an earlier one is still in `unread`.
     pub(super) fn on_append(&mut self, number: u64, time: u64) {
         self.unread.get_or_insert((number, time));
     }

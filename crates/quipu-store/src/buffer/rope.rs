@@ -149,7 +149,8 @@ impl Rope {
         self.len() - self.shared_len()
     }
 
-    /// Returns the allocated memory without the shared pieces, which [`SharedBytes`] counts.
+    /// Returns the allocated memory without the shared pieces, which [`SharedBytes`] counts, and without the copy that
+    /// a dereference has cached.
     #[inline]
     pub fn memory(&self) -> usize {
         let front = self.front_pieces().iter();

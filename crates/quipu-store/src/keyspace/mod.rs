@@ -173,7 +173,7 @@ impl Keyspace {
         }
     }
 
-    /// Returns the number of keys that clients can see, in all databases.
+    /// Returns the sum of `Count::visible` over all databases. It includes the reserved key.
     pub(crate) fn len(&self) -> usize {
         self.counts.iter().map(Count::visible).sum()
     }
@@ -910,7 +910,7 @@ impl Keyspace {
         self.table.len()
     }
 
-    /// Returns one more than the highest cell in use.
+    /// Returns an exclusive upper bound of the cells in use.
     pub fn end(&self) -> u32 {
         u32::try_from(self.table.end()).unwrap_or(u32::MAX)
     }

@@ -47,7 +47,8 @@ pub(super) fn lastsave(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Res
     Ok(server.shards.last_save().into())
 }
 
-/// Sends the data set as an RDB file, for `redis-cli --rdb`.
+/// Sends the data set as an RDB file, for `redis-cli --rdb`. `REPLCONF rdb-filter-only` leaves out the keys. Refuses a
+/// client that has sent `PSYNC`.
 pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     if session.is_replica() {
         // A replica would copy the data set again and again, because no changes follow.

@@ -92,7 +92,7 @@ pub(super) fn slowlog_reset(server: &mut Server, _: &mut Session, _: &[&[u8]]) -
     OK
 }
 
-/// Sends every command to the client from now on.
+/// Sends the commands that run from now on to the client, except those with the flag `UNMONITORED`.
 pub(super) fn monitor(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     if session.transaction().is_running() {
         return Err("ERR MONITOR isn't allowed for DENY BLOCKING client".into());
