@@ -32,6 +32,7 @@ struct TextBody {
     /// The index of the entry at which this key was last found in any table. It is a good guess for the next lookup,
     /// because tables that are built alike have the key at the same index.
     hint: Cell<u32>,
+    /// The machine's counter of memory and steps. It also has the hasher and a reusable buffer.
     meter: Rc<Meter>,
 }
 

@@ -17,8 +17,8 @@ fn location(args: Args) -> &'static str {
     &args[1][..1]
 }
 
-/// A command on a location undoes everything in it. A command on its field `x` undoes only what was written to the
-/// field.
+/// A `set` or `remove` of a location undoes everything in it. One of its field `x` undoes only what was written to the
+/// field. Other commands undo nothing.
 fn undoes(later: Args, earlier: Args) -> bool {
     let writes = matches!(later[0], "set" | "remove");
     writes && (later[1] == earlier[1] || later[1] == location(earlier))

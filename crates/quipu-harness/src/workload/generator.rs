@@ -22,7 +22,8 @@ pub(crate) struct Generator {
     pub(crate) detail_rng: Rng,
     /// Number of results of [`Generator::next_number`] so far.
     pub(crate) number_count: u64,
-    /// Number of requests to take a job so far.
+    /// Number of requests to take a job so far, minus the refused ones, plus the refused enqueues. The queue's length
+    /// is estimated as `number_count` minus this.
     pub(crate) dequeue_count: u64,
     /// The delivery guarantee of the queue.
     pub(crate) delivery: Delivery,

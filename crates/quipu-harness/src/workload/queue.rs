@@ -215,11 +215,11 @@ struct JobReport {
     never_enqueued: Vec<Proof>,
     twice: Vec<Proof>,
     lost: Vec<Proof>,
-    /// Acknowledged jobs.
+    /// Jobs whose enqueue succeeded.
     accepted: usize,
-    /// Acknowledged jobs that were done.
+    /// Accepted jobs that were done.
     done: usize,
-    /// Acknowledged jobs that were done at the end only.
+    /// Accepted jobs that were done at the end only.
     late: usize,
 }
 

@@ -19,7 +19,7 @@ pub(crate) enum Mistake {
     GreaterOrEqual,
     /// Seeing a dot counts as having seen all earlier ones, although deltas may arrive out of order.
     NoGaps,
-    /// A remove's delta claims everything that the remover has seen, not only the removed dots.
+    /// A remove's delta is the remover's whole state, not only the removed dots.
     RemoveClaimsAll,
     /// After losing its state, a node keeps its old replica id.
     SameIdAfterLoss,

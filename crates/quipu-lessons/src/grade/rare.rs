@@ -64,7 +64,8 @@ pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, S
     }))
 }
 
-/// Checks that the largest quantity wins if isolated nodes set the quantity of one product concurrently.
+/// Checks that the largest quantity wins if isolated nodes set the quantity of one product concurrently. Passes if the
+/// nodes still disagree after the quiet time.
 pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let read_at = 1000.0 * (1.0 + stage.options.quiet_time);
     let (reads, recording) = stage.play(stage.cluster(LATENCY), |player| {
@@ -101,7 +102,7 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, S
 const ROUNDS: u16 = 15;
 
 /// Checks that a read waits for its fence. Reads on every node long after each add, while requests to the store
-/// overtake each other. A test run has only one such round, at its end.
+/// overtake each other. A test run has only one such round, at its end. A node that does not use the store passes.
 pub(super) fn overtaken_fence(stage: &Stage<'_>) -> Result<Option<String>, SubjectError> {
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Uniform;

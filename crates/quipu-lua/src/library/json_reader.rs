@@ -176,7 +176,8 @@ impl<'a> Reader<'a> {
         Token::Value(value)
     }
 
-    /// Reads the longest prefix, of at most 64 bytes, that parses as a number.
+    /// Reads the longest prefix, of at most 64 bytes, that parses as a number. Hexadecimal numbers, `inf` and `nan`
+    /// count only with the setting `decodes_invalid_numbers`.
     fn number(&mut self) -> Token {
         let rest = &self.text[self.at..];
         let is_part =

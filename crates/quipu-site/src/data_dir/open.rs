@@ -285,7 +285,8 @@ pub enum SkimmedRecord {
     },
 }
 
-/// Reads the record at a position, but keeps only the beginning of a large one.
+/// Reads the record at a position, but keeps only the beginning of a large one. Fails if a large record is truncated or
+/// has a wrong checksum. A small one is not checked.
 pub fn skim_record(file: &impl File, at: u64) -> io::Result<SkimmedRecord> {
     let header = read_header(file, at)?;
     let Some((length, sum)) =

@@ -32,8 +32,8 @@ impl Site {
         self.store.write_reserved(field, value);
     }
 
-    /// Writes or deletes a metadata field on which all ranges must agree. The change leaves a revision, from
-    /// which the host [updates](Site::apply_revisions) its other ranges.
+    /// Writes or deletes a metadata field on which all ranges must agree. In a range, the change also writes a
+    /// *revision*: the new value with its time. From it, the host [updates](Site::apply_revisions) its other ranges.
     pub fn set_shared_metadata(&mut self, field: &[u8], value: Option<&[u8]>) {
         quipu_store::set_shared_field(&mut self.store, field, value);
     }

@@ -127,7 +127,8 @@ impl World {
         }
     }
 
-    /// Adds some commands to the input of a site's connection, and runs the input.
+    /// Adds some commands to the input of a site's connection, and runs the input. Commands that would have to wait are
+    /// given up, except with `MixedPipelines`.
     fn send_request(&mut self, at: usize) {
         self.set_time(at);
         if self.site(at).is_loading() {
@@ -246,7 +247,7 @@ impl World {
             ),
             4..7 if may_be_script => {
                 let (index, line) = self.logs.invoke(LIST, true, at, connection);
-                // Only this site has loaded the script.
+                // The script is loaded only here, so the home may lack it.
                 let script = format!("{APPEND}--{kind}");
                 let hash =
                     text(self.script_command(at, &[b"LOAD", script.as_bytes()])).expect("a hash");
@@ -382,7 +383,8 @@ impl World {
         }
     }
 
-    /// Checks the order of all commands, and that each element was popped once or is still in the queue.
+    /// Checks the order of all commands, and that each element was popped once or is still in the queue. One element
+    /// may be lost for each pop that was unanswered when its incarnation ended.
     pub(crate) fn check_pipelines(&mut self) -> Result<(), String> {
         self.check_logs()?;
         for (at, client) in &self.pipelines.clients {

@@ -292,7 +292,7 @@ impl TableReply {
     }
 }
 
-/// Writes the result of a script as a reply.
+/// Writes the result of a script as a reply, or an error if it exceeds `MAX_REPLY_BYTES`.
 pub(super) fn reply(value: Option<&Value>, types: Types, out: &mut dyn Output) {
     let value = value.unwrap_or(&Value::Nil);
     if room_after(value, MAX_REPLY_BYTES, 0).is_some() {

@@ -162,6 +162,7 @@ pub struct Store {
     /// The state of a migration that replays the commands of a Redis: its held TTLs, and the changes of this cluster's
     /// clients.
     pub replay: Replay,
+    /// The known incarnations and their changes, and what each of them has seen (a matrix clock).
     pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,
     /// The state of a draft. It is off in any other store.
@@ -265,8 +266,9 @@ impl Store {
     }
 
     /// Takes over the site-local state of `old`, which this store replaces after a snapshot. That is the clock, the
-    /// format, the settings, the scripts, the linked sites, the races, the events, the watched and tracked keys, and
-    /// the values that this store lacks. The watched and tracked keys count as changed.
+    /// format, the settings, the scripts, the linked sites, the directory ids, the races, the events, the watched and
+    /// tracked keys, and the values of patched strings that this store lacks. The watched and tracked keys count as
+    /// changed.
     ///
     /// The keys of `old` are removed, and its running save ends.
     pub fn take_over_from(&mut self, old: &mut Self) {

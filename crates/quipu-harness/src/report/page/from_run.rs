@@ -155,7 +155,8 @@ impl From<&crate::history::Mistake> for PageMistake {
     }
 }
 
-/// The final reads. The final polls of the `kafka` workload are not among them, because they are only checked together.
+/// The final reads whose action is `Read`. Other final operations, such as the polls of `kafka` and the dequeues of
+/// `queue`, are not among them.
 fn finals(run: &Run, checked: &Checked) -> Vec<FinalRead> {
     let wrong = &checked.workload().wrong_finals;
     let finals = run

@@ -14,8 +14,8 @@ use crate::registry::Block;
 use crate::server::Server;
 
 impl Session {
-    /// Executes a command that can block. Replies at once if this site is the home and has an element. Otherwise
-    /// registers a request, and makes the pipeline wait for its outcome.
+    /// Executes a command that can block. Replies at once if this site can run it and has a result, or refuses it.
+    /// Otherwise registers a request, and makes the pipeline wait for its outcome.
     pub(super) fn run_blocking(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
         let Routed {
             range,
@@ -72,7 +72,8 @@ impl Session {
     }
 
     /// Writes the reply of a command whose wait in a range has ended, and ends its request. `block` is the client's
-    /// last blocking state.
+    /// last blocking state. If the range is gone, or the wait has failed without a result, the reply is a redirection
+    /// or the error `UNBLOCKED`.
     pub(in crate::client) fn finish_wait(
         &mut self,
         server: &mut Server,

@@ -86,8 +86,8 @@ impl Clients {
 
     /// The tally to put into the chain, or `None` if no operation is outstanding.
     ///
-    /// An add that has timed out stays outstanding if it was already sent. Otherwise it would take effect together with
-    /// the next request, which may come much later.
+    /// An add that was sent and has timed out stays outstanding, so that it does not take effect only with the next
+    /// request, which may come much later. After `give_up_all`, nothing is outstanding until that request.
     pub(in crate::nodes::counters) fn proposal(&self) -> Option<&Proposal> {
         let has_unconfirmed = self.confirmed < self.sent && !self.is_store_unavailable;
         if has_unconfirmed || !self.waiting.is_empty() {
