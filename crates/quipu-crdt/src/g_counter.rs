@@ -37,8 +37,9 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// # Cost
 /// For n replicas that have incremented the counter, reading the value takes O(1). An increment takes O(1) if
 /// the same replica also made the previous one here, otherwise O(log n). A delta of one replica joins in
-/// O(log n), a whole state in O(n). A replica takes 32 bytes of memory; a counter with one replica allocates
-/// nothing. On the wire a replica takes its name and about 4 bytes.
+/// O(log n), a whole state in O(n). The first increment or delta of a replica that is new here takes O(n).
+/// A replica takes 32 bytes of memory; a counter with one replica allocates nothing. On the wire a replica takes
+/// its name and about 4 bytes.
 ///
 /// # Limits
 /// A replica can add 2^64 - 1 in total; more is an error. The value is 128 bits wide and always exact.

@@ -164,7 +164,8 @@ pub(crate) enum Op {
         arguments: u8,
         results: u8,
     },
-    /// Replaces the current frame if the callee is a Lua function. Otherwise acts as `Call`; a `Return` follows.
+    /// Replaces the current frame if the callee is a Lua function outside the prelude. Otherwise acts as `Call`; a
+    /// `Return` follows.
     TailCall {
         at: u8,
         arguments: u8,
@@ -181,8 +182,8 @@ pub(crate) enum Op {
     ArgTable {
         to: u8,
     },
-    /// Starts a numeric `for`: converts the initial value, limit and step at `at` to numbers, and jumps to the loop's
-    /// `ForNext`.
+    /// Starts a numeric `for`: converts the initial value, limit and step at `at` to numbers, subtracts the step from
+    /// the initial value, and jumps to the loop's `ForNext`.
     ForBegin {
         at: u8,
         to: u32,

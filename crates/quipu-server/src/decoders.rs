@@ -1,4 +1,5 @@
-//! Every decoder of bytes that come from outside, for fuzzing and for the test that replays its corpus.
+//! Feeds bytes to the decoders of RESP, the WAL, links and Redis's files, for fuzzing and for the test that replays its
+//! corpus.
 
 use std::iter::successors;
 
@@ -143,7 +144,8 @@ fn check_encoding(args: &[&[u8]]) {
     );
 }
 
-/// Returns true if a command may allocate much memory, because a long number is a length or a repeat count.
+/// Returns true for a `SETRANGE`, `SRANDMEMBER` or `HRANDFIELD` whose offset or count has more than four characters.
+/// Other commands that can allocate much memory are not recognized.
 fn may_allocate_much(args: &[&[u8]]) -> bool {
     let names: [&[u8]; 3] = [b"setrange", b"srandmember", b"hrandfield"];
     let is_listed = |arg: &&[u8]| names.iter().any(|name| arg.eq_ignore_ascii_case(name));
@@ -270,7 +272,7 @@ impl FuzzSite {
         }
     }
 
-    /// Checks that everything the site has accepted can be read, changed and copied.
+    /// Checks that everything the site has accepted can be read, changed and copied. Ends with `FLUSHALL`.
     fn check(&mut self) {
         for key in self.keys() {
             for command in "GET HGETALL SMEMBERS PFCOUNT TTL QUIPU.EXPLAIN INCR PERSIST".split(' ')
@@ -422,7 +424,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
     ]
 }
 
-/// Commands that together produce every kind of change.
+/// Commands that change strings, counters, sets, hashes, HyperLogLogs and expiries.
 const COMMANDS: &str = "SET s text|INCRBY n 5|INCRBYFLOAT d .5|SADD m a b c|SREM m a|HSET h f v g w|HINCRBY h n 3|HDEL h f|\
                         PFADD p x y|EXPIRE s 100|DEL n|INCR n|HINCRBYFLOAT h d 1e30|DEL p|PFADD p x|SETRANGE s 1200 x|APPEND s y|COPY h i|\
                         FLUSHALL|INCR n";

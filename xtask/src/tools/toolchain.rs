@@ -40,7 +40,7 @@ pub(crate) fn describe(root: &Path, target: &str) -> String {
     )
 }
 
-/// Installs conda-forge's compiler, or adds the target to it.
+/// Installs conda-forge's compiler, or adds the target to it. Fails without `micromamba`.
 pub(crate) fn install(root: &Path, target: &str) -> Result<()> {
     if !is_installed("micromamba", &[]) {
         bail!(missing_target(target));

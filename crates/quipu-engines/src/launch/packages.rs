@@ -86,7 +86,8 @@ fn postgres_dirs() -> Vec<PathBuf> {
         .collect()
 }
 
-/// True if the engine has a setting for fsync. NATS before version 2.10 has none.
+/// True if a launch can turn the engine's fsync on and off. False for every NATS, because versions before 2.10 have no
+/// such setting.
 pub const fn obeys_fsync(kind: EngineKind) -> bool {
     matches!(
         kind,
@@ -151,7 +152,7 @@ impl Installation {
         }
     }
 
-    /// Runs `apt-get`, through `sudo` if available. Its output goes to stderr.
+    /// Runs `apt-get`, through `sudo` if available. Fails if `sudo` needs a password. The output goes to stderr.
     pub fn run(&self) -> Result<(), LaunchError> {
         let install = [
             &["install", "--yes", "--no-install-recommends"],

@@ -218,7 +218,7 @@ impl Settings {
         (options, found)
     }
 
-    /// The value of each option that Maelstrom has, under its name and in its form in a saved run.
+    /// The options that are taken from the settings, each under its name and in its form in a saved run.
     fn options(&self) -> [(&'static str, Option<Value>); 13] {
         let latency = |part: &str| self.get(":latency")?.get(part).cloned();
         let availability = self

@@ -24,6 +24,9 @@ use super::anomaly::{Anomaly, Cycle, Order};
 /// G1a and G1b. A name with `strong-session-` also counts the order of each process as a dependency, one with `strong-`
 /// the real-time order.
 ///
+/// All models in the table also forbid duplicate elements and reads of unwritten values. Those that forbid G1a also
+/// forbid future reads, dirty updates and incompatible orders.
+///
 /// `linearizable`, `sequential`, `causal`, `writes-follow-reads`, `PRAM`, `monotonic-reads`, `monotonic-writes` and
 /// `read-your-writes` are models of single operations. They are accepted, but forbid nothing that this checker finds,
 /// as in Maelstrom.

@@ -63,7 +63,7 @@ impl Stop {
 }
 
 /// Executes the commands at the beginning of the input. Returns the number of bytes consumed, and the reason for
-/// stopping.
+/// stopping. Evicts keys before each batch if memory is over the limit.
 pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Stop) {
     let mut at = 0;
     let mut batch = CommandBatch::default();
@@ -163,7 +163,8 @@ struct CommandBatch<'a> {
 }
 
 impl<'a> CommandBatch<'a> {
-    /// Replaces the batch with the complete commands at the beginning of an input. It stops at an inline command.
+    /// Replaces the batch with up to `PREFETCHED` complete commands from the beginning of an input, or one before
+    /// login. It stops at an inline or invalid command, and after `MAX_INPUT_PER_TURN` bytes.
     fn read(&mut self, input: &'a [u8], is_authorized: bool) {
         self.args.clear();
         self.ends.clear();

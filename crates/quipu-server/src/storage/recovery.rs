@@ -197,7 +197,8 @@ fn lock(dir: &Path) -> Result<File, StartError> {
 /// each file. With `alone`, the site continues without the others of its cluster.
 ///
 /// # Errors
-/// [`StartError`] if the corrupt directory is in use, the new one is not empty, or a file access fails.
+/// [`StartError`] if the corrupt directory is in use or lacks the file `lock`, the new one is not empty, or a file
+/// access fails.
 pub fn repair(
     corrupt: &Path,
     new: &Path,
@@ -225,7 +226,7 @@ pub fn repair(
 /// Copies a site's directory, even while it runs. `progress` gets the bytes so far. Returns the total.
 ///
 /// # Errors
-/// [`StartError`] if a directory cannot be used.
+/// [`StartError`] if `data` is not a data directory, `to` is not empty, or a file access fails.
 pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u64, StartError> {
     let names = Directory(data.to_path_buf())
         .list()

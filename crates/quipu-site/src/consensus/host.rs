@@ -31,7 +31,7 @@ pub(crate) trait RaftHost {
     fn has_past(&self, entry: &RaftEntry) -> bool;
 
     /// Returns true while the data set is incomplete or not on disk, the clock is unverified, or the WAL cannot be
-    /// written. The site then accepts no entry, does not vote, and does not lead.
+    /// written. The site then accepts no entry, does not vote, and does not lead. For a witness, only the WAL counts.
     fn is_loading(&self) -> bool;
 
     /// Sends a message. Messages with entries arrive in order, and so do all other messages, but the two kinds can

@@ -64,7 +64,7 @@ pub(crate) struct Readiness {
 /// The state of a home, as one site sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HomeState {
-    /// The home is this site and decides, or it is another one and answers.
+    /// The home is this site and waits for no earlier decisions, or it is another one and answers.
     Up,
     /// The home has no link to this site, or is silent.
     Unreachable,
@@ -201,8 +201,8 @@ impl Readiness {
         }
     }
 
-    /// Marks the site as ready to decide once no other site can have decisions that it lacks. A forced move to this
-    /// site first makes it wait again.
+    /// Marks the site as ready to decide once its wait is over, by the rules at the top of this file. A member without
+    /// a link may then still have decisions that it lacks. A forced move to this site first makes it wait again.
     pub(crate) fn update(
         &mut self,
         others: &[NodeName],
@@ -241,6 +241,9 @@ impl Readiness {
 
     /// Accepts the homes that other sites have handed over. If this site's clock is ahead of the previous home's, it
     /// is frozen for the difference, and the site decides nothing meanwhile. Otherwise locks would expire early.
+    ///
+    /// Also ends that freeze, and calls `catch_up_clock`. Accepts nothing on a read replica, or while the site is
+    /// loading, has an unverified clock, or lacks changes of its own.
     pub(crate) fn accept_handovers(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
         let Sources {
             replica,
@@ -344,7 +347,8 @@ impl Readiness {
     }
 
     /// Returns true if some commands may have to be forwarded or to wait: another site is a home, or this site cannot
-    /// decide yet. Returns false on a read replica.
+    /// decide yet. Returns false on a read replica. Ignores an unverified clock, for which the host holds commands
+    /// back.
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
         (store.homes.has_others()

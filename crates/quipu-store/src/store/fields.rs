@@ -107,7 +107,8 @@ pub(crate) fn remove(store: &mut Store, key: &[u8], field: &[u8]) {
     change(store, key, field, FieldChange::Delete { seen, keeps });
 }
 
-/// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false.
+/// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false. In a
+/// command that a migration replays, the expiry is held instead, even if it has passed.
 pub(crate) fn expire_at(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> bool {
     expire(store, key, field, until, None)
 }
@@ -217,6 +218,7 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
 }
 
 /// Repeats the expiry of a field after a write, so that a concurrent removal leaves it together with the value.
+/// Does nothing at a site without peers, or before format 7.
 pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
     let Some(scalar) = field_with_expiry(store, key, field) else {
         return;
@@ -357,7 +359,7 @@ fn free_field(store: &mut Store, key: &[u8], field: &[u8], until: u64) {
     change(store, key, field, free);
 }
 
-/// Turns the expiry that a replay has held into a real one.
+/// Turns the expiry that a replay has held into a real one. If that has passed, the field expires in a millisecond.
 pub(super) fn release(store: &mut Store, FoundField { key, field, expiry }: &FoundField) {
     let until = real_expiry(*expiry).max(store.now + 1);
     set_expiry(store, key, field, until, None);

@@ -9,6 +9,8 @@ type Lists = BTreeMap<u64, Vec<i64>>;
 
 /// True if the transactions have a serial order that respects `order`. `read_matches` returns whether the result of a
 /// read agrees with the values written to its key so far.
+///
+/// Failed transactions are left out. Indeterminate ones may be, and their reads are not checked.
 pub(crate) fn has_order<R>(
     history: &[Transaction<R>],
     order: Order,

@@ -13,7 +13,7 @@ use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Request};
 ///
 /// This is the escrow technique: each unit of the stock is a *right* that one node owns, and a decrement by n uses up n
 /// of the node's rights. A node with too few rights rejects the request with a definite error, which lists the nodes
-/// that have more. It also asks one of those nodes, chosen at random, for a transfer. That node transfers half of its
+/// that have some. It also asks one of those nodes, chosen at random, for a transfer. That node transfers half of its
 /// rights, or the requested amount if that is more. So rights move to where they are used, and the client's next
 /// attempt is more likely to succeed.
 ///
@@ -22,7 +22,8 @@ use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Request};
 /// as over stdin and stdout, the rights of a killed node stay unused forever, because nobody knows which of them it has
 /// used.
 ///
-/// It also serves many counters by key ([`super::Count`]).
+/// It also serves many counters by key ([`super::Count`]). Their replica ids stay the same after a restart, so they are
+/// safe across a kill only with a disk.
 #[derive(Debug)]
 pub struct BoundedCounterNode {
     stock: Replica<BoundedCounter>,

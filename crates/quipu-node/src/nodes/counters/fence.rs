@@ -21,7 +21,7 @@ pub enum Fence {
     None,
     /// First writes a value that was never used before to the node's own key. Never stale on Maelstrom's store.
     Fresh,
-    /// Swaps the value read for itself, and reads again if that is refused. The swap changes nothing, so it may run on
+    /// Swaps the value read for itself, and reads again if the swap fails. The swap changes nothing, so it may run on
     /// an old state too. Stale in about 30 % of tests.
     Identity,
     /// First writes a constant to the node's own key. It changes nothing from the second time on. Stale in about 36 %.
@@ -76,7 +76,8 @@ impl Fence {
     }
 
     /// Reads one key. With [`Fence::Identity`], also confirms the value by an identity swap, and reads again if that
-    /// fails. Returns `None` if there is no such key.
+    /// fails, in at most `attempts` rounds. `KvError::Refused` is not retried. Returns `None` if there is no such
+    /// key.
     pub(super) async fn read<K: Kv>(
         self,
         kv: &K,

@@ -213,7 +213,8 @@ impl SocketChannels {
         Ok(Some(reply))
     }
 
-    /// Opens a channel, or gives it a new credential. A refused credential changes nothing.
+    /// Opens a channel, or gives it a new credential. A refused credential changes nothing. A different
+    /// credential ends the channel's watch, unless the old and the new one are tokens of the same user.
     async fn authenticate(
         &mut self,
         number: u32,

@@ -2,18 +2,18 @@
 //!
 //! `SET` writes and `INCRBY` increments. A write replaces everything that its author had seen, including
 //! increments. Concurrent writes are kept until a later write has seen them, and readers see the latest by
-//! clock. The increments of all sites add up, on top of the written value if that is a number:
+//! home epoch, and then by clock. The increments of all sites add up, on top of the written value if that is a number:
 //!
 //! ```text
 //! value 10          SET 100 here, INCRBY 5 there        105 everywhere
 //! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
 //! ```
 //!
-//! *Increments.* Each incarnation has one *entry*, or *sum*: the total of its increments since the entry began. A
+//! *Increments.* Each incarnation adds to an *entry*, or *sum*: the total of its increments since the entry began. A
 //! clearing command removes a prefix of each entry, which is everything that its author had seen, and records
 //! the sum of the prefix. Of two concurrent prefixes the longer one counts, so nothing is subtracted twice.
 //! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount
-//! shows which part of the sum was removed.
+//! shows which part of the sum was removed. An incarnation can have older entries too: see `Increments::is_closed`.
 //!
 //! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore *folds* the entries of
 //! its earlier incarnations into one sum, once all members have them. A clearing command removes the sum if
@@ -784,7 +784,8 @@ impl Scalar {
             .filter(|write| write.value.state().is_none())
     }
 
-    /// Returns true if `test` is true for one of the changes that wrote the content.
+    /// Returns true if `test` is true for one of the changes that wrote the content. Of each sum, only the last
+    /// increment is tested.
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.writes().any(|write| test(write.dot))
             || self.increments().iter().any(|sum| test(sum.last))
