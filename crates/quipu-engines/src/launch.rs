@@ -2,8 +2,8 @@
 //!
 //! # Invariants
 //! - Dropping a [`Launched`] ends the engine and removes its directory, also when its owner panics. If its owner is
-//!   killed, the kernel ends the engine and only the directory remains. **The thread that starts or restarts an engine
-//!   must live as long as the engine**, because the kernel watches this thread.
+//!   killed, Linux ends the engine and only the directory remains; on other systems the engine keeps running. **The
+//!   thread that starts or restarts an engine must live as long as the engine**, because Linux watches this thread.
 //! - Only processes started here are ended, by their handle.
 //! - Every installation is announced first.
 //!

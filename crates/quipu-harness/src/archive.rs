@@ -1,6 +1,7 @@
 //! Unpacks gzip, zip and tar files, so that users can pass a compressed history or a whole archived store.
 //!
-//! Everything is unpacked into memory, and no file beyond [`MAX_UNPACKED_BYTES`].
+//! Everything is unpacked into memory. Decompression fails beyond [`MAX_UNPACKED_BYTES`], which for a `.tar.gz` limits
+//! the whole archive. Uncompressed files and tar archives have no limit.
 
 use std::borrow::Cow;
 
@@ -11,7 +12,7 @@ use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
 use zip::result::ZipError;
 
-/// The largest size of an unpacked file in bytes.
+/// The largest size in bytes of a decompressed gzip file, or of a file in a zip archive.
 pub const MAX_UNPACKED_BYTES: u64 = 512 << 20;
 
 /// The content of a file after unpacking.
@@ -66,7 +67,7 @@ const UNSUPPORTED: [(&[u8], &str); 4] = [
 /// Unpacks a file. A file that is not packed is returned unchanged.
 ///
 /// # Errors
-/// The file is corrupt, larger than [`MAX_UNPACKED_BYTES`] when unpacked, or packed by a program other than gzip, zip and tar.
+/// The file is corrupt, decompresses to more than [`MAX_UNPACKED_BYTES`], or is packed with xz, zstd, bzip2 or 7z.
 pub fn unpack(bytes: Vec<u8>) -> Result<Content, UnpackError> {
     if let Some((_, name)) = UNSUPPORTED
         .iter()

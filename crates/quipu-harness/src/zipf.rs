@@ -28,6 +28,7 @@ impl Zipf {
     }
 
     /// Finds, by bisection, the exponent at which the hottest of `keys` keys has the probability `share`.
+    /// The result is clamped to the range from 0 to 12.
     pub fn exponent(keys: u64, share: f64) -> f64 {
         let mut low = 0.0;
         let mut high = 12.0;

@@ -12,7 +12,7 @@ use crate::Error;
 /// Sessions with one author at a time. A quick run leaves out the long ones.
 pub(crate) const SEQUENTIAL_SHORT: [&str; 2] = ["friendsforever_flat", "sveltecomponent"];
 pub(crate) const SEQUENTIAL_LONG: [&str; 3] = ["rustcode", "seph-blog1", "automerge-paper"];
-/// Sessions of two authors who type at the same time.
+/// Sessions of several authors who type at the same time.
 pub(crate) const CONCURRENT: [&str; 2] = ["friendsforever", "clownschool"];
 
 /// A recorded session.

@@ -1,4 +1,6 @@
 //! The shopping cart: quantities and notes by product, and the open orders.
+//!
+//! A command is *in force* until a later command undoes it.
 
 use std::collections::BTreeMap;
 

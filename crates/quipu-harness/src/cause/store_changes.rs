@@ -155,7 +155,7 @@ impl<'a> WriteMistakes<'a> {
     }
 }
 
-/// Maximum number of adds in progress at one node that are considered.
+/// The number of a node's latest adds, and of its latest RPCs on a key, that are searched to explain a change.
 const MAX_IN_FLIGHT: usize = 128;
 
 /// The adds of each node in the order of arrival.

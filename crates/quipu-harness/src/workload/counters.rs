@@ -121,6 +121,7 @@ impl Rules for Counters {
 /// The outcomes of the operations on many counters.
 ///
 /// All adds of a history have the same amount, 1 or -1, so a counter's value shows the number of adds that it contains.
+/// The fields about stale, backward and missed reads are meaningful only for adds of 1.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Counted {
     /// Operations that succeeded, without the final reads.

@@ -42,7 +42,8 @@ enum HeldEntry {
 }
 
 impl HeldMessages {
-    /// Receives a stamp, a published message or a barrier. Returns it if it is to be delivered at once.
+    /// Receives a stamp, a published message or a barrier. Returns a message or barrier that need not wait. A stamp
+    /// is never returned.
     ///
     /// # Errors
     /// A message for which there is no room, or a corrupt stamp.

@@ -32,6 +32,8 @@ pub(crate) struct Quotas {
 impl Quotas {
     /// Counts operations against a rate per second, where 0 means no limit. Returns false, and counts
     /// nothing, if the rate is used up. This is the generic cell rate algorithm. `now` is in milliseconds.
+    ///
+    /// Any remaining allowance admits all the operations. The excess delays later ones.
     pub(crate) fn try_charge(
         &mut self,
         account: Account,

@@ -16,7 +16,7 @@ use crate::history::{Change, End, Operation, TextEdit};
 use crate::sabotage::Sabotage;
 use crate::world::World;
 
-/// The approximate length of a long string, in bytes. The store writes short strings whole, and not as edits.
+/// The minimum length of a long string after `SET`, in bytes. The store writes short strings whole, and not as edits.
 const LONG: usize = 1200;
 
 /// Returns true for the keys of streams.
@@ -627,7 +627,7 @@ impl World {
     /// Checks one key at a site against the operations that the site has received.
     ///
     /// Skips a key whose value the site still awaits. For removed increments after a merge of snapshots, checks only
-    /// that the sites agree.
+    /// that the sites agree. For a `HyperLogLog`, checks only a lower bound of the count.
     fn check_key(
         &mut self,
         site: usize,

@@ -200,7 +200,7 @@ impl World {
         true
     }
 
-    /// Records the reply that a client of a site gets.
+    /// Commits the site's changes, and records the reply that its client gets.
     pub(crate) fn reply_to_access(&mut self, at: usize, index: usize, reply: Reply) {
         self.trace(|| format!("s{at}: access {index} -> {reply:?}"));
         self.commit(at);
@@ -236,7 +236,8 @@ impl World {
         Ok(())
     }
 
-    /// Waits until no site has an open request, not even one whose client has gone.
+    /// Waits until no site has an open request, not even one whose client has gone, and then until the sites converge.
+    /// Fails if a request is still open after 40 s.
     fn await_requests(&mut self) -> Result<(), String> {
         // `recall_requests` withdraws only those of blocked clients, but `undrained_requests` lists none without it.
         self.running()

@@ -36,7 +36,7 @@ const DELETE: Access = 1 << 7;
 pub const EXPOSES: Access = 1 << 4;
 /// The bits for which the user needs the permission to write.
 pub const CHANGES: Access = UPDATE | INSERT | DELETE;
-/// The argument is treated as a key only to find its home.
+/// The argument is treated as a key only for routing, such as a shard channel. ACLs do not check it as a key.
 pub const NOT_KEY: Access = 1 << 8;
 /// The options of a call can narrow the access.
 pub(super) const VARIABLE: Access = 1 << 9;

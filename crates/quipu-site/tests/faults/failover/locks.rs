@@ -48,7 +48,7 @@ impl Locks {
     }
 
     /// Records that a client has acquired or extended the lock, with a command sent at `since`. Fails if another client
-    /// still relies on the lock. Does nothing if the client's lease is already over.
+    /// still relies on the lock. Does nothing if the client's lease is already over, or if it has released the lock.
     pub(super) fn hold(&mut self, client: usize, since: u64, now: u64) -> Result<(), String> {
         let until = (since + self.ttls[client]).saturating_sub(DRIFT);
         if until <= now || self.released.contains(&client) {
@@ -80,8 +80,8 @@ impl Locks {
         Ok(())
     }
 
-    /// Checks that the clock by which locks expire, which has shown `time`, never runs faster than the simulated
-    /// time. If it did, a lock could expire while its holder relies on it.
+    /// Checks that the clock by which locks expire, which has shown `time`, has gained at most `DRIFT` on the
+    /// simulated time. Otherwise a lock could expire while its holder relies on it.
     pub(super) fn check_clock(&mut self, time: i64, since: u64, now: u64) -> Result<(), String> {
         let lag_at = |moment: u64| moment.cast_signed() - time;
         let reading = ClockReading {

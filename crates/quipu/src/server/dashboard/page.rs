@@ -111,7 +111,8 @@ async fn check_origin(State(port): State<u16>, request: Request, next: Next) -> 
     }
 }
 
-/// Returns true if a request comes from this page, or loads it. The check of `Host` prevents DNS rebinding.
+/// Returns true if a request has this page's `Origin`, or is a `GET` without one. The check of `Host` prevents DNS
+/// rebinding.
 fn is_same_origin(request: &Request, port: u16) -> bool {
     let text = |name| {
         request

@@ -1,4 +1,4 @@
-//! Reads and rewrites the configuration file. Its syntax is a superset of that of `redis.conf`.
+//! Reads and rewrites the configuration file. Its syntax is that of `redis.conf`, without escapes such as `\n`.
 //!
 //! Beyond Redis's syntax, `=` or `:` can follow a name, and a comment can follow a value. Where that changes
 //! the meaning of a password, [`Line::ambiguity`] reports it.

@@ -352,7 +352,7 @@ impl<'a, 'b> Search<'a, 'b> {
             .take(if self.is_any { max } else { usize::MAX })
             .collect();
 
-        // `COUNT` without `ANY` returns the closest members.
+        // With `COUNT` and without `ANY`, the default order is `ASC`.
         let order = self
             .is_descending
             .or((self.count.is_some() && !self.is_any).then_some(false));
