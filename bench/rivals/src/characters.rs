@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_laws::{Operations, Past, Record, Replica};
 
-/// An edit of a text. Positions are taken modulo the number of characters.
+/// An edit of a text. Positions are taken modulo the number of characters, or that number plus 1 for an insertion.
 #[derive(Clone, Debug)]
 pub(crate) enum Edit {
     /// Insert the replica's next character at this position.

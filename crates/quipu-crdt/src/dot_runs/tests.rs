@@ -18,7 +18,7 @@ fn replica(number: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new("n"), number)
 }
 
-/// A span of up to five dots among the first twenty and the last twenty numbers.
+/// A span of up to five dots that starts among the first twenty or the last twenty numbers.
 fn some_span(rng: &mut Rng) -> Span {
     let first = if rng.bool() {
         rng.u64(1..20)

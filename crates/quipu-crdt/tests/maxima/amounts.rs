@@ -62,7 +62,7 @@ proptest! {
         prop_assert!(max.minor() - min.minor() <= 1);
     }
 
-    /// Each part is its exact share, rounded down or up. Together with the sum, this determines the method.
+    /// Each part is its exact share, rounded down or up. Negating the amount negates each part.
     #[test]
     fn parts_by_ratio_add_up_and_are_within_one_of_their_share(
         minor in -1_000_000..1_000_000_i128,

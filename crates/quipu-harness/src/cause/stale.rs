@@ -34,7 +34,7 @@ pub(super) struct ReadBasis<'a> {
 
 impl<'a> ReadBasis<'a> {
     /// Finds the answers that explain the value of a successful read: one that shows it, several keys that add up to
-    /// it, or, if the node sent no RPC during the read, its last earlier answer.
+    /// it, or, if no RPC was both served and answered during the read, the node's last answer.
     pub(super) fn find(timeline: &Timeline<'a>, operation: usize) -> Option<Self> {
         let read = &timeline.run.history[operation];
         let value = read.counter()?;
@@ -157,8 +157,8 @@ impl<'a> ReadBasis<'a> {
             .collect()
     }
 
-    /// Returns a stale-read cause if the store's newest state would have produced another value. The caller sets `sure`
-    /// if that other value is the correct one.
+    /// Returns a cause if the store's newest state would have produced another value: a stale answer, or `NeverSent`
+    /// for a read from memory. The caller sets `sure` if that other value is the correct one.
     pub(super) fn stale_cause(
         &self,
         timeline: &Timeline<'a>,

@@ -11,8 +11,9 @@ use crate::check::AcceptableSums;
 
 /// Explains the first wrong final read that is based on answers of a service.
 ///
-/// Lost updates and repeated adds are verified causes if the service's newest state, plus what was overwritten, minus
-/// what was done twice, is an acceptable sum. Otherwise they are possible causes.
+/// If the service's newest state is an acceptable sum, the only cause is a stale read. Lost updates and repeated adds
+/// are verified causes if that state, plus what was overwritten, minus what was done twice, is acceptable. Otherwise
+/// they are possible causes, and a cause about refused swaps can precede or replace them.
 pub(super) fn find(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,

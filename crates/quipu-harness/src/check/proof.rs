@@ -43,7 +43,7 @@ impl Proof {
         }
     }
 
-    /// The operations in the order of the story: transactions by their numbers, others by time.
+    /// The operations of the story: transactions by their numbers, or else `operations` and `sources` by time.
     pub fn story_order(&self, history: &[Operation]) -> Vec<usize> {
         let mut indices = self.operations.clone();
         if !self.is_of_transactions(history) {

@@ -19,7 +19,8 @@ pub struct Exploration {
     pub unknown: u64,
     /// The lowest seed of those runs, and the reason for its verdict.
     pub first_unknown: Option<(u64, String)>,
-    /// Runs in which a read violated a check or a final read was missing, even if that did not decide the verdict.
+    /// Runs that violated a check of `Checked::reads`, even if that did not decide the verdict. Some of these checks
+    /// are about other operations than reads.
     pub read_violations: u64,
     /// Failed runs by kind. A run can have several kinds.
     pub kinds: BTreeMap<&'static str, u64>,

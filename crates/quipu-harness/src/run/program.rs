@@ -18,7 +18,7 @@ pub use scratch::Scratch;
 pub enum ProgramError {
     /// A node did not start.
     Start(StartError),
-    /// A node did not answer the workload's set-up request.
+    /// A node answered the workload's set-up request wrongly, or not in time.
     Setup(SetupError),
     /// A node did something that cannot be simulated.
     Escape(Box<Escape>),

@@ -137,7 +137,7 @@ fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
 /// The native part of `table.sort`: checks the arguments, and pushes the number of elements that the prelude must sort.
 ///
 /// A list of only numbers or only strings, without a comparison function, needs no call into the program. It is sorted
-/// here, and the result is 0.
+/// here, and the result is 0, unless it has a NaN or -0, or extends beyond the table's array part.
 pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     if table.is_readonly() && table.len() > 1 {

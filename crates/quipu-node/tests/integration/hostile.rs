@@ -1,4 +1,4 @@
-//! Tests every built-in node in a hostile world: malformed answers, forged and mutated messages of peers, timers that
+//! Tests every built-in node in a hostile world: malformed answers, forged and replayed messages of peers, timers that
 //! were never set, and answers to RPCs that were never sent.
 //!
 //! The world keeps only the guarantees about time: every RPC ends with an answer or a timeout, and every timer fires

@@ -11,7 +11,7 @@ pub struct Failover {
     /// shared log for durability.
     pub role: Option<Role>,
     /// The election timeout in milliseconds: a voter begins an election after this long without a message from the
-    /// leader.
+    /// leader, plus a random delay of up to half as long.
     pub after: u64,
 }
 

@@ -32,7 +32,7 @@ pub struct Config {
     pub site: Option<String>,
     /// Addresses to listen on.
     pub bind: Vec<IpAddr>,
-    /// The port. 0 takes any free one.
+    /// The port. 0 takes any free one, except that it disables this port if there is a Unix socket or a TLS port.
     pub port: u16,
     /// True if the next free port is taken when this one is in use.
     pub or_next_port: bool,
@@ -241,7 +241,7 @@ impl Config {
         self.check_role()
     }
 
-    /// Fails if the server is configured to vote, but could not remember its votes.
+    /// Fails if the server is configured to vote but could not remember its votes, or is a witness with `alone`.
     fn check_role(&self) -> Result<(), StartError> {
         let name = match self.failover.role {
             Some(Role::Witness) => "witness",

@@ -15,7 +15,7 @@ use super::sources::{key_of, slot_suffix};
 use super::states::value_of;
 use crate::net::resp::encode;
 
-/// Maximum number of entries of a large value that an event shows.
+/// The number of entries of a large value that an event shows. For hashes and sets it is only the `COUNT` of a scan.
 pub(super) const MAX_ENTRIES: usize = 1000;
 
 /// The content of an event: a key with its present value.

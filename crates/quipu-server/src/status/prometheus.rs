@@ -23,8 +23,8 @@ use crate::shard::Shard;
 const LOCAL_ONLY: &str = "This port does not serve metrics to other machines.\n\
     Start the server with --metrics ADDRESS:PORT, and scrape that address.\n";
 
-/// Returns the HTTP response to a scraper that has connected to the port for clients. A scraper on another machine
-/// gets a 401, unless `has_open_metrics` is set.
+/// Returns the HTTP response to a scraper that has connected to the port for clients. A scraper without a loopback
+/// address gets a 401, unless `has_open_metrics` is set.
 pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     let (status, text) = if server.startup.has_open_metrics || is_local(&client.address) {
         ("200 OK", text(server))
@@ -37,7 +37,7 @@ pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     format!("{head}{}\r\nConnection: close\r\n\r\n{text}", text.len()).into_bytes()
 }
 
-/// Returns true for the address of a program on this machine.
+/// Returns true for a loopback IP address with a port.
 fn is_local(address: &str) -> bool {
     address
         .parse::<SocketAddr>()

@@ -38,7 +38,7 @@ pub struct Lost {
     pub file: String,
     /// The first lost byte.
     pub from: u64,
-    /// The next valid byte, or the end of the file.
+    /// The next valid byte, or the end of the file. For a truncated WAL segment, the length that it should have.
     pub until: u64,
 }
 
@@ -107,7 +107,7 @@ struct Repair<'a, F> {
 }
 
 impl<F: Files> Repair<'_, F> {
-    /// Copies all valid records. Positions in the new WAL begin at 0.
+    /// Copies the WAL's valid records, and the snapshot only if it is intact. Positions in the new WAL begin at 0.
     fn salvage(&mut self, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let Self { to, found, .. } = *self;
         let mut dir_writer = DataDirWriter::new(to.clone(), None);

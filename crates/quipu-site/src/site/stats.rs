@@ -9,7 +9,8 @@ use super::Site;
 pub struct KeyspaceStats {
     /// The keys that clients can see.
     pub keys: usize,
-    /// The tombstones: removed keys that stay in memory until all sites know of their removal.
+    /// The keys in memory that clients cannot see: tombstones, which stay until all sites know of the removal, expired
+    /// keys, and the reserved key.
     pub tombstones: usize,
     /// The keys that clients have read with `CLIENT TRACKING`.
     pub tracked_keys: usize,

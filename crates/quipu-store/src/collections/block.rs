@@ -7,8 +7,8 @@
 //! ```
 //!
 //! All numbers are varints. The [origin](Origin) is the dot and the time of the value with which the block was
-//! created. Values store numbers and times as differences from the origin, so one entry can change without touching
-//! the others. Lookup is a linear scan.
+//! created, until a rewrite of the whole block replaces it. Values store numbers and times as differences from the
+//! origin, so one entry can change without touching the others. Lookup is a linear scan.
 
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -352,7 +352,7 @@ impl<V: Packed> Block<V> {
 
     /// Like [`Self::put`], but `pack` encodes the value and `max` limits the block's size in bytes. The limit is
     /// approximate: it counts the replaced entry too, but not the new entry's lengths. `origin` must be the block's
-    /// origin, unless the block is empty.
+    /// origin, unless the block is empty. It never removes an entry or sets the block's flag.
     pub(crate) fn put_with(
         &mut self,
         span: Range<usize>,

@@ -113,8 +113,8 @@ pub trait Caller {
         false
     }
 
-    /// Returns the host's clock and memory counter. Without them, only the number of its steps and the size of the
-    /// unsent changes limit a script.
+    /// Returns the host's clock and memory counter. Without them, only its steps, the interpreter's memory and the size
+    /// of the unsent changes limit a script.
     fn gauges(&self) -> Option<Gauges> {
         None
     }

@@ -1,4 +1,4 @@
-//! A small model checker: searches all schedules of two nodes for one that breaks an invariant.
+//! A small model checker: searches all short schedules of two nodes for one that breaks an invariant.
 //!
 //! Nodes hold the data types of `quipu-crdt`. In each step, a user sends a request to a node, or a node sends its state
 //! to the other. The search is breadth first, so its counterexample is a shortest one. A coordinated mechanism is
@@ -17,7 +17,7 @@ const MAX_STEPS: usize = 6;
 pub struct Search {
     /// A description of the model that was searched.
     pub subject: &'static str,
-    /// The steps that break the invariant, then a description of the violation. Empty if no schedule breaks it.
+    /// The steps that break the invariant, then a description of the violation. Empty if the search found none.
     pub story: Vec<String>,
     /// The number of schedules tried.
     pub schedules: u64,

@@ -83,7 +83,7 @@ use std::time::{Duration, Instant};
 use client::Client;
 use tools::{tool, tool_command};
 
-/// The timeout of every wait and of every socket.
+/// The timeout of polling and of sockets. Waiting for a process to listen or to exit has no timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A `quipu serve` process. Dropping it kills the process and removes its directory.

@@ -68,7 +68,7 @@ fn a_text_has_every_character_once_and_in_one_order() {
     typed()
         .final_read(0, shown("axbcdy"))
         .assert_wrong(TEXT, "never inserted");
-    // No two reads disagree about a pair, but the three together do, through a character that is deleted in the end.
+    // The final read is right, but earlier reads show `x` after `d` and before `a`.
     let cycle = typed().reads(0, "dx").reads(1, "xa");
     cycle
         .final_read(0, shown("axbcd"))

@@ -103,8 +103,8 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
     Ok(())
 }
 
-/// Returns the command for the fencing token of the lock `key`: `QUIPU.FENCE` if the server knows it, and otherwise
-/// `INCR`. Finds out by sending `QUIPU.FENCE` once.
+/// Returns the command for the fencing token of the lock `key`: `INCR` if the connection fails or the server does not
+/// know `QUIPU.FENCE`, and otherwise `QUIPU.FENCE`. Finds out by sending it once.
 pub(super) fn choose_token_command(address: &Address, key: &str) -> Cmd {
     let [native, counter] = token_commands(key);
     let Ok(mut connection) = connect(address) else {

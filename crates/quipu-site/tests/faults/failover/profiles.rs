@@ -1,5 +1,5 @@
 //! The profiles: the configurations of runs. Each test has a list of profiles. Where a field of a profile is a list, a
-//! run draws from it, so a repeated value is more likely.
+//! run draws from it, so a repeated value is more likely. The exception is `roles`, which has one entry for each site.
 
 use quipu_site::Role::{self, NonVoter, Voter, Witness};
 
@@ -35,7 +35,7 @@ pub(super) struct Profile {
     /// The faults that hit a site right after it has voted or won, and their chance in percent.
     pub(super) after_votes: (&'static [Fault], u8),
     pub(super) work: &'static [Work],
-    /// The database that clients flush. For 0 they call `FLUSHALL`, so they can do no other work.
+    /// The database that clients flush. For 0 they call `FLUSHALL`, so their only other work can be `Add`.
     pub(super) flushed: usize,
     /// The average time between two commands.
     pub(super) interval: u64,
