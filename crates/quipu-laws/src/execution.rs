@@ -110,6 +110,7 @@ impl Execution {
     }
 
     /// Runs one step and checks its result. Does nothing if the step does not apply, for example across a partition.
+    /// Edits are skipped once the history is full.
     pub(crate) fn step(&mut self, step: &Step) -> Result<(), Broken> {
         match step {
             Step::Edit { .. } if self.history.is_full() => Ok(()),
@@ -225,7 +226,7 @@ impl Execution {
     }
 
     /// Joins the deltas with these tags, skipping any that do not exist or may not arrive yet, and delivers them as one
-    /// state.
+    /// state. Does nothing if the type cannot join whole states.
     fn deliver_group(&mut self, node: u8, tags: [u32; 3]) -> Result<(), Broken> {
         let visible = self.hosts[usize::from(node)].now.visible;
         let existing = tags.iter().filter_map(|tag| self.messages.get(tag));
@@ -469,6 +470,7 @@ impl Execution {
     }
 
     /// Checks that all deltas, in any order and grouping and some repeated, give the join of all states.
+    /// Does nothing if the type cannot join whole states or restricts delivery, or if replicas share ids.
     fn check_all_deltas(&self, random: &mut Random) -> Result<(), Broken> {
         let rules = self.bottom.rules();
         if !rules.pulls || rules.delivery != Delivery::Any || self.shares_ids {

@@ -271,7 +271,7 @@ fn push(output: Output) {
     STEP.with_borrow_mut(|step| step.outputs.push(output));
 }
 
-/// Sends a message, as JSON, to the node with that number.
+/// Sends a message, as JSON, to the node with the index `to` in the cluster. Drops it if there is no such node.
 #[wasm_bindgen]
 pub fn send(to: u32, body: &str) {
     push(Output::Send {

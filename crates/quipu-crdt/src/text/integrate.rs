@@ -2,6 +2,7 @@
 //! arrive.
 //!
 //! A run that is buffered is *pending*. The argument `log` collects the visible edits, for an editor.
+//! A *gap* is a position between two characters.
 
 use alloc::vec::Vec;
 

@@ -173,7 +173,7 @@ pub enum Phase {
     Recovery,
     /// Nothing happens, so that replicas can converge.
     Quiet,
-    /// Every worker reads once, in random order.
+    /// Workers do their final reads, possibly several each, and the probes of a thorough run.
     FinalReads,
 }
 

@@ -10,7 +10,7 @@ use crate::history::{Options, Run};
 use crate::text::counted;
 use crate::workload::rules;
 
-/// The longest time without progress at any healthy node, from the first fault to the end of the load.
+/// The longest time in which no healthy node makes progress, from the first fault to the end of the load.
 #[derive(Debug, PartialEq)]
 pub(super) struct Outage {
     /// The nodes that were never killed, paused or cut off from the majority.
@@ -18,7 +18,8 @@ pub(super) struct Outage {
     duration: Duration,
     /// False if the outage lasted until the end of the load.
     has_ended: bool,
-    /// The number of operations at the healthy nodes that failed or are indeterminate.
+    /// The number of operations at the healthy nodes that failed or became indeterminate after the first fault.
+    /// Final operations do not count.
     errors: usize,
 }
 

@@ -90,6 +90,7 @@ impl Rules {
 /// Reads options from a JSON object with names in camel case: `{"workload": "g-counter", "nodeCount": 3}`.
 ///
 /// The defaults are those of `quipu explore`. As on the command line, `strict` also sets [`Options::thorough`].
+/// A given value of `thorough` is ignored.
 pub fn parse_options(given: &str) -> Result<Options, RulesError> {
     let given: serde_json::Map<String, Json> =
         serde_json::from_str(given).map_err(RulesError::Json)?;

@@ -1,4 +1,5 @@
-//! Identity swap, lock and fresh write make reads current on one store, but not on every sequentially consistent one.
+//! A lock or a fresh write makes reads current on Maelstrom's store, but not on every sequentially consistent one.
+//! An identity swap fails even on Maelstrom's store.
 
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{Fence, NodeKind};

@@ -101,8 +101,8 @@ impl Node for TokenCounter {
     }
 }
 
-/// Acknowledges an add once every node has it, or replies with an indefinite error after [`TIMEOUT`]. Answers a read at
-/// once.
+/// Acknowledges an add once every peer has confirmed it, or replies with an indefinite error after [`TIMEOUT`]. Peers
+/// are asked only once. Answers a read at once.
 #[derive(Default)]
 pub(crate) struct Synchronous {
     counts: PerNode,

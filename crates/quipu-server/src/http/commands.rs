@@ -1,4 +1,4 @@
-//! `/v1/commands`: any command of the server.
+//! `/v1/commands`: any command of the server, except those that only send push messages, such as `SUBSCRIBE`.
 
 use axum::http::{Method, StatusCode};
 use schemars::JsonSchema;

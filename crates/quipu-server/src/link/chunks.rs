@@ -59,7 +59,7 @@ impl Chunks {
     }
 
     /// Drops the partial messages, except a frame that the next link can resume. Without resumption, a large frame
-    /// might never cross a flaky link.
+    /// might never cross a flaky link. Of two interrupted frames, the one with more received bytes is kept.
     pub(crate) fn interrupt(&mut self) {
         let data = std::mem::take(&mut self.partial[Class::Data as usize]);
         if Message::is_frame(&data) && data.len() > self.interrupted.len() {
@@ -68,7 +68,7 @@ impl Chunks {
         self.partial = Default::default();
     }
 
-    /// Returns the request to continue the interrupted frame, if there is one.
+    /// Returns the request to continue the interrupted frame, if at least `PREFIX` bytes of one have arrived.
     pub(crate) fn resume_signal(&self) -> Option<Signal<'_>> {
         let prefix = Bytes::new(self.interrupted.get(..PREFIX)?);
         Some(Signal::Resume {

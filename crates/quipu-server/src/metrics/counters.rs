@@ -68,7 +68,7 @@ impl HttpCounters {
         "TOOLARGE",
     ];
 
-    /// Counts a request that failed with an error code.
+    /// Counts a request that failed with one of the `REJECTION_CODES`. Ignores other codes.
     pub(crate) fn record_error(&mut self, code: &str) {
         if let Some(at) = Self::REJECTION_CODES
             .iter()

@@ -205,7 +205,8 @@ impl Import {
         Ok(!self.keeps_databases && (has_keys || has_libraries || self.slots.is_some()))
     }
 
-    /// Ends an import begun by [`Import::to_scratch`], and adds its summary. Returns its keys as an RDB file.
+    /// Ends an import begun by [`Import::to_scratch`], and returns its keys as an RDB file. Adds its summary, without
+    /// the counts of keys and libraries. In a cluster, only the server that owns the empty key adds it.
     pub(super) fn finish_scratch(
         &mut self,
         mut other: Self,
@@ -501,7 +502,8 @@ impl Import {
         Ok(())
     }
 
-    /// Sends one command of the source, unless it concerns another server or must be left out.
+    /// Sends one command of the source, unless it must be left out. Scripts and published messages for another server
+    /// are skipped here; the other commands on foreign keys are sent, and `QUIPU.REPLAY` skips them.
     fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
         let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else {
             return Ok(());
@@ -694,7 +696,7 @@ pub(crate) fn destination(command: Option<&CommandSpec>, keys: usize) -> usize {
     }
 }
 
-/// Collects the commands of a transaction, so that an incomplete one is never applied.
+/// Collects the commands of a transaction, so that an incomplete one is not applied unless it is too large to buffer.
 #[derive(Default)]
 pub(super) struct Batch {
     commands: Vec<Texts>,

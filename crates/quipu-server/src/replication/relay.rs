@@ -1,4 +1,5 @@
-//! Pub/Sub messages for the cluster's other servers. As in Redis Cluster, all subscribers get them.
+//! Pub/Sub messages for the cluster's other servers. As in Redis Cluster, they are sent to every server.
+//! Delivery is at most once.
 //!
 //! A server connects to each other one as a client, and calls `QUIPU.RELAY`. Each reply acknowledges one call.
 //! A *stamp* is the version of a range, and covers the writes that precede the next messages. If the other server
@@ -29,7 +30,7 @@ use crate::server::handle::wait_for_script;
 use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
 
-/// The size of one write, in bytes.
+/// The number of bytes of messages that are taken from the feed at a time. One write has up to twice as many.
 const BATCH: usize = 64 << 10;
 
 /// The maximum length of a reply, in bytes.
@@ -54,6 +55,8 @@ pub(crate) async fn relay_all(server: ServerHandle) {
 
 /// Sends a route's messages to its server, and reconnects after errors. Ends once the server has been absent for
 /// [`ROUTE_TIMEOUT`]. An open connection is kept even if the server's announcements stop.
+///
+/// Drops all queued messages if the connection fails, or if the server is absent.
 async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
     let mut last_seen = monotonic();

@@ -1,4 +1,6 @@
 //! The calls of blocking commands: whether they wait, for which keys, and for how long.
+//!
+//! `args` are the arguments of a call, without the command's name.
 
 use super::flag;
 use super::key_spec::EXPOSES;
@@ -32,7 +34,7 @@ impl CommandSpec {
             .map(|(at, _)| at)
     }
 
-    /// Returns the time for which a call waits, in milliseconds. 0 means no limit.
+    /// Returns the time for which a call waits, in milliseconds. 0 means no limit. A stock has a fixed timeout.
     ///
     /// # Errors
     /// The error reply, if the timeout is invalid.

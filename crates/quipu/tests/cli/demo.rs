@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value as Json;
 
-/// Time limit of every wait.
+/// Time limit for a reply, and for a wait until the sites reach a state.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Lets one demo run at a time. All demos prefer the same ports, so one could take the port of another's stopped site.

@@ -210,7 +210,7 @@ fn measure_round(sites: &Sites, site: &Server) -> Result<DecisionRound> {
     let syncs_each = (syncs()? - before) / pipelines.len() as f64;
     let pipeline = median(pipelines.into_iter());
 
-    // Each of the 50 clients sends as many pipelines as fit into `SPAN`.
+    // Each of the 50 clients sends as many pipelines as fit into `SPAN`, up to `max_pipelines`.
     let rate = |depth: u32, latency: f64, max_pipelines: u32| {
         let fitting = SPAN.as_nanos() / Duration::from_secs_f64(latency).as_nanos().max(1);
         let pipelines_per_client = u32::try_from(fitting + 1)

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, anyhow};
 
 use crate::tree::{self, entries};
 
-/// Extensions of the files that are checked. Others, such as pictures and data, are skipped.
+/// Extensions of the files that are checked, besides `.ci/run`. Others, such as pictures and data, are skipped.
 const TEXT: [&str; 13] = [
     "c", "css", "html", "js", "json", "md", "py", "rs", "sh", "toml", "ts", "v", "yml",
 ];
@@ -75,7 +75,8 @@ fn is_text(path: &Path) -> bool {
     TEXT.contains(&&*extension) || path.ends_with(".ci/run")
 }
 
-/// Returns a violation for each crate whose crate-level documentation has no example.
+/// Returns a violation for each crate whose crate-level documentation has no example. Checks the crates in `crates`,
+/// `xtask`, `bench` and `npm`.
 fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     let others = ["xtask", "bench", "npm"].map(|name| root.join(name));

@@ -1,4 +1,5 @@
 //! A world of child processes in any language: real time and real pipes, with the simulator's network and services.
+//! The module `lockstep` runs the same world in virtual time, with another scheduler.
 //!
 //! One loop makes all decisions ([`ProcessWorld`]); threads only move bytes (`children`). Messages from nodes are
 //! checked as strictly as in Maelstrom. Where Maelstrom stops listening to a node, this world names and counts the

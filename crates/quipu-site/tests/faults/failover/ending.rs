@@ -25,7 +25,8 @@ const KEYS: [&str; 10] = [
 /// A state that a cluster must reach. The error says what is missing.
 type Goal = fn(&mut Cluster) -> Result<(), String>;
 
-/// Starts all sites with empty directories, and waits until they have elected a leader.
+/// Starts all sites with empty directories, and waits until they have elected a leader. Also creates the consumer
+/// group, and sets the mode `strong` for the prefix `xs`.
 pub(super) fn bootstrap(cluster: &mut Cluster) -> Result<(), String> {
     let sync = std::mem::replace(&mut cluster.timing.sync, 2);
     cluster.start(0);

@@ -85,12 +85,12 @@ impl Bits {
     }
 
     /// Returns true if the author had seen all old changes. If not, its change is being replayed onto a
-    /// snapshot that already contains it.
+    /// snapshot that already contains it, or the author was not a member.
     fn is_old_seen(&self, author: &Author<'_>) -> bool {
         self.marks.iter().all(|mark| is_seen(author, *mark))
     }
 
-    /// Removes everything that the author had seen.
+    /// Removes the changes that the author had seen. Old changes are removed only if it had seen all of them.
     pub(super) fn clear(&mut self, author: &Author<'_>) {
         if self.is_old_seen(author) {
             self.old = Vec::new();

@@ -38,8 +38,8 @@ pub(in super::super) fn write(
     let indexes: Vec<u32> = sequence.replicas.indexes_in(&replicas);
     let mut columns = Columns::default();
     if sequence.has_inconsistent_origins {
-        // A reader accepts only pieces that are between their origins. These are written as unplaced runs,
-        // which find their positions anew.
+        // A reader accepts only pieces that are between their origins. So the whole text is written as unplaced
+        // runs, which find their positions anew.
         let deleted = Ranges::of(sequence.deleted().collect());
         write_unplaced(
             deleted.as_slice(),
