@@ -38,8 +38,8 @@ pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(
     all
 }
 
-/// Joins two observed-remove sets, as a floor for the cost of a full join. An element survives if both sets have it, or
-/// if one has it and the other has not seen its dot.
+/// Joins two observed-remove sets, as a floor for the cost of a full join. An element survives if both sets have it
+/// with the same dot, or if one has it and the other has not seen its dot.
 pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
     let mut elements = Vec::with_capacity(ours.elements.len() + theirs.elements.len());
     let mut at_ours = 0;

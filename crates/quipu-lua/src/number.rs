@@ -5,7 +5,7 @@ use crate::value::Value;
 /// The number of significant digits with which Lua formats a number.
 pub(crate) const DIGITS: usize = 14;
 
-/// The steps for formatting an integer.
+/// The steps for formatting an integer of at most 14 digits.
 const INTEGER_STEPS: usize = 4;
 /// The steps for formatting any other number.
 pub(crate) const FRACTION_STEPS: usize = 64;
@@ -170,7 +170,8 @@ pub(crate) fn format_number(number: f64) -> String {
     format_general(number, DIGITS, false)
 }
 
-/// Appends a number as `%g` writes it with this many digits. Integers need no allocation.
+/// Appends a number as `%g` writes it with this many digits. If `digits` is at least 14, an integer of up to 14 digits
+/// needs no temporary string.
 pub fn write_number(number: f64, digits: usize, out: &mut Vec<u8>) {
     if digits >= DIGITS && is_short_integer(number) {
         if number < 0.0 {

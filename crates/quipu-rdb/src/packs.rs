@@ -1,4 +1,6 @@
 //! The compact encodings of small collections: listpack, ziplist (until Redis 6.2) and intset.
+//!
+//! The readers do not check redundant fields, such as the length of the previous element, nor the order of an intset.
 
 use crate::text::{Cursor, integer};
 

@@ -1,10 +1,10 @@
 //! Tests of every type of this crate, in the language of the scripts in `vectors/`.
 //!
 //! One file per family says which commands a type has, how they are carried out, and which value the type should show
-//! after a given history. From this, each type gets these tests:
+//! after a given history. From this, each type gets those of these tests that apply to it:
 //! - `laws`: random executions, checked by the crate `quipu-laws`. `search`: all short executions.
 //! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a negative control, in which a replica
-//!   loses changes but keeps its id.
+//!   loses changes but keeps its id. `tests!` runs it only for types without `ALWAYS_JOINS`.
 //! - `oracle`: executions that are compared with the definitions proved in Coq, see `tests/oracle`.
 //! - `vectors`: the script in `vectors/`. `corruption`: the decoders on corrupt states, see `decoding`.
 //!

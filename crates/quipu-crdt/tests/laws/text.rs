@@ -48,7 +48,8 @@ impl Kind for Text {
     }
 }
 
-/// A text, the same text in the reference implementation, and an editor's buffer that receives only the reported edits.
+/// A text, the same text in the reference implementation, and an editor's buffer. The buffer follows the edits that
+/// joins report, and is copied from the reference after each local edit.
 #[derive(Clone)]
 struct TextWithOracles {
     id: ReplicaId,

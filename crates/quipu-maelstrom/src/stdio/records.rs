@@ -110,7 +110,7 @@ fn encode_frame(records: &[Record]) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Returns the checksum of a body and its length. Including the length prevents a run of zeros from being a valid
+/// Returns the checksum of a body and its length. It is not 0 for an empty body, so a run of zeros is not a valid
 /// frame.
 fn checksum(body: &[u8]) -> u64 {
     xxh3_64(body) ^ xxh3_64(&body.len().to_le_bytes())

@@ -110,7 +110,8 @@ pub(super) fn data_of(message: &[u8]) -> Option<&str> {
         .filter(|text| text.starts_with('{') && !text.contains(['\r', '\n']))
 }
 
-/// The presence of a page at a key while its stream is open. Dropping it announces the end.
+/// The presence of a page at a key while its stream is open. Dropping it announces the end, unless the page has
+/// another stream for the key.
 pub(super) struct Presence {
     server: ServerHandle,
     key: Vec<u8>,

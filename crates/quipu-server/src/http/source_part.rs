@@ -198,7 +198,8 @@ impl<'a> SourcePart<'a> {
     }
 
     /// Records the outcomes of the transaction, and chooses the next step. Fails on an error that is not the final
-    /// rejection of one of the batch's commands.
+    /// rejection of one of the batch's commands. If the command that stores the rejections is refused, the part stays
+    /// at this step, to run again without that command.
     pub(super) fn on_transaction(&mut self, mut replies: Vec<Reply>) -> Result<(), Problem> {
         let numbers = self.numbers();
         let has_store = self.stores_rejections();

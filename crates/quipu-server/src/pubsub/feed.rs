@@ -64,7 +64,8 @@ impl Feed {
     }
 
     /// Returns the next messages, and marks them as in flight: at most `limit` bytes, or a single larger message. They
-    /// stay queued until they are acknowledged. The `stamps` precede them, and are acknowledged like messages.
+    /// stay queued until they are acknowledged. The `stamps` precede them, and then the report of dropped messages, if
+    /// one is due. Both are acknowledged like messages.
     pub(crate) fn take(&self, limit: usize, mut stamps: Vec<Rc<[u8]>>) -> Vec<Rc<[u8]>> {
         for stamp in &stamps {
             self.insert(self.in_flight.get(), Rc::clone(stamp));

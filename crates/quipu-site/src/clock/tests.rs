@@ -198,8 +198,8 @@ impl Cluster {
         self.hosts[at].site.call(line)
     }
 
-    /// Checks that the time of all sites is ahead by `lead`, and that exactly the sites in `wrong` ignore their hosts'
-    /// clocks.
+    /// Checks that the time of all sites is ahead by `lead`, within 1.5 s plus the delay of the links, and that exactly
+    /// the sites in `wrong` ignore their hosts' clocks.
     #[track_caller]
     fn expect(&mut self, lead: i64, wrong: &[usize]) {
         for at in 0..self.hosts.len() {

@@ -13,7 +13,8 @@ use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, WallTime};
 /// The consequences of a decision about the time for the higher layers.
 #[derive(Default)]
 pub(crate) struct TimeChange {
-    /// True if the time went back. A restart would otherwise resume from the wrong time in the latest snapshot.
+    /// True if the time went back and the site is not loading. A restart would otherwise resume from the wrong time in
+    /// the latest snapshot.
     pub(crate) needs_snapshot: bool,
     /// True if the time has jumped or was just verified, so that earlier timestamps are not comparable with later ones.
     pub(crate) has_jumped: bool,

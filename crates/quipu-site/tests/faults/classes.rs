@@ -515,7 +515,7 @@ impl World {
         }
     }
 
-    /// Injects the special event of the class.
+    /// Injects the special event of the class. Events that cut connections may heal all cuts instead.
     fn inject(&mut self, site: usize) {
         match self.class.event {
             Event::Cut | Event::Expiry if self.rng.bool() => self.cuts.clear(),

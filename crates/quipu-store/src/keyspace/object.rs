@@ -5,6 +5,8 @@
 //! An expired key can get new values while its older ones must still be kept. Those are then *set aside* in
 //! [`Object::expired`]. The *split* is this division into hidden and visible values; see `expired.rs`.
 //!
+//! The *rounded time* of a change is the start of the interval in which it was made, as `History::time` returns it.
+//!
 //! A snapshot is written in *chunks* of limited size. A large key spans several, each with a range of its cells.
 
 use std::borrow::Cow;

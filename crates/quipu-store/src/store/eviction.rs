@@ -207,7 +207,7 @@ impl EvictionPool {
         }
     }
 
-    /// Examines the next keys in a fixed order, and returns the first that may be removed.
+    /// Examines up to `SWEEP_STEP` further keys in a fixed order, and returns the first that may be removed.
     fn sweep(&mut self, keys: &Keyspace) -> Option<u32> {
         let after = |swept: Option<(u64, u32)>| match self.policy {
             Policy::All(_) => {
@@ -295,7 +295,7 @@ impl EvictionPool {
     }
 }
 
-/// Returns true if a key holds a position of `QUIPU.FROM`.
+/// Returns true if a key is flagged as holding a position of `QUIPU.FROM`. Older formats have no such flag.
 fn is_source(content: Content<'_>) -> bool {
     content
         .object()

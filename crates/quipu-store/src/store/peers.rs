@@ -51,7 +51,7 @@ impl PeerStatus {
         &self.linked
     }
 
-    /// Fails if a site cannot become a home because its clock is wrong.
+    /// Fails if a site cannot become a home because its clock is wrong or has not been compared yet.
     pub(crate) fn check_clock(&self, site: &str) -> Result {
         if self.wrong_clocks.iter().any(|wrong| wrong.as_str() == site) {
             return Err(ErrorReply::from(format!(

@@ -92,7 +92,8 @@ impl Project {
         })
     }
 
-    /// Returns the project if `path` is one of its generated entry points, such as `runtime/main.py`.
+    /// Returns the project if `path` lies directly in a directory `runtime` or `.quipu` of it, as its generated entry
+    /// points do, such as `runtime/main.py`.
     pub(crate) fn of_entry_point(path: &Path) -> Option<Self> {
         let parent = path.parent()?;
         let is_generated = parent.ends_with("runtime") || parent.ends_with(".quipu");
@@ -108,7 +109,7 @@ impl Project {
         self.write(&self.initial_files()?)
     }
 
-    /// Like [`Self::create`], but copies the learner's sources from a previous project.
+    /// Like [`Self::create`], but copies all sources and manifests from a previous project, including its runtime.
     pub(crate) fn create_from(&self, previous: &Self) -> Result<(), Exit> {
         let mut files = self.initial_files()?;
         for path in previous.sources() {

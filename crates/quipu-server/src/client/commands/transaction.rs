@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::server::Server;
 use crate::shard::Unavailable;
 
-/// The number of bytes by which a transaction may exceed `maxmemory`.
+/// The number of bytes by which a transaction may exceed `maxmemory`, or the memory use at its start if that is higher.
 const MAX_EXCESS: u64 = 128 << 20;
 
 pub(super) fn multi(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
@@ -153,7 +153,7 @@ fn run_queue(
 ) -> Result<()> {
     session.start_transaction(&mut server.shards);
 
-    // The remaining commands fail once memory use reaches this limit. Redis has no such limit, and risks an OOM kill.
+    // Above this limit, commands that can need more memory fail. Redis has no such limit, and risks an OOM kill.
     let used = |server: &Server| {
         server
             .shard(range)

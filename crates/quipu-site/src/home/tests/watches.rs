@@ -1,7 +1,7 @@
 //! Transactions that watch keys.
 //!
-//! A request carries a digest of each small watched key. For a large key, the home instead searches the frames that the
-//! request's version lacks.
+//! A request carries a digest of each small watched key. For keys of any size, the home also searches the frames that
+//! the request's version lacks.
 
 use quipu_store::{FORMAT, HOMES, RaceKind};
 use serde_bytes::ByteBuf;

@@ -110,7 +110,8 @@ pub(super) fn fill_log(site: &Site) {
     site.client().expect(&[("SWAPDB 1 2", "+OK")]);
 }
 
-/// Records a link between two sites, and the data directory of the second one. Returns the format.
+/// Records a link between two sites, and the data directory of the second one, with a torn last record in its WAL.
+/// Returns the format.
 fn record_linked_sites(set: &Path) -> u8 {
     let mut paris = Site::start("paris", ANNOUNCE_NOTHING);
     fill(&paris, 0);

@@ -1,5 +1,5 @@
-//! Tests of the short encoding: it decodes to the same delta as the normal one, in fewer bytes, and corruption is
-//! detected or harmless.
+//! Tests of the short encoding: it decodes to the same delta as the normal one, in fewer bytes. Corrupt bytes are
+//! rejected, or decode to another valid delta.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;

@@ -270,6 +270,8 @@ enum ReadKind {
 }
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...`.
+///
+/// Unlike in Redis, a read with `>` that finds no entries does not create the consumer.
 pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = ReadOptions::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();

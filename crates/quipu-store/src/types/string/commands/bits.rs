@@ -1,4 +1,5 @@
-//! The bitmap commands. Concurrent changes by `SETBIT` and `BITFIELD` merge. `BITOP` writes a whole string.
+//! The bitmap commands. Concurrent changes by `SETBIT` merge, and so do those by `BITFIELD` if `merges_edits` is true.
+//! `BITOP` writes a whole string.
 
 use std::ops::Range;
 
