@@ -152,7 +152,8 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         elements
     }
 
-    /// The live dots of an element in ascending order. They belong to the adds that no remove has seen.
+    /// The live dots of an element in ascending order. They belong to the adds that no remove or later add of the
+    /// element has seen.
     pub fn dots_of<Q: Eq + Hash + ?Sized>(&self, element: &Q) -> impl Iterator<Item = Dot>
     where
         T: Borrow<Q>,

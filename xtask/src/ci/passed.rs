@@ -15,7 +15,7 @@ use crate::{tools, tree};
 pub(crate) struct PassRecord(PathBuf);
 
 impl PassRecord {
-    /// Hashes the inputs: all files in `directories` and in `xtask/src`, and the `versions` of the programs used.
+    /// Hashes the inputs: the source files in `directories` and `xtask/src`, and the `versions` of the programs used.
     pub(crate) fn new(root: &Path, directories: &[&str], versions: &str) -> Result<Self> {
         let mut hash = Sha256::new();
         hash.update(Sha256::digest(versions));

@@ -18,7 +18,7 @@ use crate::{
 /// Decodes a state of one class. Returns `None` for bytes of another class.
 type Decoder = fn(&[u8]) -> Option<Result<Box<dyn Erased>, DecodeError>>;
 
-/// Builds a [`Decoder`] for each line `name: type => its plain value`.
+/// Builds a [`Decoder`] for each line `name: type => its plain value`, and appends that of `AmountClass`.
 macro_rules! decoders {
     ($($name:literal: $type:ty => $value:expr;)+) => {
         &[$(|bytes| StaticClass::<$type> { name: $name, value: $value }.decode(bytes),)+ AmountClass::decode]

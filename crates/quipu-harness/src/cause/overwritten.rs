@@ -155,7 +155,7 @@ fn find_lost_commit(
     })
 }
 
-/// True if a stored log contains the message, at any depth.
+/// True if a stored log contains the message, at any depth of nested lists. Maps are not searched.
 fn contains(log: &Value, message: &Value) -> bool {
     log == message
         || log

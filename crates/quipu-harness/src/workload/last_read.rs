@@ -99,7 +99,7 @@ impl ClientView {
     }
 }
 
-/// Pairs each operation of a history with its client's view before the operation.
+/// Pairs each operation of a history with its client's view before the operation. The view's `worker` is always 0.
 pub(crate) fn with_client_views(
     history: &[Operation],
 ) -> impl Iterator<Item = (&Operation, ClientView)> {

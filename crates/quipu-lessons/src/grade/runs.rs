@@ -59,7 +59,8 @@ pub struct Explored {
     pub failed: u64,
     /// The first seed that failed.
     pub first_failure: Option<u64>,
-    /// The number of failed seeds before `first_wrong`. They pass with a longer quiet time.
+    /// The number of failed seeds before `first_wrong`. They pass with a longer quiet time. Counted only with
+    /// `may_be_slow`.
     pub late: u64,
     /// The first seed that fails with a longer quiet time too. Set only with `may_be_slow`.
     pub first_wrong: Option<u64>,
@@ -170,6 +171,9 @@ pub(super) fn is_late(subject: &Subject, options: &Options) -> bool {
 
 /// Shrinks the run of the options' seed, and describes the result. `None` if the run is valid. `watch` can end the
 /// shrinking early.
+///
+/// If a wrong run shrinks to one that is only late, it starts again with a longer quiet time. It describes the original
+/// run if the failure has no kind to preserve, or if the short run passes when it is repeated.
 pub fn shortest_failure(
     subject: &Subject,
     options: &Options,

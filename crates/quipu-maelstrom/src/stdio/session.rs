@@ -6,8 +6,8 @@
 //! - It delays [`Event::Start`] until the first valid message after `init`. Only such a message proves that all other
 //!   nodes have been initialised. Under Maelstrom, a message to a node that has not been initialised has an unknown
 //!   destination, and silences the sender for good.
-//! - It times out every unanswered RPC and drops late replies.
-//! - It writes only to nodes, services and clients that it knows.
+//! - It times out every unanswered RPC and drops late answers.
+//! - It drops the node's messages to unknown nodes, and its replies after their deadlines.
 //!
 //! A session does no file I/O. With [`Session::with_records`], it returns the records that the node persists, and the
 //! caller must make them durable before it writes any output. Otherwise records count as durable at once and are lost

@@ -31,8 +31,9 @@ use crate::server::{ServerHandle, ShardHandle, ShardMoved};
 use crate::status::prometheus;
 use crate::tasks::{POLL_INTERVAL, isolate};
 
-/// Maximum number of bytes of input that are read while a client waits for other sites. The same limit holds
-/// while a client that has not given the password does not read its replies.
+/// Maximum number of bytes of input that are read while a client is blocked or waits for other sites. The same limit
+/// holds while a client that has not given the password does not read its replies. A buffer for input counts as large
+/// beyond this size.
 const MAX_READ_AHEAD: usize = 1 << 20;
 
 /// Initial size of the buffer for input. It grows with longer commands and pipelines.
@@ -203,7 +204,8 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Executes commands and delivers messages until the connection ends.
+    /// Executes commands and delivers messages until the connection ends, or turns out to be a site or a proxy. An HTTP
+    /// request for `/metrics` is answered, and ends the connection.
     async fn read_loop(&mut self) -> io::Result<ConnectionEnd> {
         // The input length below which the next command cannot be complete.
         let mut needed = 1;

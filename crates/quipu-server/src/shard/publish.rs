@@ -34,6 +34,8 @@ pub(super) struct Stamp {
 impl Shard {
     /// Publishes a message at all sites. Returns the number of receivers here and at the linked sites. In a sharded
     /// cluster, only the local receivers of an ordinary channel count.
+    ///
+    /// If other servers may subscribe, it first creates a marker file, so that a start after a crash reports a loss.
     pub(crate) fn publish(&mut self, global: &mut Global, message: Publication<'_>) -> i64 {
         let mut receivers = global.broker.channels().publish_from(None, message) as u64;
         self.report_weakened_channel(global, message.kind, message.channel);
@@ -158,7 +160,8 @@ impl Shard {
 
 /// Receiving.
 impl Shard {
-    /// Receives a Pub/Sub message or signal of another site. It is delivered once its writes are here.
+    /// Receives a Pub/Sub message or signal of another site. It is delivered once its writes are here, or is lost if
+    /// the queue of that site's held messages is full.
     ///
     /// A signal that the sender has dropped messages instead disconnects the affected subscribers at once.
     pub(crate) fn receive_published(
@@ -258,7 +261,7 @@ impl Shard {
     }
 
     /// Removes the link to a site, passes that event to this site, and disconnects the subscribers that depend on the
-    /// link.
+    /// link. Drops the other site's held messages, unless it has stopped cleanly.
     pub(crate) fn end_link(&mut self, global: &mut Global, name: NodeName) {
         let channels = global.broker.channels();
         let has_stopped = self.links.get(name).is_some_and(Link::is_closing);

@@ -171,7 +171,7 @@ impl HeldEntries {
     }
 
     /// Returns true if the entry at `position`, which the leader has sent, has not arrived, and will not arrive as a
-    /// frame.
+    /// frame. Always false while any entry is held.
     pub(super) fn has_lost(&self, position: Position, log: &RaftLog) -> bool {
         let is_known = log.contains(position) || position.index <= log.applied().index;
         self.is_empty() && !is_known && !self.arrives_as_frame(position)

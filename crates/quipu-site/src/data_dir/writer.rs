@@ -252,5 +252,5 @@ impl<F: Files> WalWriter<F> {
 /// The name of a file of the WAL until it is complete.
 const UNFINISHED: &str = "log-unfinished";
 
-/// Memory for unsynced records that is kept in any case, in bytes.
+/// Memory for unsynced records that a sync does not free, in bytes. Beginning a new file frees all of it.
 const MIN_CAPACITY: usize = 1 << 20;

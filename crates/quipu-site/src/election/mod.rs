@@ -254,7 +254,7 @@ impl Election {
         }
     }
 
-    /// Transfers the leadership, if this site is the leader. Returns the successor.
+    /// Begins to transfer the leadership, if this site is the leader. Returns the successor, if a voter can lead now.
     pub(crate) fn hand_over(&mut self, cx: &mut Cx<'_>) -> Option<NodeName> {
         self.with_raft(cx, |joined, host| joined.raft.transfer(None, host))
             .flatten()

@@ -43,7 +43,7 @@ pub struct UndeclaredRead {
     pub database: usize,
     /// The keys, as a client names them.
     pub keys: Vec<Vec<u8>>,
-    /// True if this site's reply to the read differs from the one that the script got.
+    /// True if this site's reply to the read differs from the one that the script got, or is too large to compare.
     pub is_stale: bool,
 }
 

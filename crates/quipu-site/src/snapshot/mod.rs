@@ -75,6 +75,7 @@ impl Snapshots {
     }
 
     /// Emits the next chunk of the unfinished snapshot, of about `size` bytes, and its end after the last chunk.
+    /// If the store was flushed since the snapshot began, it begins a new snapshot instead.
     pub(crate) fn save_chunk(&mut self, size: usize, peers: &mut Peers, cx: &mut Cx<'_>) {
         let Some((position, from)) = self.unfinished else {
             return;

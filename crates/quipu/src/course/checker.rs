@@ -55,7 +55,7 @@ pub(crate) struct Outcome {
 
 /// Builds and checks a project. Records a solved exercise in the user's progress.
 ///
-/// `stop` is polled during the check, which ends as interrupted once it returns true.
+/// `stop` is polled after the build. Once it returns true, the check ends as interrupted.
 pub(crate) fn check(
     project: &Project,
     settings: Settings,
@@ -199,7 +199,8 @@ impl Outcome {
         }
     }
 
-    /// The exit code: 2 stands for an unknown result, as in `quipu test`.
+    /// The exit code: 0 if solved, 2 if a task passes with too few seeds, and otherwise 1, even for a challenge with an
+    /// unknown result.
     pub(crate) const fn exit_code(&self) -> u8 {
         match self.status {
             Status::Solved => 0,
@@ -264,7 +265,8 @@ impl Outcome {
     }
 }
 
-/// Creates the project of the next unsolved exercise, unless it exists, and prints its text.
+/// Creates the project of the next unsolved exercise, unless it exists, and prints its text. Another part of the same
+/// challenge starts with a copy of the learner's sources.
 ///
 /// Returns `None`, after a message, if all other exercises are solved.
 pub(crate) fn start_next(project: &Project) -> Result<Option<Project>, Exit> {

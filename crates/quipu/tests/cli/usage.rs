@@ -1,4 +1,4 @@
-//! Usage errors: exit code 254 and one line on stderr, before anything runs.
+//! Usage errors: exit code 254 and a message on stderr, before anything runs.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

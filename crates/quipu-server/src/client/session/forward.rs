@@ -151,7 +151,8 @@ impl Session {
         Ok(())
     }
 
-    /// Forwards a command without keys to the home of all keys. Returns false if it runs here.
+    /// Forwards a command without keys to the home of all keys. Returns false if it runs here. Fails if a running
+    /// transaction would have to forward it.
     pub(in crate::client) fn forward_without_keys(
         &mut self,
         server: &mut Server,
@@ -169,7 +170,7 @@ impl Session {
         Ok(true)
     }
 
-    /// Sends a transaction to its destination.
+    /// Sends a transaction to its destination, and tracks its reads for client-side caching.
     pub(in crate::client) fn forward_transaction(
         &mut self,
         server: &mut Server,
@@ -223,7 +224,8 @@ impl Session {
         }
     }
 
-    /// Opens a batch for the destination of the running command. A transaction has `watched` keys.
+    /// Opens a batch for the destination of the running command, and sends the batch that was open. A transaction has
+    /// `watched` keys.
     pub(super) fn open_batch(
         &mut self,
         server: &mut Server,
@@ -328,7 +330,8 @@ impl Session {
         Some(result)
     }
 
-    /// Writes the replies of a batch. Elements in replies that the client cannot receive are put back.
+    /// Writes the replies of a batch. Elements in replies that the client cannot receive are put back. Once that has
+    /// happened for a client that has left, all its further replies are discarded.
     fn write_result(&mut self, server: &mut Server, mut result: BatchResult) {
         let start = self.out.bytes.len();
         let range = result.range;

@@ -1,4 +1,4 @@
-//! `quipu challenge --seeds`: attempts with many seeds, and the first failure in full.
+//! `quipu challenge --seeds`: attempts with many seeds, and the worst failure in full.
 //!
 //! An *attempt* consists of the runs of a challenge with one seed.
 
