@@ -1,6 +1,7 @@
 //! The rows for the G-Counter and the PN-Counter.
 //!
-//! A join has two *sides*, 0 and 1. Both know the same replicas, and each has the higher count for half of them.
+//! A join has two *sides*, 0 and 1. In most rows both know the same replicas, and each has the higher count for half of
+//! them.
 //!
 //! A *peer* is another CRDT library. A *floor* is a minimal implementation, whose cost is a lower bound.
 
@@ -432,7 +433,8 @@ fn pn_crdts(side: usize) -> crdts::PNCounter<u64> {
     counter
 }
 
-/// Returns a `crdt-kit` PN-Counter. It can only count in steps of one, so its counts are smaller than the others'.
+/// Returns a `crdt-kit` PN-Counter. It can only count in steps of one, so its counts are smaller than the others'. Side
+/// 1 has the higher count for every replica.
 fn pn_kit(side: usize) -> crdt_kit::PNCounter {
     let actors = actor_ids(MANY);
     let mut counter = crdt_kit::PNCounter::new(actors[MANY / 2]);

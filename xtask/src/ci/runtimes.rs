@@ -68,7 +68,7 @@ fn check_go(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the commands of `docs/harness/rust-nodes.md`.
+/// Builds the example of `docs/harness/rust-nodes.md`, and checks that it passes its test, but fails with `--volatile`.
 fn check_rust(root: &Path) -> Result<()> {
     run(cargo(root).args([
         "build",

@@ -1,8 +1,11 @@
-//! Checks of every read, which Maelstrom lacks: bounds, the node's own acknowledged writes, monotonic reads.
+//! Checks that Maelstrom lacks. Those here are shared: nodes answer, serve requests, and agree in the end.
 //!
-//! They hold for every counter or set that is eventually consistent with sticky sessions, because they compare a read
-//! only with what its own node acknowledged and with what was invoked at all. They are reported separately from
-//! Maelstrom's verdict, and count only under `strict`.
+//! Workloads add checks of every read, such as bounds, read-your-writes and monotonic reads. These three hold for every
+//! counter or set that is eventually consistent with sticky sessions, because they compare a read only with what its
+//! own node has acknowledged or shown, and with what was invoked at all.
+//!
+//! The checks are reported separately from Maelstrom's verdict, and count only under `strict` or as a goal of a
+//! challenge.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

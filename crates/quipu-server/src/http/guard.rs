@@ -85,7 +85,11 @@ const BODY_PER_KEY_SIZE: usize = 4;
 const MIN_BODY_LIMIT: usize = 64 << 10;
 
 impl Rules {
-    /// Checks the origin and the credentials of a request, and logs the caller in. Public paths need no credentials.
+    /// Checks the origin and the credentials of a request, and logs the caller in. Public paths get only the check of
+    /// the origin.
+    ///
+    /// With token secrets, a path under `/v1/` needs a token or a password. A request without either must have a safe
+    /// `Host`, except at an address for metrics that is not local.
     pub(super) async fn admit(
         &self,
         request: &Request,
@@ -100,7 +104,7 @@ impl Rules {
             return self.admit_token(token, request, caller).await;
         }
 
-        // True if the request is served without a password.
+        // True if the request is served without a password. A metrics address that is not local accepts any host name.
         let is_open = if self.is_for_metrics {
             self.is_local
         } else {
@@ -175,7 +179,8 @@ impl Rules {
         }
     }
 
-    /// Checks a token and its client's rate, and logs in as the default user. Endpoints check the rights.
+    /// Checks a token and its client's rate, and logs in as the default user. Refuses `/v1/commands` and paths outside
+    /// `/v1/`. Endpoints check the other rights.
     async fn admit_token(
         &self,
         token: &str,

@@ -387,6 +387,7 @@ impl Link {
     }
 
     /// Records that this site is being asked for messages to send. Returns the classes that have no room for new ones.
+    /// With signals, data has none until the other site has sent something.
     pub(crate) fn offer(&mut self, now: u64) -> Backlog {
         self.offered = now;
         // Send no data before the other site's first messages, which say what it already has.
@@ -398,8 +399,9 @@ impl Link {
         }
     }
 
-    /// Returns the next batch, and the writer's step after it. The batch has all heartbeats, about `room` bytes of
-    /// other messages, and an acknowledgement. Its bytes count as in flight from now on.
+    /// Returns the next batch, and the writer's step after it. The batch has all heartbeats, other messages up to about
+    /// the smaller of `room` and twice `BATCH`, and an acknowledgement if the other site supports signals. Its bytes
+    /// count as in flight from now on.
     pub(crate) fn take_batch(
         &mut self,
         room: usize,

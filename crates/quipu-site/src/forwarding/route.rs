@@ -100,7 +100,9 @@ impl Context<'_> {
         )
     }
 
-    /// Returns the destination of a command, or `None` if it runs at this site.
+    /// Returns the destination of a command, or `None` if it runs at this site. Also returns `None` for a command that
+    /// can block, and for one that is not routed by key on a server with several ranges: the host forwards those
+    /// itself.
     pub(super) fn destination(
         &self,
         site: &Site,
@@ -146,7 +148,7 @@ impl Context<'_> {
     }
 
     /// Returns true if a command is local, and would have the same effect at a home. Returns false if it blocks, or if
-    /// its expected reply exceeds [`MAX_CARRIED_REPLY`].
+    /// its expected reply exceeds [`MAX_CARRIED_REPLY`]. The replies of a transaction have no such limit.
     pub(super) fn can_carry(&self, site: &Site, command: &CommandSpec, args: &[&[u8]]) -> bool {
         if command.has(flag::RUNS_QUEUE) {
             let queue = self.queue.unwrap_or_default();

@@ -28,7 +28,8 @@ pub(super) struct Saver {
     saving: Option<Saving>,
     /// True if the shared log lacks changes that the WAL no longer has. Only a snapshot can bring them.
     is_required: bool,
-    /// The store's flush count when the newest snapshot began. A new site could not apply the later flushes.
+    /// The store's flush count when this site's latest complete snapshot began. A new site could not apply the later
+    /// flushes.
     flushes: u64,
     /// The size of the messages since the newest snapshot.
     bytes_since_snapshot: u64,

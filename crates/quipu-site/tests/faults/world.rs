@@ -611,6 +611,8 @@ impl World {
 
     /// Heals the network, starts all stopped sites, and runs until all sites are idle and have the same version. Fails
     /// if that takes too many rounds.
+    ///
+    /// Message loss stays off afterwards. In a class that loses directories, a site may be restarted with an empty one.
     pub(crate) fn converge(&mut self) -> Result<(), String> {
         self.cuts.clear();
         self.delays.values_mut().for_each(|delay| delay.until = 0);

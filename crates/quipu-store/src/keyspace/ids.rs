@@ -138,7 +138,7 @@ impl Object {
         Some(fields.put_pairs(bytes, &refunded.collect::<Vec<_>>()))
     }
 
-    /// Forgets the ids whose increments satisfy `is_over`.
+    /// Examines the next batch of ids, and forgets those whose increments all satisfy `is_over`.
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
         // The ids of a stock belong to the increments of its shares.
         let shares = self

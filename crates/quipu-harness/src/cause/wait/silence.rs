@@ -57,8 +57,8 @@ impl<'a> Wait<'_, 'a> {
         ))
     }
 
-    /// True if the node reacts to the service's answers: more of its requests directly follow an answer than other
-    /// clients' requests explain.
+    /// True if the node reacts to the service's answers: more of its RPCs directly follow an answer than other clients'
+    /// requests explain.
     fn acts_on_answers(&self, rpcs: &[ServedRpc<'a>]) -> bool {
         let mut answers: Vec<usize> = rpcs
             .iter()
@@ -174,7 +174,8 @@ impl<'a> Wait<'_, 'a> {
         })
     }
 
-    /// Detects that the node sent a message to another node, and then stopped reacting to requests.
+    /// Detects that the node's first message of the wait went at once to another node, and that the node then ignored
+    /// all later requests.
     pub(super) fn waits_for_peer(&self) -> Option<Cause> {
         let (id, sent) = self
             .sent_messages()

@@ -135,7 +135,8 @@ impl<'w, 'a> World<'w, 'a> {
         replies(before) < replies(after)
     }
 
-    /// All possible next steps, with the states that they lead to.
+    /// All possible next steps, with the states that they lead to. `bounds` limits the timers that fire and the answers
+    /// that are lost in one execution.
     pub(super) fn successors(
         &mut self,
         global: &Global,
@@ -233,8 +234,8 @@ impl<'w, 'a> World<'w, 'a> {
         Ok(Some((Step::Request(node_byte(node)), after)))
     }
 
-    /// Adds the steps in which a service executes an RPC of the node, even if the node no longer waits for the
-    /// answer.
+    /// Adds the steps in which a service executes an RPC of the node, even if the node no longer waits for the answer.
+    /// Under `Rule::Definition`, only requests for a timestamp have such a step.
     fn add_execution_steps(
         &mut self,
         global: &Global,

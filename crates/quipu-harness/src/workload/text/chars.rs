@@ -1,4 +1,6 @@
 //! The characters of a history, with the operations that inserted and deleted each, or may have.
+//!
+//! Clients insert each code point at most once, so a character identifies its insertion.
 
 use std::cmp::Reverse;
 
@@ -135,8 +137,9 @@ impl<'a> Chars<'a> {
         self.history[inserted_char.op].invoked
     }
 
-    /// The anomalies of a text that was shown at the time `by`. It must contain all of `expected`, which are indices
-    /// into `all`, and no character for which `is_deleted` holds.
+    /// The anomalies of a text that was shown at the time `by`. It must contain `expected`, which are indices into
+    /// `all`, except those that indeterminate deletions explain. It must not contain a character twice, before its
+    /// insertion, or if `is_deleted` holds for it.
     pub(super) fn anomalies<'l>(
         &'l self,
         text: &str,

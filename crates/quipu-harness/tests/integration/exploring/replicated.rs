@@ -1,4 +1,5 @@
-//! The replicated types under every fault, and the failure that each has when its safeguard is left out.
+//! The replicated types under network faults, kills and pauses, and the failure that each has when its safeguard is
+//! left out.
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Options, Plan, Workload};
 use quipu_harness::run::simulate;

@@ -142,8 +142,8 @@ fn value_in_file(server: &Server, name: &str) -> Option<String> {
     }
 }
 
-/// Writes the settings that clients have changed into the file given by `--config`. Without an ACL file, it also
-/// writes the users.
+/// Writes the settings that clients have changed into the file given by `--config`. Without an ACL file, it also writes
+/// the users if they have changed. It then fails and writes nothing if some come from an included file or a flag.
 pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     let file = server
         .global

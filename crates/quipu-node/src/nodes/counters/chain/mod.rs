@@ -45,8 +45,8 @@
 //! before it reads.
 //!
 //! Timeouts adapt to the store's round-trip time (`timeout.rs`). A request that goes through a helper needs two round
-//! trips within the 4.5 s that a client waits. The writer therefore pipelines its swaps: it sends the next swap before
-//! the previous swap is answered (`writer.rs`).
+//! trips within its deadline of 4.5 s. The writer therefore pipelines its swaps: it sends the next swap before the
+//! previous swap is answered (`writer.rs`).
 //!
 //! Left out: leases that would let reads avoid the swap. They need clocks.
 
