@@ -3,7 +3,8 @@
 //! Usually there is one range, 1 to n, which is stored inline. Numbers start at 1.
 //!
 //! *Cost* for r ranges: looking up or adding a range takes O(log r). Operations with a set of r' < r ranges
-//! take O(r' log r).
+//! take O(r' log r) and the ranges found. But `a.join(b)` and `a.includes(b)` can visit every range of `b`, and
+//! `a.difference(b)` visits every range of `a`.
 
 use core::num::NonZeroU64;
 

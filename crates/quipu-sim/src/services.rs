@@ -40,7 +40,7 @@ pub enum SeqKvModel {
     /// Like [`SeqKvModel::Maelstrom`], but callers never go back in time: sequentially consistent, with random stale
     /// answers.
     Strict,
-    /// Always the least helpful answer that is allowed. A node that passes is correct by definition, not by luck.
+    /// The least helpful answer that is allowed, not a random one. A loop that retries a swap still makes progress.
     Adversary,
 }
 

@@ -319,6 +319,7 @@ pub(crate) fn shell_command(args: &[String]) -> String {
 }
 
 /// Returns the command-line arguments for these options. Omits default values, except for the workload and the seed.
+/// Options without a flag, such as `challenge` and `ends_partitioned`, are lost.
 pub(crate) fn option_args(options: &Options, defaults: TestDefaults) -> Vec<String> {
     let default = Options::default();
     let mut args = vec!["-w".into(), options.workload.to_string()];

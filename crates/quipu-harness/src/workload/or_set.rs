@@ -67,7 +67,8 @@ impl Rules for OrSet {
         .unknown_if(ledger.inconclusive_reason(shows))
     }
 
-    /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
+    /// Checks that every read reflects the adds and removes that its node had acknowledged, and shows nothing that had
+    /// not been added by then.
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let ledger = ledger(incarnations, history);
         let mut standing = SurvivorCursor::new(&ledger);

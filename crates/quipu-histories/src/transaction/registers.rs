@@ -78,8 +78,8 @@ pub(super) fn infer(
     evidence
 }
 
-/// Finds transactions that wrote a register and then read another transaction's value there. Returns a ww dependency
-/// for each: the transaction, the one that overwrote it, and the cause.
+/// Finds successful transactions that, after their last write to a register, read another committed transaction's value
+/// there. Returns a ww dependency for each: the transaction, the one that overwrote it, and the cause.
 ///
 /// Returns nothing if a transaction finds a register absent after writing it, because reads then ignore the writes of
 /// their own transaction.

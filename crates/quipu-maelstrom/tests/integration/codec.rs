@@ -1,4 +1,5 @@
-//! Tests that encode and decode every kind of message and compare it with its text on the wire.
+//! Tests that encode and decode messages and compare them with their text on the wire. Those of logs and transactions
+//! are not among them.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

@@ -94,7 +94,8 @@ impl Executor {
     }
 
     /// Runs a task, and returns the recorded reply: one reply for each command of a pipeline, or an array for a
-    /// transaction. The array is null if a watched key has changed.
+    /// transaction. The array is null if a watched key has changed. A transaction that is a batch of an outbox ends
+    /// early, with null or an error, if its `QUIPU.FROM` replies so.
     pub(super) fn run(
         &self,
         task: &Task,
@@ -191,7 +192,8 @@ pub(super) fn load_watched(task: &Task, store: &mut Store, source: Option<&mut S
 }
 
 /// Puts back the elements that a task popped for a client that has disconnected, last command first. Also puts back the
-/// units that it took from a stock. Returns false if nothing was put back.
+/// units that it took from a stock, unless it passed an idempotency id. A transaction of several commands is not
+/// undone. Returns false if nothing was put back.
 pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
     let Ok(database) = store.database(task.database) else {
         return false;

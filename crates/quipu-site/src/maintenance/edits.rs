@@ -17,8 +17,9 @@ const MAX_REWRITTEN: usize = 100;
 /// Time between two requests of a read replica for the same strings, in milliseconds.
 const ASK_EVERY: u64 = 1000;
 
-/// Folds the causally stable edits into their strings, and rewrites the strings on which sites may differ. `others`
-/// includes the sites that are joining over links.
+/// Folds the causally stable edits into their strings, and rewrites the strings on which sites may differ. Once edits
+/// take too much memory, it waits only for the linked sites. Does nothing while the site is loading or its clock is
+/// unverified. `others` includes the sites that are joining over links.
 pub(super) fn fold(
     others: &[NodeName],
     peers: &Peers,

@@ -83,7 +83,7 @@ fn forward_backward_and_inward_insertions_of_one_author_are_one_run() {
     }
 }
 
-/// Three authors insert 3,000 items at random indexes of one list.
+/// Three authors insert 3,000 items at random indexes of one list, most of them among the first five.
 #[test]
 fn a_position_lies_between_its_neighbours() {
     let mut random = 1_u64;

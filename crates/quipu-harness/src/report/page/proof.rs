@@ -13,7 +13,7 @@ use super::text::escape;
 use crate::check::{Checked, Proof, describe_operation};
 use crate::history::{Operation, Outcome};
 
-/// The number of contradictions on the page.
+/// Maximum number of contradictions on the page.
 const MAX_PROOFS: usize = 5;
 
 /// Width of a character, rounded up.

@@ -42,7 +42,7 @@ pub(super) struct Change {
 /// One way to execute a request.
 #[derive(Clone, Debug)]
 pub(super) struct Way {
-    /// The state that the answer comes from.
+    /// The state that the answer comes from, or the new state if the request makes a change.
     pub(super) state: u8,
     pub(super) result: KvResult,
     /// The services afterwards.

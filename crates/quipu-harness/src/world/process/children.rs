@@ -2,8 +2,8 @@
 //!
 //! Each stream has its own thread, because each may block. Stdout is read in blocks of whole lines, and stderr goes to
 //! the node's log. Stdin is written from an unbounded queue, so that a paused node cannot block the harness. A fourth
-//! thread waits for the process to end. The threads make no decisions: they send everything as a [`ChildEvent`] to the
-//! world's loop.
+//! thread waits for the process to end. The threads make no decisions: stdout and the end of the process reach the
+//! world's loop as a [`ChildEvent`].
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};

@@ -20,7 +20,7 @@ impl Store {
         Self { node, service: service.to_owned() }
     }
 
-    /// Returns the key's value, or `None` if the key does not exist.
+    /// Returns the key's value, or `None` if the key does not exist. Ends the node if the value is not a `T`.
     pub async fn read<T: DeserializeOwned>(&self, key: impl Serialize) -> Result<Option<T>> {
         let reply = match self.node.call(&self.service, json!({"type": "read", "key": key})).await {
             Err(Error::KeyDoesNotExist) => return Ok(None),

@@ -20,11 +20,11 @@ pub struct GossipCounterSettings {
 
 /// A counter that every node answers from its own state, even in a partition. Changes spread by [`crate::Gossip`].
 ///
-/// A read includes every add that this node has acknowledged, and the adds that it has received from other nodes. Each
-/// start of a node is a separate replica, identified by the node's name and boot number. So a node that loses state in
-/// a restart never counts again from zero in a slot that peers have seen. A durable node also recovers the slots of its
-/// earlier incarnations, but never changes them. An add that does not fit into 64 bits is rejected with a definite
-/// error.
+/// A read includes every add that this node has acknowledged or received from other nodes since its start. Each start
+/// of a node is a separate replica, identified by the node's name and boot number. So a node that loses state in a
+/// restart never counts again from zero in a slot that peers have seen. A durable node also recovers the slots of its
+/// earlier incarnations, but never changes them. An add is rejected with a definite error if the slot's sum of
+/// increments or of decrements would not fit into 64 bits.
 ///
 /// The node also serves many counters by key ([`super::Count`]), whose changes are always durable. A decrement is
 /// checked only against the local value, so concurrent decrements can take such a counter below zero.

@@ -68,7 +68,7 @@ pub(super) fn server_of(handle: &ServerHandle, range: u16) -> RangeServer {
 }
 
 /// Sends a client's request, and waits at most `http-timeout` for its outcome. Registers the client for invalidations
-/// of the request's tracked keys.
+/// of the request's tracked keys. Returns `NotRun` at once if the request is too large or the link's queue is full.
 pub(super) async fn request(
     server: &ServerHandle,
     link: &ProxyLink,

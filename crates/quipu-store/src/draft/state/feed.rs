@@ -48,8 +48,8 @@ pub(super) struct Hold {
     pub(super) copied_at: u64,
 }
 
-/// The changes that a store passes on to its draft. Frames that change no held key are not queued, so they
-/// cost the draft nothing.
+/// The changes that a store passes on to its draft. Frames that change neither a held key nor metadata are not queued,
+/// so they cost the draft nothing.
 pub(crate) struct Feed {
     /// The incarnation as which the draft writes, if the store has a draft.
     group: Option<ReplicaId>,

@@ -1,4 +1,5 @@
-//! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference: an edit, or a patch.
+//! Writing strings. The frames of `APPEND` and `SETRANGE` have an edit, or else a patch or the whole value: see
+//! `merges_edits` and `write_part`.
 //!
 //! To *raise* an event is to send a keyspace notification. The *sums* of a string are the increments of a counter.
 

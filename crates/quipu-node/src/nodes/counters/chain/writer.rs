@@ -14,7 +14,7 @@ use crate::{Answer, Cx, KvError, KvRequest, RpcId, Service, Time, Value};
 const MIN_BATCHING_DELAY: Duration = Duration::from_millis(10);
 
 /// The pipeline depth: the maximum number of unconfirmed links, each derived from the previous link. Their swaps are
-/// spread evenly over one round trip, so a request waits at most an eighth of a round trip for the next swap.
+/// spread over one round trip: an eighth of it apart, but at least `MIN_BATCHING_DELAY`.
 const MAX_LINKS_IN_FLIGHT: u32 = 8;
 
 /// The writer of one chain.
