@@ -298,7 +298,7 @@ struct Neighbour(Option<Dot>);
 /// Reads an [`Anchor`] without the field `before`, for `#[serde(deserialize_with)]`.
 ///
 /// Anchors of the first release have no such field. They are read without this function, unless other values follow
-/// them in a format without names, such as postcard.
+/// them in a format without names, such as postcard. Use it only for such formats: it expects a tuple, not a map.
 ///
 /// # Errors
 /// Those of the format.

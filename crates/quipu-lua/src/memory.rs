@@ -53,7 +53,7 @@ pub(crate) struct Meter {
     used: Cell<usize>,
     /// A collection is due when `used` exceeds this.
     gc_threshold: Cell<usize>,
-    /// The maximum of `used`.
+    /// The memory limit. `used` can exceed it, because counting bytes does not check it.
     limit: Cell<usize>,
     /// The steps outside instructions since the last [`take_work`](Self::take_work).
     work: Cell<u64>,

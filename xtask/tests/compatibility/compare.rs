@@ -1,8 +1,8 @@
 //! Compares the API of a release with the current one.
 //!
-//! An API is a set of lines. A released line must stay as it is, and others may be added. A line that begins with
-//! `must` is a requirement on callers, such as `must match quipu_crdt::Json: Bool Null`. The names after its colon may
-//! be removed, but none may be added.
+//! An API is a set of lines. A released line must stay as it is, except that it may lose trait bounds. New lines may be
+//! added. A line that begins with `must` is a requirement on callers, such as `must match quipu_crdt::Json: Bool Null`.
+//! It may be removed, and so may the names after its colon. No name may be added, except a conflict with a new flag.
 
 use std::collections::BTreeSet;
 use std::fmt;

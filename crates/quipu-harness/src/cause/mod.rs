@@ -2,8 +2,8 @@
 //!
 //! A checker reports only that a result is wrong. The trace shows more: the state of the store behind each answer, lost
 //! messages and crashed nodes. Most files here search the trace, as indexed by `timeline`, for one kind of mistake.
-//! They then verify the finding by arithmetic: without the mistake, the read must be right. A *verified* cause has
-//! [`Cause::sure`] set. An unverified one still states only facts, and is reported as a possible cause.
+//! A cause is *verified*, and has [`Cause::sure`] set, if the read would be right without the mistake, or if the
+//! messages prove the mistake. An unverified one still states only facts, and is reported as a possible cause.
 //!
 //! A request that is answered late or not at all is explained by what its node sent and received meanwhile.
 //!

@@ -101,7 +101,8 @@ fn missing_elements(timeline: &Timeline<'_>, read: usize) -> Vec<MissingElement>
         .collect()
 }
 
-/// Explains a missing element that a service stored, but later lost or left out of a stale answer.
+/// Explains a missing element that a service stored, but that was overwritten, or left out of a stale answer to the
+/// reader's last RPC. Returns `None` if no RPC of the reader was served before its reply.
 fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option<Cause> {
     let MissingElement { element, read, .. } = *missing;
     let node = timeline.run.history[read].node;
@@ -160,7 +161,8 @@ fn explain_in_store(timeline: &Timeline<'_>, missing: &MissingElement) -> Option
 }
 
 /// Explains a missing element by the messages between nodes that mention it: the reader had it and crashed, such a
-/// message was lost, or none was sent to the reader. Returns `None` if the reader had it and kept running.
+/// message was lost, or none was sent to the reader. Returns `None` if the reader had it and kept running, or if
+/// the body of a message between nodes since the add is not available.
 fn explain_among_peers(timeline: &Timeline<'_>, missing: &MissingElement) -> Option<Cause> {
     let MissingElement {
         element,

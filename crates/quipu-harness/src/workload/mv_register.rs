@@ -87,7 +87,8 @@ impl Rules for MvRegister {
         )
     }
 
-    /// Checks that every read shows what its node acknowledged, and nothing that had not been written by then.
+    /// Checks that every read shows the values that its node acknowledged, or values that replaced them. It must show
+    /// no value twice, none that was not written by then, and none whose replacement its node had acknowledged.
     fn check_reads(&self, incarnations: &Incarnations, history: &[Operation]) -> Vec<ReadCheck> {
         let writes = Writes::new(incarnations, history);
         let mut acknowledged: Vec<&Operation> = history

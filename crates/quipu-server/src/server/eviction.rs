@@ -51,7 +51,8 @@ impl EvictingRange {
     }
 }
 
-/// Evicts keys before a range runs commands, if there is a memory limit.
+/// Evicts keys before a range runs commands. Does nothing without a memory limit, or if the allocator does not report
+/// its usage (`config.allocated`).
 #[inline]
 pub(crate) fn make_room(server: &mut Server, range: u16) {
     if server.global.config.max_memory > 0 && server.global.config.allocated.is_some() {
@@ -71,7 +72,8 @@ pub(crate) fn recheck_if_full(server: &mut Server, range: u16) -> bool {
     !is_full(server)
 }
 
-/// Evicts keys if memory is over the limit. If none can be evicted, the range refuses commands that need memory.
+/// Evicts keys for up to one time slice if memory is over the limit. If none can be evicted, the range refuses commands
+/// that need memory. Evicts nothing while a script is paused or the range is loading.
 pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
     let Ok((shard, global)) = server.shard_mut(range) else {
         return;

@@ -38,7 +38,7 @@ fn home_statuses(shards: &Shards) -> BTreeMap<&str, &'static str> {
     all
 }
 
-/// Returns true if the sites of some range have no home of all keys.
+/// Returns true if some range has several sites, but no home for the empty key prefix, which covers all keys.
 fn lacks_home(shards: &Shards) -> bool {
     shards.iter().any(|shard| shard.home_health.is_missing())
 }

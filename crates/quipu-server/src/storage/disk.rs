@@ -114,7 +114,7 @@ struct DiskState {
     busy_count: AtomicU64,
 }
 
-/// The part of the shared state that commands do not read. Its lock is never held during I/O.
+/// The part of the shared state that most commands do not read. Its lock is never held during I/O.
 #[derive(Default)]
 struct DiskStatus {
     /// The positions at which the segments of the WAL begin, ascending.

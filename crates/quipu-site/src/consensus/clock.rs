@@ -91,7 +91,8 @@ impl GroupClock {
     }
 
     /// Returns the lag that a new leader must use if its last entry is from `term`. The lag is never negative, so the
-    /// group's clock is never ahead of the leader's wall clock.
+    /// group's clock is never ahead of the leader's wall clock. It is at most `MAX_CLOCK_SKEW`, which is also the lag
+    /// after a leader whose clock is unknown.
     pub(super) fn lag_after(&self, term: Term) -> u64 {
         match self.lag(term) {
             Some(lag) => u64::try_from(lag).unwrap_or(0).min(MAX_CLOCK_SKEW),

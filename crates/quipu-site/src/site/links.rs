@@ -162,7 +162,8 @@ impl Site {
         self.peers.get(name)
     }
 
-    /// Returns the linked sites, and the other members that were linked since the start.
+    /// Returns the linked sites, and the other members that were linked since the start. Links with a witness do not
+    /// count.
     pub fn peers(&self) -> impl Iterator<Item = (NodeName, &Peer)> {
         self.peers
             .iter()
@@ -208,7 +209,8 @@ impl Site {
     }
 
     /// Sends a peer everything that is due, with about `room` bytes of data: a clock reading and subscriber counts, and
-    /// then either the next part of a snapshot, or a heartbeat, frames, Raft entries and requests.
+    /// then either the next part of a snapshot, or a heartbeat, frames, Raft entries and requests. A link with a
+    /// witness gets only Raft entries.
     pub(super) fn fill_link(
         &mut self,
         name: NodeName,
@@ -477,7 +479,8 @@ impl Site {
     }
 }
 
-/// Begins to send a snapshot to a peer that cannot apply a `FLUSHALL`, unless one is already being sent.
+/// Begins to send a snapshot to a peer that cannot apply a `FLUSHALL`, unless one is already being sent or this site
+/// is loading.
 fn begin_snapshot_for_flush(name: NodeName, peer: &mut Peer, cx: &mut Cx<'_>) {
     if peer.is_linked() && !peer.is_sending_snapshot() && !cx.replica.is_loading() {
         peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);

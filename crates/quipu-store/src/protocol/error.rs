@@ -1,4 +1,4 @@
-//! Error replies of commands. The texts are those of Redis, because clients compare them.
+//! Error replies of commands. Errors that Redis also has use its texts, because clients compare them.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,11 +9,12 @@ pub(crate) type Result<T = (), E = ErrorReply> = std::result::Result<T, E>;
 
 /// An error reply of the Redis protocol: a code in upper case, followed by a message.
 ///
-/// Callers may branch on the [code](Self::code). The message is only for the client.
+/// Callers may branch on the [code](Self::code), or on a `ReplyErrorKind`. Otherwise the message is only for the
+/// client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorReply(Cow<'static, str>);
 
-/// Maximum number of bytes that an error quotes of an unknown name, and of the arguments after it.
+/// Maximum number of bytes that an error quotes of an unknown command or subcommand, and of a command's arguments.
 const MAX_QUOTED_BYTES: usize = 128;
 
 /// The error reply for a value or an argument that is not a 64-bit integer.

@@ -5,7 +5,7 @@ use super::error::{ErrorReply, Result};
 use super::glob::glob_matches;
 use crate::collections::{Cells, Table};
 
-/// The maximum number of invisible entries, such as expired keys, that one page skips.
+/// The number of entries beyond `COUNT` that one page may examine, to skip invisible ones such as expired keys.
 const MAX_SKIPPED: usize = 10_000;
 
 /// The kind of entries that a command scans, which determines its valid options.
@@ -99,7 +99,8 @@ impl<'a> Scan<'a> {
             .collect()
     }
 
-    /// Returns the next cursor, which is 0 at the end, and the matches among the next `count` visible entries.
+    /// Returns the next cursor, which is 0 at the end, and the matches among the next `count` visible entries. The page
+    /// ends earlier once it has examined `count + MAX_SKIPPED` entries.
     pub(crate) fn page<'b, V: Clone, const BLOCK: usize>(
         &self,
         table: &'b Table<V, BLOCK>,

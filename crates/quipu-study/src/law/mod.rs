@@ -184,9 +184,8 @@ fn fixed_point(next: impl Fn(f64) -> f64) -> f64 {
     rate
 }
 
-/// The error of a prediction, in percent of the measurement.
+/// The error of a prediction, in percent of the measurement. It is 100 if the measurement is not positive.
 pub fn error_percent(predicted: f64, measured: f64) -> f64 {
-    // Without a measurement, the error counts as 100 %.
     if measured > 0.0 {
         100.0 * (predicted - measured) / measured
     } else {

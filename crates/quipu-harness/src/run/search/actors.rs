@@ -377,12 +377,12 @@ impl<'a> Actors<'a> {
 }
 
 impl Local {
-    /// Returns true if the node's next input can only be the answer to its single open RPC, or a timeout. `requests` is
-    /// the total number of requests of its client.
+    /// Returns true if the node's next input can only be the answer to its single open RPC, that RPC's timeout, or a
+    /// message from another node. `requests` is the total number of requests of its client.
     ///
-    /// The delay of that answer then makes no difference to the node, so the search may deliver it at once. If the
-    /// client learns earlier that an operation has ended, the correctness check only becomes stricter for later
-    /// operations.
+    /// If no such message can arrive, the delay of the answer makes no difference to the node, so the search may
+    /// deliver it at once. If the client learns earlier that an operation has ended, the correctness check only becomes
+    /// stricter for later operations.
     pub(super) fn awaits_one_answer(&self, requests: usize) -> bool {
         let open = self
             .rpcs

@@ -104,7 +104,7 @@ impl Node {
     }
 
     /// Passes the next line of the inbox, if any, to the program and runs it until it waits or ends. Appends its output
-    /// and its end to `events`. Does nothing if the node has ended.
+    /// and its end to `events`. The first step passes no line. Does nothing if the node has ended.
     ///
     /// Fails, and kills the host, if the program does something that cannot be simulated.
     pub(super) fn step(

@@ -45,7 +45,8 @@ pub(super) fn unsubscribe(
     Ok(Response::Written)
 }
 
-/// `PUBLISH`, or `SPUBLISH` if `IS_SHARDED`. Replies with the number of receivers at all linked sites.
+/// `PUBLISH`, or `SPUBLISH` if `IS_SHARDED`. Replies with the number of receivers here and at the linked sites. In a
+/// sharded cluster, `PUBLISH` counts only the receivers at this server.
 pub(super) fn publish<const IS_SHARDED: bool>(
     server: &mut Server,
     _: &mut Session,

@@ -99,7 +99,7 @@ impl Fields {
     }
 
     /// Returns whether a field exists. Returns `None` if the field is more than one plain value: it has
-    /// increments, an expiry or concurrent values.
+    /// increments, an expiry or concurrent values. A table also returns `None` for a removed field that it still holds.
     #[inline]
     pub(crate) fn has_plain(&self, field: &[u8]) -> Option<bool> {
         let is_plain = match self {
@@ -287,7 +287,7 @@ impl Fields {
         self.expiry(field) == Some(0) && self.scalar(field).is_some_and(|scalar| !scalar.is_alive())
     }
 
-    /// Returns the fields of a table in the order of their expiries, starting at `from`.
+    /// Returns the fields with expiry metadata in the order of their expiries, starting at `from`. A block yields none.
     pub(crate) fn by_expiry(
         &self,
         from: ScheduleEntry,
