@@ -1,7 +1,8 @@
 //! The key-value interface over memory: the reference for the other engines, and a store for tests.
 //!
-//! Every operation is one step under one lock. A [`Wire`] may lose replies, so that callers can be tested with
-//! operations that happened without an answer. Nothing is durable; [`Memory::clear`] simulates a restart.
+//! Each round trip is one step under one lock; an optimistic or leased add takes several. A [`Wire`] may lose replies,
+//! so that callers can be tested with operations that happened without an answer. Nothing is durable;
+//! [`Memory::clear`] simulates a restart.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -77,7 +78,7 @@ impl Memory {
     }
 
     /// Simulates one round trip: runs `step` under the lock, and returns its result if the wire lets the reply
-    /// pass. If the reply is lost, the step has still happened.
+    /// pass. If the reply is lost, the step has still happened. If the wire is already cut, it does not run.
     async fn step<T>(
         &self,
         step: impl FnOnce(&mut Store) -> Result<T, KvError>,

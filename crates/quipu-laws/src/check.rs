@@ -106,7 +106,8 @@ impl fmt::Display for Report {
     }
 }
 
-/// Runs random executions and checks each against all laws. A panic of the type breaks [`Law::NoPanic`].
+/// Runs random executions and checks each against the laws that the settings and the type allow. A panic of the type
+/// during an execution breaks [`Law::NoPanic`].
 ///
 /// # Errors
 /// The first [`Failure`], shrunk.

@@ -223,7 +223,7 @@ impl Table {
     }
 
     /// Returns the key and value after `key`, or the first pair for `nil`, as Lua's `next` does. Returns two `nil`s at
-    /// the end. Fails if the table does not have `key`.
+    /// the end. Fails if `key` has no slot in the table. A key that was just removed still has one.
     pub(crate) fn next(&self, key: &Value) -> Result<(Value, Value), BadKey> {
         let parts = self.0.parts.borrow();
         let meter = &*self.0.meter;
@@ -254,7 +254,8 @@ impl Table {
     }
 
     /// The fast path of `table.insert`: inserts at a 1-based index, and shifts the elements up to `last`. Returns
-    /// false, and does nothing, unless `last` is the last element and the array has room for one more.
+    /// false, and does nothing, unless `last` is the last element, `index` is in `1..=last`, and the array has room for
+    /// one more.
     pub(crate) fn insert_at(&self, index: usize, last: usize, value: &Value) -> bool {
         let mut parts = self.0.parts.borrow_mut();
         let meter = &*self.0.meter;

@@ -15,7 +15,8 @@ use crate::time::Time;
 ///
 /// # Guarantees of the runtime
 /// - [`Event::Start`] comes first and once. A crash drops the node. The restarted node is a new value that gets its own
-///   `Start`, with the durable records and a new [`Cx::boot`] number.
+///   `Start`, with the durable records and a new [`Cx::boot`] number. A runtime without storage treats each record as
+///   durable at once, and recovers none.
 /// - Events come one at a time: nothing else happens while `step` runs.
 /// - [`Cx::now`] never goes back.
 /// - Every [`Cx::ask`] gets exactly one [`Event::Answer`]: the service's answer, or [`KvError::Unknown`] after the

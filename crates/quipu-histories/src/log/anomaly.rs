@@ -11,7 +11,7 @@ pub struct Message {
     pub value: i64,
 }
 
-/// The name of an anomaly. All but the last are defined by Jepsen's Kafka workload.
+/// The name of an anomaly. All but `UnsentMessage` and `UncommittedOffset` are defined by Jepsen's Kafka workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anomaly {
     /// Two messages at one offset.

@@ -35,7 +35,8 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Reads and checks all files that the settings name.
+    /// Reads and checks the certificates and keys that the settings name. The authorities are read only if this server
+    /// verifies its clients or other sites.
     pub(crate) fn load(tls: &Tls) -> Result<Self, TlsError> {
         match (&tls.client_cert_file, &tls.client_key_file) {
             (Some(cert), Some(key)) => _ = pem::read_identity(cert, key)?,
@@ -151,7 +152,8 @@ pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), RandomError> {
         .map_err(|_| RandomError)
 }
 
-/// Returns the settings of links to other sites. Fails if those sites could not verify this one.
+/// Returns the settings of links to other sites. Fails without an authority, or if those sites could not parse this
+/// site's certificates. It does not check who has signed them.
 fn link_config(tls: &Tls) -> Result<ClientConfig, TlsError> {
     if tls.authorities().is_empty() {
         return Err(TlsError::NoClusterAuthority);

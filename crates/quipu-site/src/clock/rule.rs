@@ -136,7 +136,8 @@ impl Vote {
         step > MAX_DRIFT
     }
 
-    /// Decides whether to use the host clock, and which time to keep otherwise.
+    /// Decides whether to use the host clock, and which time to keep otherwise. The trust becomes `Confirmed` if a
+    /// peer's time agrees with the result.
     pub(super) fn decide(&mut self) {
         // Hysteresis: without it, a clock near the limit would flap between used and ignored.
         let limit = if self.override_offset.is_some() {

@@ -41,7 +41,7 @@ impl Confirmed {
         self.version.clone().joined(&own)
     }
 
-    /// Returns true if the latest heartbeat omitted changes because they were not written yet.
+    /// Returns true if the WAL had unwritten changes at the latest heartbeat, even if only this incarnation's own.
     pub(crate) const fn has_pending(&self) -> bool {
         self.next.is_some()
     }

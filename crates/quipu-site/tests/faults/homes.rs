@@ -96,7 +96,7 @@ impl World {
         self.converge().expect("no fault has happened");
     }
 
-    /// Gives each machine a random clock offset, and lets the cluster converge.
+    /// Gives each machine a random clock offset, advances the time by 20 seconds, and lets the cluster converge.
     pub(crate) fn skew_clocks(&mut self) {
         for machine in &mut self.machines {
             machine.clock_offset = self.rng.i64(-SKEW..SKEW);

@@ -10,7 +10,8 @@ use super::reply::{ToReply, write_entries};
 /// The maximum number of entries that a client may request with a negative count, which allows repetitions.
 const MAX_REPETITIONS: i64 = 10_000_000;
 
-/// Returns `count` distinct random indexes below `len`, or all of them if there are fewer.
+/// Returns `count` distinct random indexes below `len`, or all of them if there are fewer. Their order is not always
+/// random: a small sample is sorted.
 pub(crate) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng) -> Vec<usize> {
     // Few indexes rarely collide, so drawing them is cheaper than shuffling all.
     if count < len / 3 {

@@ -157,7 +157,7 @@ impl Expiries {
         self.0.last().map_or(0, |expiry| expiry.until)
     }
 
-    /// Returns the expiry, if there is exactly one and it is effective.
+    /// Returns the expiry, if there is exactly one, and it is no mark and ends after time 0. It can be `NEVER`.
     #[inline]
     pub(crate) fn only(&self) -> Option<&Expiry> {
         match &self.0[..] {
@@ -336,7 +336,7 @@ impl Expiries {
         before.map(|mark| mark.since).max().unwrap_or(0)
     }
 
-    /// Returns a time after which no value under the key was written.
+    /// Returns an upper bound for the rounded times at which the key's values were written.
     pub(crate) fn latest(&self, history: &History) -> u64 {
         let latest_mark = self.marks().map(|mark| mark.since).max().unwrap_or(0);
         latest_mark.max(history.times.latest())

@@ -68,7 +68,8 @@ impl Labels {
 pub(crate) enum Style {
     /// A summary for people.
     Summary,
-    /// The summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs.
+    /// The summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs. Only
+    /// a failure that the goals do not show adds the run's own verdict.
     Goals,
     /// The run as a list of steps, then the summary.
     Story,

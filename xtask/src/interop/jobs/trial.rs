@@ -36,7 +36,8 @@ pub(super) struct Count {
     pub(super) missing: Vec<usize>,
     /// The numbers of the jobs that ran more than once.
     pub(super) repeated: Vec<usize>,
-    /// The longest time without a finished job after the home was killed. `None` without `--failover`.
+    /// The longest time without a finished job from the kill of the home until `JOBS_AFTER_OUTAGE` more jobs had
+    /// finished. `None` without `--failover`.
     pub(super) outage: Option<Duration>,
 }
 

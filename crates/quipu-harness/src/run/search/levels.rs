@@ -51,7 +51,8 @@ struct Path {
 const WATCH_EVERY: u64 = 4096;
 
 impl Levels<'_, '_, '_> {
-    /// Expands the states level by level, and stops at the first level with a violation.
+    /// Expands the states level by level, and stops at the first level with a violation. Gives up when `watch` stops
+    /// it or the bound on states is reached. `Verdict::Right` covers only the executions below `step_limit`.
     pub(super) fn run(mut self) -> Result<Verdict, Unsearchable> {
         let mut paths = Paths(Vec::new());
         let mut level = Level::new();

@@ -53,7 +53,8 @@ pub(super) fn members(
     Ok(Response::array(lists.into_iter().flatten()))
 }
 
-/// Removes a member, and stops keeping the WAL for it. Replies with the number of shards that had it.
+/// Removes a member, and stops keeping the WAL for it. Replies with the number of shards that had it. A shard refuses
+/// to remove a voter while it cannot reach its elected home.
 pub(super) fn forget(
     server: &mut Server,
     session: &mut Session,
@@ -197,8 +198,9 @@ fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
         .collect()
 }
 
-/// Moves a home although the command was rejected because the WAL cannot be written, and writes the reply. Returns
-/// false, without a reply, for any other command or rejection, and if this site is not the home.
+/// Moves a home although the command was rejected because the WAL cannot be written, and writes the reply. The reply
+/// is an error if the move is unsafe. Returns false, without a reply, for any other command or rejection, for a move to
+/// `auto`, with options or in a transaction, and if this site is not the home.
 ///
 /// The move is sent although the WAL lacks it. The data directory gets the marker file `behind`, which says that peers
 /// may have changes that it lacks. So after a crash the site learns of the move from them before it decides anything.

@@ -43,7 +43,7 @@ pub(super) struct TestCluster {
 
 impl TestCluster {
     /// Starts one site for each character: `v` is a voter, `w` a voting witness, `s` a spare site and `x` a spare
-    /// witness.
+    /// witness. The voters must come first, and there are at most six sites.
     pub(super) fn new(kinds: &str, seed: u64) -> Self {
         let site = |(kind, name): (char, &str)| Voter {
             name: NodeName::new(name),
@@ -115,7 +115,7 @@ impl TestCluster {
         }
     }
 
-    /// Runs until a condition holds, and returns the time that this took.
+    /// Runs until a condition holds, and returns the time that this took. Panics after `limit` milliseconds.
     pub(super) fn run_until(&mut self, limit: u64, condition: impl Fn(&Self) -> bool) -> u64 {
         let start = self.now;
         while !condition(self) {

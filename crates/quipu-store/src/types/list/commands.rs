@@ -536,8 +536,8 @@ fn cut_elements(store: &mut Store, key: &[u8], ranges: Spans) {
     }
 }
 
-/// Removes the elements between positions, and records the removal for the race detector. For commands whose
-/// reply reveals that they removed these elements.
+/// Removes the elements between positions, and records the removal of the first for the race detector. For
+/// commands whose reply reveals that they removed these elements.
 fn cut_and_record(store: &mut Store, key: &[u8], ranges: Spans) {
     let first = ranges.first().map(|(first, _)| first.clone());
     cut_elements(store, key, ranges);
