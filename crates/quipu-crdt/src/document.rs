@@ -110,7 +110,7 @@ pub enum DocumentError {
     NoSuchPlace,
     /// The path has a key for a value that is not an object.
     NotAnObject,
-    /// The path has an index for a value that is not a list, or an item was to be inserted there.
+    /// The path has an index for a value that is not a list, or the path of an insertion does not end with an index.
     NotAList,
     /// The value to be incremented is not a counter.
     NotACounter,

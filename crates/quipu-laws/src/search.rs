@@ -9,7 +9,8 @@
 //! another replica. A pull counts as a delivery.
 //!
 //! Every pair of replicas that can exist at the same time is checked against the laws of two states. Every global
-//! state is joined in all orders, and each result is checked against the specification.
+//! state is joined in all orders, and each result is checked against the specification. These checks and all pulls are
+//! skipped if `Subject::PULLS` is false.
 //!
 //! The search does not use symmetry reduction: replica ids are ordered, and a type may break ties by that order.
 
@@ -204,8 +205,8 @@ impl Search {
         Ok(())
     }
 
-    /// Joins the replicas of a global state in all orders and groupings, unless this was done before. [`Self::join`]
-    /// checks each result.
+    /// Joins the replicas of a global state in all orders and groupings, unless this was done before or the type
+    /// cannot join whole states. [`Self::join`] checks each result.
     fn check_joins(&mut self, global: Global) -> Result<(), Broken> {
         if !self.bottom.rules().pulls || !self.triples.insert(global.locals) {
             return Ok(());

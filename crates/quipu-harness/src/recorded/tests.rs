@@ -11,7 +11,7 @@ use crate::run::{simulate, world_seed};
 use crate::workload::check;
 use crate::world::MakeNode;
 
-/// Every workload's history contains all that the checks need.
+/// The history of every workload that can be simulated contains all that the checks need.
 #[test]
 fn a_written_history_reads_back_as_it_was() {
     for (name, workload) in Workload::NAMES

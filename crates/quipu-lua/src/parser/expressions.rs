@@ -7,7 +7,7 @@ use crate::ast::{Binary, Call, Expr, Field, Function, Local, Unary};
 use crate::lexer::Token;
 use crate::syntax_error::{Reason, SyntaxError};
 
-/// Maximum number of operators and suffixes on a path through the syntax tree.
+/// Maximum number of binary operators and suffixes on a path through the syntax tree.
 ///
 /// The parser reads `a + b + c` or `a.b.c` in a loop, but each step adds a level to the tree, and the compiler
 /// recurses over those levels.

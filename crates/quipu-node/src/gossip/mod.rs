@@ -1,20 +1,20 @@
 //! Gossip: spreads a joinable state to all nodes despite loss, duplication, reordering, partitions and restarts.
 //!
-//! One engine serves every [`quipu_crdt::Lattice`]. The nodes `gossip`, `g-set` and `broadcast` are thin wrappers
-//! around it. It combines two mechanisms. Each of them alone would converge once links heal:
+//! One engine serves every [`quipu_crdt::Lattice`] that implements `Replicated`. The nodes `gossip`, `g-set` and
+//! `broadcast` are thin wrappers around it. It combines two mechanisms:
 //!
 //! 1. **Acknowledged push.** A node sends a change to its neighbours in the [`Overlay`] at once. If it has just sent a
 //!    push, it waits for [`GossipSettings::flush`] and sends everything that came in meanwhile. It forwards only
-//!    changes that were new to it, and never back to their sender. Deltas are numbered in a bounded log, and a peer
-//!    acknowledges log positions with a *receipt*. Unacknowledged deltas are sent again, with back-off. Peers that are
-//!    new, restarted, or further behind than the log reaches receive the full state.
+//!    changes that were new to it, and to their sender only within a full state. Deltas are numbered in a bounded log,
+//!    and a peer acknowledges log positions with a *receipt*. Unacknowledged deltas are sent again, with back-off.
+//!    Peers that are new, restarted, or further behind than the log reaches receive the full state.
 //! 2. **Anti-entropy.** In each round, a node sends a *digest*, the fingerprint of its state, to a random peer. A peer
 //!    with the same fingerprint returns a receipt. Otherwise it returns the changes that the node seems to lack, and
 //!    receives in return those that it lacks itself. This repairs what pushes miss: a node that crashed before it
 //!    passed a change on, an unreachable hub, a neighbour that is given in one direction only. Rounds are frequent
 //!    while a neighbour does not answer, rare while nothing changes, and postponed while pushes keep arriving.
 //!
-//! *Safety.* Each message carries a state, and joining is idempotent and commutative. So loss costs time, duplicates
+//! *Safety.* Changes travel as states, and joining is idempotent and commutative. So loss costs time, duplicates
 //! cost nothing, and order does not matter. The one requirement is that a node never assumes that a peer has a delta
 //! that the peer lacks. A node therefore relies on receipts and equal fingerprints alone; [`link`] and [`log`] state
 //! the two invariants.

@@ -27,7 +27,7 @@ pub struct Tls {
     pub protocols: String,
     /// True if `REPLICAOF` uses TLS.
     pub replication: bool,
-    /// The rule for certificates of clients. `None` requires them if there is a file of authorities.
+    /// The rule for certificates of clients. `None` requires them if there is a file or directory of authorities.
     pub auth_clients: Option<TlsRule>,
     /// The rule for encrypted links to other sites.
     pub cluster: TlsRule,
@@ -121,7 +121,7 @@ pub struct UnixSocket {
 pub struct Http {
     /// The address for clients.
     pub address: Option<SocketAddr>,
-    /// The address that serves only metrics, and needs no password.
+    /// The address that serves only `/metrics`, `/health` and `/ready`, and needs no password.
     pub metrics: Option<SocketAddr>,
     /// Origins whose pages may use the server, such as `https://shop.example`.
     pub origins: Vec<String>,

@@ -66,6 +66,7 @@ impl Shard {
 
     /// Writes the complete frames of a running transaction or script to disk, if its pending changes are too large. A
     /// transaction cannot yield, so this blocks the thread until they are synced or [`SYNC_TIMEOUT`] has passed.
+    /// Does nothing while the disk has an error.
     #[inline]
     pub(crate) fn spill(&mut self, config: &Config) {
         if self.site.pending_bytes() as u64 > max_unsynced(config.max_memory) {
@@ -111,7 +112,8 @@ impl Shard {
     }
 
     /// Sends the held replies whose changes are durable. While a change of escrow rights is unsynced, only synced data
-    /// counts as durable, whatever `--fsync` says.
+    /// counts as durable, whatever `--fsync` says. If the WAL is stuck, or `--fsync log` has no confirmed offset, a
+    /// reply waits only for its client's own changes.
     fn release_replies(&mut self, config: &Config) {
         if self.held_replies.is_empty() {
             return;

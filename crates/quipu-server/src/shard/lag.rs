@@ -58,7 +58,8 @@ impl Lag {
     /// Returns a site that this site lags far behind.
     ///
     /// After a start, any site counts. Later only the home counts: when a partition heals, each side lags behind the
-    /// other, and some site must stay ready for clients.
+    /// other, and some site must stay ready for clients. An unreachable site does not count, unless it has yet to
+    /// report in the first `LINK_TIMEOUT` milliseconds.
     pub(crate) const fn site_ahead(&self) -> Option<NodeName> {
         self.ahead
     }

@@ -74,8 +74,8 @@ impl Raft {
     }
 
     /// Begins to transfer the leadership to the voter `to`, or else to the most up-to-date voter. Returns the
-    /// successor, or `None` if no such voter can lead now. If the successor has not taken over after two election
-    /// timeouts, this site resumes as the leader.
+    /// successor, or `None` if this site does not lead or no such voter can lead now. If the successor has not taken
+    /// over after two election timeouts, this site resumes as the leader.
     pub(crate) fn transfer(
         &mut self,
         to: Option<NodeName>,
@@ -216,7 +216,8 @@ impl Raft {
         }
     }
 
-    /// Steps down if this site can no longer lead. Otherwise probes the followers, and informs the witness.
+    /// Steps down if this site can no longer lead. Otherwise probes the followers, and informs the witness. It also
+    /// abandons an overdue transfer of the leadership, and begins one if this site may not vote.
     pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
         let now = self.uptime.now();
         let history_age = self.timeouts(IN_SYNC_WITHIN);

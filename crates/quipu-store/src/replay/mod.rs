@@ -2,8 +2,8 @@
 //!
 //! That server is the *source*. *Clients* are those of Quipu, which can write to the same keys meanwhile.
 //!
-//! Each command has had its effect at the source, so conditions such as `NX` are dropped. Options are recognized
-//! by their position, because a key, field or value can have the name of an option.
+//! Each command has had its effect at the source, so conditions such as `NX` are dropped from most commands (`ZADD`
+//! keeps them). Options are recognized by their position, because a key, field or value can have the name of an option.
 //!
 //! - `state.rs`: held expiries and the changes of Quipu's own clients, a part of [`Store`].
 //! - This file translates commands. `streams.rs` has those for streams.
@@ -423,6 +423,8 @@ fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 
 /// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`. With a TTL, it can
 /// stand for `INCREX` or for a client's `SET` that resets the counter. The stream does not show which.
+///
+/// With `KEEPTTL`, the increments of clients are repeated. Otherwise they are lost, which is reported if a TTL is set.
 fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (value, mut options) = call.rest.split_first()?;
     let mut args = vec![b"SET", call.key, value];

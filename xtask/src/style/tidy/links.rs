@@ -64,7 +64,7 @@ fn targets(line: &str) -> Vec<&str> {
     targets
 }
 
-/// Returns the anchors of a page's headings, as GitHub derives them.
+/// Returns the anchors of a page's headings, as GitHub derives them, but without its suffixes for repeated headings.
 fn anchors(text: &str) -> impl Iterator<Item = String> {
     let headings = prose(text).filter_map(|(_, line)| line.strip_prefix('#'));
     headings.map(|heading| {

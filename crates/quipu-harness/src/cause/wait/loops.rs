@@ -185,6 +185,7 @@ impl<'a> Wait<'_, 'a> {
     }
 
     /// Detects that the service refused the swaps for this request, and that the node stalled, gave up, or kept trying.
+    /// Returns `None` for a stall that a lost message may explain.
     pub(super) fn after_refusals(&self, refused: &[ServedRpc<'a>]) -> Option<Cause> {
         let answered_at =
             |it: &ServedRpc<'_>| self.timeline.answer_received_at(it).unwrap_or(it.served_at);

@@ -1,6 +1,6 @@
 //! Routes messages from a line on a node's stdout over the network to their receiver.
 //!
-//! Bodies are kept as text. Of a message between two nodes, only the envelope is parsed.
+//! Bodies are kept as text. Of a message between two nodes, only the envelope is parsed, unless the run is traced.
 
 use std::sync::Arc;
 

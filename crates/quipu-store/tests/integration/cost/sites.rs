@@ -191,7 +191,7 @@ impl Sites {
     }
 }
 
-/// Replaces `#` with the number of a repetition, and `@` with that of a site.
+/// Replaces `#` with the number of a repetition, and `@` with that of a site. Replaces neither if `number` is `None`.
 fn numbered(arg: &[u8], number: Option<usize>, site: usize) -> Vec<u8> {
     let Some(number) = number else {
         return arg.to_vec();

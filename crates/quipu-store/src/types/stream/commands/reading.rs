@@ -11,7 +11,7 @@ use crate::types::StreamEntry;
 use crate::types::stream::Stream;
 use crate::types::stream::id::{Arrival, Id};
 
-/// Maximum number of entries for a blocked client that gave no `COUNT`.
+/// Maximum number of entries of each stream for a blocked client that gave no `COUNT`.
 const MAX_ENTRIES: usize = 1000;
 
 /// A blocked `XREAD` is retried with each id rewritten to `ID\0NUMBER` (see `pin_stream_positions` in
