@@ -39,8 +39,8 @@ fn learn_command(root: &Path) -> Command {
     command
 }
 
-/// Checks that every lesson has all its sections, every claim is confirmed, every answer has a number, and every rate
-/// matches its counts.
+/// Checks that each section occurs at least `MIN_LESSONS` times, every claim is confirmed, every answer has a number,
+/// and every rate matches its counts.
 fn check_text(text: &str) -> Result<()> {
     for part in [
         "The failure",

@@ -14,7 +14,8 @@ pub(crate) fn normalize(line: &str, more: &BTreeSet<String>) -> String {
     }
 }
 
-/// Splits an item's line into the item without bounds, and the bounds from its generics and its `where` clause.
+/// Splits an item's line into the item without bounds, and the bounds from its generics and its `where` clause. A
+/// parameter with `?Sized` in the generics keeps its bounds there.
 pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
     let (mut rest, clause) = line.split_once(" where ").unwrap_or((line, ""));
     let mut bounds: BTreeSet<String> = split_outside_brackets(clause, ',')

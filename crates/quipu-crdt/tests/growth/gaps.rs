@@ -20,7 +20,7 @@ fn deltas<S: DotStore>(
 }
 
 /// Checks that joining n deltas costs O(n) if every other one arrives first, and that the cost of a delta does not grow
-/// with the number of open gaps.
+/// with the number of open gaps. The cost is counted in allocated bytes.
 fn assert_gaps_are_cheap<S: DotStore>(
     name: &str,
     change: impl Fn(&mut S, &mut Writer<'_>, u64) -> Result<S, Overflow> + Copy,

@@ -27,7 +27,7 @@ const MAX_SEARCHED_FILES: usize = 10_000;
 /// A history, and the files beside it.
 #[derive(Debug)]
 pub(super) struct Source {
-    /// The file on disk. Error messages name it, and results are written beside it.
+    /// The file on disk. Error messages name it, and results are written beside it. For a pipe, it is `stdin`.
     pub(super) file: PathBuf,
     /// Its text.
     pub(super) text: String,
@@ -148,7 +148,8 @@ impl Source {
     }
 }
 
-/// The text of a history. A character that was cut off at its end is left out, like the event that contains it.
+/// The text of a history. A character that was cut off at its end is left out, like the event that contains it. Of
+/// Markdown with one fenced block, only that block is kept. Fails for Jepsen's binary format.
 fn decode_history(mut bytes: Vec<u8>) -> Result<String, SourceError> {
     if bytes.starts_with(b"JEPSEN") {
         return Err(SourceError::JepsenBinary);

@@ -220,7 +220,8 @@ impl<'a> Search<'a> {
     }
 
     /// Handles the completion, at event `at`, of the operation in `slot`, and frees the slot. Keeps the configurations
-    /// in which the operation has taken effect or is optional, and extends the others until it has taken effect.
+    /// in which the operation has taken effect or is optional, and extends the others until it has taken effect. A beam
+    /// search then keeps only the best ones.
     fn complete(&mut self, slot: u32, at: usize) {
         let bit = 1 << slot;
         let is_seen_later = self.is_seen_after(self.action(slot).value_after(), at);
@@ -308,7 +309,8 @@ impl<'a> Search<'a> {
     }
 
     /// Extends the configurations in `start`, breadth-first, until the operation in `slot` has taken effect, and
-    /// appends the results to `found`. Indeterminate operations are tried only if `with_pools`.
+    /// appends the results to `found`. Indeterminate operations are tried only if `with_pools`. Stops early when the
+    /// steps run out, or when a beam search has visited more than four times its width.
     fn extend_until_linearized(
         &mut self,
         slot: u32,
@@ -365,8 +367,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the configuration after an operation takes effect. Counts a step, and records the operation in the
-    /// trace.
+    /// Returns the configuration after an operation takes effect. Open writes that it may have overwritten are no
+    /// longer required. Counts a step, and records the operation in the trace.
     fn apply(&mut self, before: &Configuration, choice: Choice) -> Configuration {
         self.steps += 1;
         let mut after = before.clone();

@@ -68,14 +68,14 @@ impl Gateway {
         response
     }
 
-    /// Counts a response for the metrics, if it is an error.
+    /// Counts a response for the metrics, if it is an error with one of the `REJECTION_CODES`.
     pub(super) fn count_error(&self, response: &Response<Body>) {
         if let Some(ErrorCode(code)) = response.extensions().get() {
             self.server.borrow_mut().http.record_error(code);
         }
     }
 
-    /// Admits a request, reads its body, and passes it to its endpoint.
+    /// Admits a request, reads its body, and passes it to its endpoint. A CORS preflight gets 204 without any checks.
     async fn route(&self, request: Request) -> Result<Response<Body>, Problem> {
         if Rules::is_preflight(&request) {
             return Ok(StatusCode::NO_CONTENT.into_response());

@@ -148,7 +148,7 @@ pub(crate) fn open(
     Ok((shard, opened))
 }
 
-/// Fails if a witness has the directory of a site or the reverse, or if a witness has no way to find a site.
+/// Fails if a witness has the directory of a site or the reverse, or if a new witness has no way to find a site.
 fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), StartError> {
     let reason = match (config.is_witness(), store.reserved_field(WITNESS).is_some()) {
         (true, _) if is_new && config.peers.is_empty() && config.shared_log.is_none() => {
@@ -165,7 +165,8 @@ fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), Sta
     Err(StartError::Setting("witness".to_owned(), reason))
 }
 
-/// Finishes the start of a shard, before the first client connects.
+/// Finishes the start of a shard, before the first client connects: saves the name of a renamed site, runs the first
+/// tick, and loads the configured users.
 pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
     let shard = ShardHandle::new(server, opened.range);
     if opened.is_renamed {

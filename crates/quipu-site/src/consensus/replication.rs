@@ -14,8 +14,8 @@ use super::{Raft, RaftEntry, RaftHost, witness};
 use crate::protocol::{Append, RaftMessage};
 
 impl Raft {
-    /// Appends an entry to the leader's log. Returns false, and steps down, if the entry is not a valid successor of
-    /// the last entry.
+    /// Appends an entry to the leader's log. Returns false, and steps down, if this site does not lead, the entry is
+    /// not a valid successor of the last entry, or it changes the voters unsafely.
     pub(crate) fn propose(&mut self, entry: RaftEntry, host: &mut dyn RaftHost) -> bool {
         let follows = entry.previous == self.log.last() && entry.position.term == self.term();
         let is_safe = entry.voters.as_ref().is_none_or(|new| {
@@ -58,7 +58,8 @@ impl Raft {
     }
 
     /// Records the last entry that the store has applied, and the voter configuration as of that entry. The entry may
-    /// have come from [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot.
+    /// have come from [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot. A leader whose
+    /// log lacks it steps down.
     pub(crate) fn on_applied(
         &mut self,
         position: Position,
@@ -181,7 +182,8 @@ impl Raft {
         }
     }
 
-    /// Stores a position from the leader, if this site is a witness.
+    /// Stores a position from the leader, if this site is a witness that is not loading, and the position is new and of
+    /// the current term.
     pub(super) fn receive_position(&mut self, position: Position, host: &mut dyn RaftHost) {
         self.observe_term(position.term, host);
         if self.me.is_witness && witness::accepts(&self.log, position) && !host.is_loading() {
@@ -190,7 +192,8 @@ impl Raft {
         }
     }
 
-    /// Moves held entries to the log, stopping at the first whose predecessor or causal past has not arrived.
+    /// Moves held entries to the log, stopping at the first whose predecessor or causal past has not arrived. Does
+    /// nothing while the site is loading.
     pub(super) fn accept_held(&mut self, host: &mut dyn RaftHost) {
         if self.held.is_empty() || host.is_loading() {
             return;
@@ -212,7 +215,7 @@ impl Raft {
         }
     }
 
-    /// Acknowledges the end of the log once it is on disk.
+    /// Acknowledges the end of the log once it is on disk, but only if it is of the current term.
     pub(super) fn acknowledge_after_sync(&mut self, host: &mut dyn RaftHost) {
         let last = self.log.last();
         // An entry of an earlier term can be replaced although a majority has it (figure 8 of the Raft paper).

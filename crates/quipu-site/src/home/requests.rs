@@ -108,7 +108,7 @@ pub(crate) enum Withdrawal {
     TimedOut,
     /// The site is stopping. The client still gets an element that is in transit, and otherwise no reply.
     Recalled,
-    /// The client has gone.
+    /// The client has gone, or has got a failure from `time_out`. Elements in transit are put back.
     Cancelled,
 }
 
@@ -346,8 +346,8 @@ impl Requests {
         self.end(number, reply, blocked, cx);
     }
 
-    /// Answers the requests that have timed out with a failure. One that was sent stays open until the home has
-    /// confirmed its cancellation.
+    /// Answers with a failure the requests that have timed out, or whose home has been unreachable for `max_silence`.
+    /// One that was sent stays open until the home has confirmed its cancellation.
     pub(super) fn time_out(&mut self, blocked: &mut Blocked, peers: &Peers, cx: &mut Cx<'_>) {
         let now = cx.now.monotonic;
         for number in self.timed.iter().copied().collect::<Vec<_>>() {
@@ -436,7 +436,8 @@ impl Requests {
             .insert(number);
     }
 
-    /// Returns the serial number and the task of the next request for a home, and counts it as sent.
+    /// Returns the serial number and the task of the next request for a home, and counts it as sent. First sends the
+    /// scripts that the home lacks. For a new request to the elected home, also computes the previews.
     fn next_to_send(
         &mut self,
         home: NodeName,

@@ -54,7 +54,8 @@ impl Task {
         command.waits(&self.arguments()).then_some(command)
     }
 
-    /// Returns true if the task is a blocking command that is never coordinated, such as `XREAD`.
+    /// Returns true if the task is a single command that can block and needs no decision of the home, such as `XREAD`,
+    /// even without `BLOCK`.
     pub(crate) fn blocks_locally(&self) -> bool {
         self.blockable_command()
             .is_some_and(|command| !command.has_home())
@@ -70,13 +71,15 @@ impl Task {
         })
     }
 
-    /// Returns the number of units that the task takes from a bounded counter, if that is its only command.
+    /// Returns the number of units that the task takes from a bounded counter, if that is its only command and the task
+    /// is not a transaction.
     pub(crate) fn units(&self) -> Option<i64> {
         self.blockable_command()?.units(&self.arguments())
     }
 
     /// Returns true if the task may pop elements or take units that can be put back. That excludes a transaction of
-    /// several commands, because its other commands may depend on the pop. A script that may write counts as a pop.
+    /// several commands, because its other commands may depend on the pop. Units count only outside a transaction. A
+    /// script that may write counts as a pop.
     pub(crate) fn can_put_back(&self) -> bool {
         let takes = |args: &Vec<ByteBuf>| {
             CommandSpec::find(args)

@@ -236,8 +236,8 @@ impl Site {
         self.election.needs_poll(&self.homes, &self.store)
     }
 
-    /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more.
-    /// Each tick calls this once. A server can call it again between commands.
+    /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more. Each
+    /// tick does this once, except at a witness or a read replica. A server can call it again between commands.
     pub fn expire(&mut self, now: Now) -> bool {
         expiry::expire(
             &mut self.store,
@@ -632,7 +632,7 @@ impl Site {
     }
 
     /// Returns true while the site's time is *unverified*: after a start or a long pause, it stands still until a
-    /// linked site has sent its own. The runtime must hold back client commands meanwhile.
+    /// linked site has sent its own, or the wait times out. The runtime must hold back client commands meanwhile.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.replica.clock().is_unverified()

@@ -56,7 +56,8 @@ impl BatchErrors {
         })
     }
 
-    /// Records the error of a call. `following` is the number of later commands in the transaction.
+    /// Records the first line of the error of a call, unless the call has no arguments or is on the key of a source.
+    /// `following` is the number of later commands in the transaction.
     pub fn record(&mut self, call: &[&[u8]], following: usize, error: &str) {
         // The commands that maintain the source have no numbers.
         let is_numbered = call

@@ -186,7 +186,7 @@ pub(super) fn report(
 }
 
 /// Counts a race for each expiry in a frame that is so old that this store no longer knows which values were written
-/// before it.
+/// before it. Keys that do not exist here are skipped.
 pub(super) fn report_forgotten_times(store: &mut Store, frame: &Parsed<'_>) {
     for change in &frame.changes {
         let is_forgotten = change

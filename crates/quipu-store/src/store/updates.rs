@@ -102,8 +102,9 @@ impl Updates {
     }
 }
 
-/// Runs `write`, which replaces an existing string or field, and remembers it as an update. If the format or the
-/// memory limit does not allow that, it records a claim instead, so that a concurrent removal is reported as a race.
+/// Runs `write`, which replaces an existing string or field, and remembers it as an update. If the format or the memory
+/// limit does not allow that, it records a claim instead, so that a concurrent removal is reported as a race. It does
+/// neither where writes are totally ordered.
 pub(crate) fn update<T>(
     store: &mut Store,
     at: Target<'_>,
@@ -144,8 +145,10 @@ pub(crate) fn update<T>(
     result
 }
 
-/// Removes the updates that are concurrent with the removals in a frame. Call it before the frame is applied, so
-/// that values which its author has written afterwards stay.
+/// Removes the updates that are concurrent with the removals in a frame. Call it before the frame is applied, so that
+/// values which its author has written afterwards stay. An update also stays if the author had not seen the value that
+/// it replaced, or another current write. That is reported as a race, unless the unseen replaced value was this
+/// incarnation's own.
 #[inline]
 pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: Incarnation) {
     if store.updates.latest.is_empty() {

@@ -8,8 +8,8 @@
 //! typed into the middle of that run.
 //!
 //! A right origin lies further ahead. It is the right origin of the parent, or the continuation of a piece on the
-//! stack, or the beginning of a later piece. All other origins are stored by id. A document without concurrent
-//! insertions at one position has no such origins.
+//! stack, or the beginning of a later piece. All other origins are stored by id: some origins of concurrent insertions
+//! at one position, and those too deep in the stack for the writer's search.
 
 mod by_id;
 mod reader;
@@ -80,7 +80,8 @@ mod kind {
     pub(super) const REPLICA: u8 = 1;
     /// The left origin is not on the stack, and is stored by id.
     pub(super) const LEFT_NAMED: u8 = 2;
-    /// Both flags together: the piece continues the parent's run. No id or origin is stored.
+    /// Both flags together with `RIGHT_SAME`: the piece continues the parent's run. No id or origin is stored. With
+    /// another right origin, each flag has its own meaning.
     pub(super) const CONTINUES: u8 = 3;
     /// The mask of the flags and the right origin.
     pub(super) const LOWER_HALF: u8 = 0x0f;

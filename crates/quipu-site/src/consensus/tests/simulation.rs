@@ -1,4 +1,5 @@
-//! Random faults, and corrupt input. A failure prints its seed. `QUIPU_RAFT_SEEDS` sets the number of runs.
+//! Random faults, and corrupt input. A failure under random faults prints its seed. `QUIPU_RAFT_SEEDS` sets the number
+//! of runs.
 
 use fastrand::Rng;
 use quipu_store::{Position, Term};

@@ -77,7 +77,8 @@ impl MeasuredState {
         self.state.characters_deleted_by(&delta.state).is_none() && self.disputes(delta)
     }
 
-    /// Returns true if this state and `other` have a change in common.
+    /// Returns true if this state and `other` have a change in common. Also true if `other` is empty, or if their types
+    /// differ.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
         !matches!(self.state.news(&other.state), Ok(Some(delta)) if delta == other.state)
     }

@@ -1,8 +1,8 @@
 //! Streams: their entries by [id], the order in which the entries arrived, and their consumer groups.
 //!
-//! Readers follow the order of arrival, not the order of ids: an entry of another site can be *late*, which
-//! means that its id is lower than the highest id here. A late entry comes after all that had arrived before
-//! it. The order is that of the site's WAL, so it is the same after a restart.
+//! `XREAD` and consumer groups follow the order of arrival, not the order of ids: an entry of another site can be
+//! *late*, which means that its id is lower than the highest id here. A late entry comes after all that had arrived
+//! before it. The order is that of the site's WAL, so it is the same after a restart.
 //!
 //! `XTRIM` and `XDEL` remove the entries that their author had seen. A concurrent entry stays, like a concurrent
 //! push to a list.

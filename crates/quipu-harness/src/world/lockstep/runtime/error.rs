@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use crate::world::process::LaunchError;
 
-/// The reason why a program cannot be prepared for virtual time. The message includes a hint, and may have several
-/// lines.
+/// The reason why a program cannot be prepared for virtual time. The message usually includes a hint, and may have
+/// several lines.
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
     /// The program cannot be started.
