@@ -1,4 +1,5 @@
 //! Runs the conformance suite of `quipu-engines` on Debian's engines: on all of them, or on those named.
+//! Missing engines are installed system-wide with `apt-get`, without asking.
 //!
 //! `cargo run --package quipu-engines --all-features --example conformance -- redis etcd`
 

@@ -26,8 +26,8 @@ pub(crate) struct Thread {
     pub(crate) stack: Vec<Value>,
     /// The call frames, innermost last. The first is a sentinel without instructions, and is never popped.
     pub(crate) frames: Vec<Frame>,
-    /// The continuation of each frame whose `wanted` is [`NOT_STORED`], innermost last. They are kept outside the
-    /// frames so that ordinary calls stay cheap.
+    /// The continuation of each frame whose `wanted` is [`NOT_STORED`], innermost last. The sentinel has none. They
+    /// are kept outside the frames so that ordinary calls stay cheap.
     continuations: Vec<Continuation>,
     /// The position and continuation of the `yield` call, if the thread has yielded.
     pub(crate) yield_point: Option<(usize, Continuation)>,
@@ -132,7 +132,8 @@ impl Thread {
         );
     }
 
-    /// Appends the values that the thread refers to, as the garbage collector needs them.
+    /// Appends the values that the thread refers to, as the garbage collector needs them. Values that a paused library
+    /// call holds are left out.
     pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
         roots.extend(self.stack.iter().cloned());
         for frame in &self.frames {

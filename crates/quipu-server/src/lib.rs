@@ -46,8 +46,8 @@
 //! # Ok::<(), quipu_server::StartError>(())
 //! ```
 //!
-//! One thread runs everything that touches the store: clients, links to other sites, periodic work. A second thread
-//! writes to the disk. The changes of one turn of the event loop form one frame.
+//! One thread runs everything that touches the store: clients, links to other sites, periodic work. Other threads
+//! sync the WAL and write snapshots. The changes of one turn of the event loop form one frame.
 //!
 //! # Layers
 //! Each directory is a layer, and imports only from lower rows. Its `mod.rs` lists its files.

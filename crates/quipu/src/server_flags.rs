@@ -138,7 +138,8 @@ impl ServerFlags {
         Some(addresses.join(","))
     }
 
-    /// The command-line arguments that select the same servers and faults, without passwords.
+    /// The command-line arguments that select the same servers and faults. The addresses of `--redis` have no
+    /// passwords; the command of `--start` is unchanged.
     pub(crate) fn to_args(&self) -> Option<Vec<String>> {
         let mut args = vec![self.selecting_flag()?.to_owned(), self.label()?];
         if !self.faults.is_empty() {

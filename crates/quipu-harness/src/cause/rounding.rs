@@ -51,6 +51,8 @@ pub(super) fn explain_read(timeline: &Timeline<'_>, read: usize) -> Option<Cause
 }
 
 /// Explains a read that differs from the nearest of `sums` by at most 2, or by at most a billionth of that sum.
+/// Returns `None` without evidence of floats: a fraction in a message, a sum above 2^53, or, if the nodes send only to
+/// clients, a float sum that gives the same value.
 fn explain_near_miss(
     timeline: &Timeline<'_>,
     read: usize,

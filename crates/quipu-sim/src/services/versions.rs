@@ -22,7 +22,7 @@ use crate::endpoint::Endpoint;
 /// Number of states kept.
 const STATES: u64 = 32;
 
-/// The behaviour when a caller is more than [`STATES`] behind.
+/// The behaviour when a caller is [`STATES`] or more states behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lookback {
     /// The picked number wraps around: Maelstrom's behaviour, not sequentially consistent.

@@ -11,7 +11,7 @@
 //!
 //! The commands of a connection take effect in their order. While batches are pending, the next command
 //!
-//! - follows them at once, if it belongs to the same home;
+//! - follows them at once, if it belongs to the same home by the same key prefix;
 //! - runs at once, if it only concerns the connection, as `MULTI` and `SELECT` do. Its reply is deferred;
 //! - is **carried** to the home with them, if it is local but a later command in the input belongs to that home;
 //! - waits for their results otherwise.
@@ -314,8 +314,9 @@ impl Forwarder {
         Ok(())
     }
 
-    /// Adds a transaction to a new batch, and sends it. Commands about the connection or the server stay here. Its
-    /// scripts are also added to this site's cache. Returns the request, or `None` as [`Self::flush`] does.
+    /// Adds a transaction to a new batch, and sends it. Most commands about the connection or the server stay here;
+    /// from format 6 on, `SELECT`, `SCRIPT LOAD`, `PING`, `ECHO` and `TIME` go along. Its scripts are also added to
+    /// this site's cache. Returns the request, or `None` as [`Self::flush`] does.
     pub fn send_transaction(
         &mut self,
         site: &mut Site,

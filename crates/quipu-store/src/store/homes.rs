@@ -639,7 +639,8 @@ impl Store {
     }
 
     /// Returns the high bits for the time of a key's next write: the home's epoch during a coordinated command, and 0
-    /// otherwise. A write with an epoch beats concurrent plain writes, and has a fencing token.
+    /// otherwise. It is also 0 for a key without a home or in the mode `local`. A write with an epoch beats concurrent
+    /// plain writes, and has a fencing token.
     ///
     /// This first writes a new series of tokens if one is needed.
     pub(crate) fn prepare_rank(&mut self, key: &[u8]) -> u64 {

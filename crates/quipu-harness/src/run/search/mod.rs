@@ -9,8 +9,8 @@
 //! A global state is identified by the *inputs of each node*. Nodes are deterministic, so their RPCs and replies
 //! follow from their inputs. By the definition of sequential consistency, the store's possible answers follow from the
 //! RPCs and answers so far. Executions that lead to the same state are therefore equivalent from there on. The
-//! search visits all reachable states, first by the number of client operations and then by the number of steps. So the
-//! first wrong answer that it finds gives the shortest counterexample.
+//! search tries the programs with the fewest client operations first, and visits the states of each breadth first.
+//! After a wrong answer, it searches the other programs of that size for a counterexample with fewer steps.
 //!
 //! # Assumptions
 //! - **Definition:** an answer is allowed if one order of all operations so far explains all answers so far. The order

@@ -15,7 +15,7 @@ use crate::world::process::group::Group;
 /// The longest wait in one call of [`Host::read`]. A host that has filled its stderr is blocked for at most this long.
 const READ_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// Maximum number of bytes that one call takes from a stream.
+/// The size of the read buffers of stdout and stderr.
 const BLOCK_BYTES: usize = 1 << 16;
 
 /// A running host. It is killed when this value is dropped.

@@ -209,7 +209,8 @@ fn seeds() -> Range<u64> {
     chosen.split_once("..").and_then(parse).unwrap_or(0..200)
 }
 
-/// Runs a history on the key and on the field. Describes the first difference, if there is one.
+/// Runs a history on the key and on the field. Describes the first difference, if there is one. It also counts as
+/// a difference if the field is gone at the end, but its key is still stored.
 fn difference(steps: &[Step], skews: [u64; 3]) -> Option<String> {
     let [mut keys, mut fields] =
         [false, true].map(|is_field| Cluster::new(is_field, FORMAT, skews));

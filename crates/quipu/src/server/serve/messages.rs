@@ -41,7 +41,7 @@ pub(super) struct Messages {
     /// `None` writes only the messages.
     format: Option<LogFormat>,
     file: Option<PathBuf>,
-    /// The beginning of each line, if several processes write them.
+    /// The text before each line of a message, if several processes write them. It follows the timestamp and level.
     prefix: String,
 }
 
@@ -61,7 +61,7 @@ impl Messages {
         }
     }
 
-    /// Sets the beginning of each line.
+    /// Sets the text before each line of a message.
     pub(super) fn set_prefix(&mut self, prefix: &str) {
         prefix.clone_into(&mut self.prefix);
     }

@@ -85,7 +85,8 @@ impl LeaderSettings {
 /// Without a disk, a killed leader loses everything.
 ///
 /// *Duplicates.* The leader ignores an add, a swap or a fenced commit whose operation has already taken effect. It
-/// remembers operations only in memory, so a duplicate that arrives after its restart may count twice.
+/// remembers each node's last 256 operations, and only in memory. A duplicate that arrives after its restart may count
+/// twice. So may the duplicate of an older swap or commit; an older add is ignored.
 #[derive(Debug)]
 pub struct Leader {
     settings: LeaderSettings,
