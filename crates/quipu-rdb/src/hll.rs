@@ -13,7 +13,7 @@ const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 const REGISTER_BITS: usize = 6;
 const MAX_RANK: u8 = 51;
-/// The maximum size of the sparse encoding, as in Redis with its default settings.
+/// The size limit of the sparse encoding, as in Redis with its default settings. The last run may exceed it.
 const MAX_SPARSE_SIZE: usize = 3000;
 
 /// Returns Redis's hash of an element, with its bits reordered: the highest 14 select the register, and the position of

@@ -187,7 +187,7 @@ fn full_histories_stay_small() {
         let back: Text = postcard::from_bytes(&without).expect("comes back");
         assert_eq!(back, text);
 
-        // A delta has the name of the replica, here in 8 bytes, and up to 11 bytes beside its text.
+        // A delta has the name of the replica, here in 8 bytes, and on average at most 11 more beside its text.
         assert!(
             bytes - inserted <= deltas * (8 + 11),
             "{name}: {bytes} bytes in {deltas} deltas"

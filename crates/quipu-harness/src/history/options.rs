@@ -21,7 +21,7 @@ pub struct Options {
     pub workload: Workload,
     /// Number of nodes, named n0, n1, ...
     pub node_count: u16,
-    /// Number of workers, each with its own client. Worker i talks to node i mod `node_count`.
+    /// Number of workers, each with its own client. They are assigned round-robin to the nodes that are not idle.
     pub concurrency: u32,
     /// Target operations per second, over all clients; 0 sends none.
     pub rate: f64,
@@ -89,6 +89,7 @@ pub struct Options {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub thorough: bool,
     /// True if a partition splits the cluster for the last quarter of the load, so that no later write repairs a loss.
+    /// It has no effect without the nemesis `partition`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub ends_partitioned: bool,
     /// The kind of a challenge's run, unless it is an official one.
@@ -166,7 +167,7 @@ pub enum OptionErrorKind {
 }
 
 impl Options {
-    /// Checks each option and their combinations.
+    /// Checks the options and their combinations, except `faults`, which `ScriptedFault::schedule` checks.
     pub fn validate(&self) -> Result<(), OptionError> {
         let check = |is_valid: bool, option: &'static str, requirement: &'static str| {
             if is_valid {

@@ -40,7 +40,7 @@ fn content(rng: &mut Rng) -> Json {
     rng.pick(&choices).unwrap().clone()
 }
 
-/// The body of a message of any type. Its fields have either arbitrary or valid content.
+/// The body of a message with random fields. Not all types occur: transactions and logs, for example, do not.
 fn body(rng: &mut Rng) -> Json {
     let kinds = [
         "add",

@@ -8,7 +8,8 @@ use crate::config::network::{SharedLog, Tls};
 use crate::net::pem::explain_certificate_error;
 use crate::net::tls::nats_config;
 
-/// Adds all configured credentials. The files are read for each connection, so they can be renewed.
+/// Adds the configured credentials. The files are read for each connection, so they can be renewed. The first URL with
+/// a user or token provides it for all servers.
 pub(super) fn add_credentials(
     mut options: ConnectOptions,
     settings: &SharedLog,
@@ -51,7 +52,7 @@ pub(super) fn add_credentials(
 /// Connects to one of the servers.
 ///
 /// NATS normally greets before TLS begins. With `handshake_first`, or behind a proxy that terminates TLS, it
-/// stays silent instead, so a second attempt begins with TLS.
+/// stays silent instead. If all addresses require TLS, a second attempt therefore begins with TLS.
 pub(super) async fn log_in(
     mut options: ConnectOptions,
     servers: Vec<ServerAddr>,

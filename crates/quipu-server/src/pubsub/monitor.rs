@@ -1,4 +1,4 @@
-//! `MONITOR`, which streams every command to a client as a line of text.
+//! `MONITOR`, which streams commands to a client as lines of text. Those with the flag `UNMONITORED` are left out.
 
 use std::rc::Rc;
 

@@ -8,7 +8,8 @@
 //! - **A home deduplicates requests by serial number.** Later requests acknowledge results, which sites then forget.
 //! - **The requests of one site run in order,** so a connection can pipeline them.
 //! - **A site that stops withdraws its blocked requests,** and awaits their results. Popped elements still arrive.
-//! - **Only a new link, a move and a stop iterate over all requests.** Idle blocked clients therefore cost nothing.
+//! - **Only a change of a link, a move, `SWAPDB` and a stop iterate over all requests or blocked clients.** Idle
+//!   blocked clients therefore cost nothing, except the buyers of a stock.
 //!
 //! An elected home is one more home, named [`ELECTED`]. Its leader has a second [`Homes`], for the draft.
 //! There, `cx.store` is the draft, and `cx.source` is the leader's own store.
@@ -156,7 +157,8 @@ impl Homes {
     }
 
     /// Runs a blocking command of this site's client, and returns its reply. If the command must block or belongs to
-    /// another home, opens a request and returns its number as `Err`.
+    /// another home, opens a request and returns its number as `Err`. Without room for a request, the reply is an
+    /// error.
     pub(crate) fn run_or_block_own(
         &mut self,
         task: Task,
@@ -358,8 +360,8 @@ impl Homes {
         self.sites_with_results.pop_first()
     }
 
-    /// Does all pending work: ends this site's requests that have a result, serves blocked clients, runs the received
-    /// requests, and advances the escrow rounds of bounded counters.
+    /// Ends this site's requests that have a result, serves blocked clients, runs received requests, and advances the
+    /// escrow rounds of bounded counters. Received requests can remain: see `serve_inboxes`.
     pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.requests.take_results(&mut self.blocked, cx);
         self.orphans.put_back_results(peers, cx);
@@ -506,7 +508,8 @@ impl Homes {
         }
     }
 
-    /// Executes the received requests whose version this site has.
+    /// Executes the received requests whose version this site has, if it may decide, and commits the results. Congested
+    /// sites wait. Once `MAX_TURN` has passed, each remaining site gets at most one request run.
     fn serve_inboxes(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         let end = self.executor.clock().map(|now| now + MAX_TURN);
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {

@@ -216,7 +216,8 @@ impl Keyspace {
         }
     }
 
-    /// Records a read of a key. The first read in each minute also queues the key for the next report to other sites.
+    /// Records a read of a key. If that is its first use in this minute, also queues the key for the next report to
+    /// other sites, unless the report is full.
     pub(crate) fn record_read(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
         let before = self.uses.stamp(cell);

@@ -17,7 +17,7 @@ const SECRET: &str = "0123456789abcdef0123456789abcdef";
 const OPTIONS: &str = "--http 0 --token-secret 0123456789abcdef0123456789abcdef";
 const SOURCE: &str = "source-0123456789";
 
-/// Deltas of a `GSet` in base64: each adds one element.
+/// Deltas of a `GSet` in base64: two that add one element each, and the empty one.
 const MILK: &str = "AQQBBG1pbGs=";
 const TEA: &str = "AQQBA3RlYQ==";
 const EMPTY: &str = "AQQA";

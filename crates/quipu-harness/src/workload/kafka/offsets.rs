@@ -16,7 +16,7 @@ pub(super) fn name(key: u64) -> Arc<str> {
     key.to_string().into()
 }
 
-/// The log with this name. A name that no client uses becomes a number that no client uses.
+/// The log with this name. A name that is not a number becomes `u64::MAX`, which no client uses.
 pub(super) fn number(name: &str) -> u64 {
     name.parse().unwrap_or(u64::MAX)
 }

@@ -1,7 +1,8 @@
 //! Commands about the server, its clients and its sites. Commands on keys are in the store.
 //!
-//! `table.rs` has the specification of each command, and `response.rs` the values that handlers return. The
-//! other files have the handlers, whose arguments begin after the name of the command or subcommand.
+//! `table.rs` has the specification of each command, `settings.rs` the settings of `CONFIG`, and `response.rs` the
+//! values that handlers return. The other files have the handlers, whose arguments begin after the name of the command
+//! or subcommand.
 
 #![expect(clippy::unnecessary_wraps, reason = "all handlers have one signature")]
 

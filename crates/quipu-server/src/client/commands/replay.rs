@@ -79,7 +79,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
 /// Runs a command in the shard of its keys. Other servers' keys are skipped: each server replays its own.
 ///
 /// A command without keys runs in every shard. One whose keys can be in several ranges does not run, and fails at the
-/// server that holds its destination key.
+/// server that holds its destination key. If it moves data, the data is still removed from its source key.
 fn route(
     server: &mut Server,
     session: &mut Session,

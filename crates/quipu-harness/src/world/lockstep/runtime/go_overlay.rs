@@ -1,7 +1,7 @@
 //! Patches of Go's standard library, applied with `go build -overlay`. The installation is not changed.
 //!
-//! Each patch replaces one piece of text. If a version of Go lacks that text, the program is built without the
-//! patch and the user is told what is lost.
+//! Each patch changes one line. If a version of Go lacks that line, the program is built without the patch. The user
+//! is told if anything is lost by that.
 
 use std::fs;
 use std::path::{Path, PathBuf};
