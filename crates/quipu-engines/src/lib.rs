@@ -9,7 +9,8 @@
 //! whose outcome is unknown.
 //!
 //! # Invariants
-//! - Every call ends within its deadline, [`Settings::deadline`].
+//! - Every call of an engine's client ends within its deadline, [`Settings::deadline`]. A `Counter` makes several
+//!   such calls, and retries conflicts until its own timeout.
 //! - A connection that has lost a reply is closed, so a later call cannot receive the reply to an earlier one.
 //! - A value is stored as JSON text. Equal values have equal text, and an integer is plain digits, so an engine's own
 //!   addition works on it. Values that would not come back unchanged are rejected.

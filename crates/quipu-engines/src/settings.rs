@@ -7,7 +7,8 @@ use std::time::Duration;
 pub struct Settings {
     /// The longest time for a call, including connecting if necessary.
     pub deadline: Duration,
-    /// The duration of a lease that its holder does not release.
+    /// The duration of a lease that its holder does not release. With etcd it is rounded up to seconds, and up to half
+    /// of it may have passed at the start, because a client reuses one etcd lease for several locks.
     pub lease: Duration,
     /// The largest number of open connections. Further calls wait.
     pub connections: usize,

@@ -130,9 +130,10 @@ pub struct Weights {
     pub news: usize,
     /// A replica is encoded and decoded.
     pub recode: usize,
-    /// A replica loses everything and restarts under a new incarnation.
+    /// A replica loses everything and restarts under a new incarnation, unless `Settings::amnesia` keeps its id.
     pub restart: usize,
-    /// A replica restarts with an earlier state of its own, under a new incarnation.
+    /// A replica restarts with an earlier state of its own, under a new incarnation, unless `Settings::amnesia` keeps
+    /// its id.
     pub restore: usize,
     /// A replica returns to an earlier state of its own and keeps its id: a restored backup. See
     /// [`Weights::shared_ids`].

@@ -227,7 +227,8 @@ impl<P: Clone> Network<P> {
         self.last_id
     }
 
-    /// The time at which to call [`Network::poll`] next; it may already have passed. None if nothing is in transit.
+    /// The time at which to call [`Network::poll`] next; it may already have passed. None if nothing is in transit
+    /// but overdue messages to paused nodes.
     pub fn next_due(&self) -> Option<Time> {
         match self.lost.front() {
             Some((at, ..)) => Some(*at),
@@ -253,7 +254,7 @@ impl<P: Clone> Network<P> {
         }
     }
 
-    /// Drops all messages from the node `sender` to the node `receiver` from now on.
+    /// Cuts the link from the node `sender` to the node `receiver`. Messages that were already picked up still arrive.
     pub fn block(&mut self, receiver: u16, sender: u16) {
         self.blocked.insert((receiver, sender));
     }
@@ -263,7 +264,8 @@ impl<P: Clone> Network<P> {
         self.blocked.clear();
     }
 
-    /// From now on no message passes between the node and any service.
+    /// Cuts the links between the node and all services, in both directions. Messages that were already picked up still
+    /// arrive.
     pub fn block_services(&mut self, node: u16) {
         self.cut_off_from_services.insert(node);
     }

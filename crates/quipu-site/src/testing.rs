@@ -151,7 +151,7 @@ impl Host {
         self.store.write_reserved(name.as_bytes(), b"there");
     }
 
-    /// Begins a link to a site of this cluster that does not run, and returns its incarnation.
+    /// Begins a link to a site that does not run, and returns its incarnation. Its hello has the id `cluster`.
     pub(crate) fn link_to(&mut self, name: &str, cluster: u64) -> ReplicaId {
         let hello = Hello {
             cluster,
@@ -271,7 +271,7 @@ pub(crate) fn call(store: &mut Store, database: Database, line: &str) -> Reply {
     replies.take().remove(0)
 }
 
-/// Executes a command, and returns the frames since the last commit.
+/// Executes a command, and takes the store's new frames, including those of earlier commands.
 pub(crate) fn write(store: &mut Store, line: &str) -> Vec<Frame> {
     call(store, Database::STORED, line);
     store.take_frames().collect()

@@ -1,4 +1,4 @@
-//! The checks on executions that every type gets.
+//! The checks on executions that the tests of the types share.
 //!
 //! The *kinds* of operations are the entries of `Subject::alphabet`.
 

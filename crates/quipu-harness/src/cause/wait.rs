@@ -14,7 +14,8 @@ use super::{Cause, CauseKind};
 use crate::history::{Answer, Operation};
 use crate::text::counted;
 
-/// Number of the node's first messages that a cause shows, besides the decisive ones.
+/// Number of the first messages to and from services that a cause shows, besides the decisive ones. It also shows half
+/// as many to and from other nodes.
 const MAX_SHOWN: usize = 8;
 
 /// The time from the arrival of a request until its reply, or until its client gave up. `start` and `end` are positions

@@ -1,8 +1,8 @@
 //! A node on the cluster of a task, and the building blocks of the scenes that show how it works.
 //!
 //! Scenes look at a node's messages, replies and store calls, never at its source, so they work for any language and
-//! style. Each add has a delta of [`UNIT`] times its own power of two. Any sum of deltas, wherever it appears in a
-//! message, therefore identifies the adds that it contains.
+//! style. To trace adds, a scene gives each a delta of [`UNIT`] times its own power of two. Any sum of these deltas,
+//! wherever it appears in a message, then identifies the adds that it contains.
 //!
 //! A *store* is one of Maelstrom's key-value services, such as `seq-kv`.
 
@@ -22,7 +22,7 @@ use super::subject::{Cluster, Subject};
 /// A prime, so that ids and timestamps are rarely its multiples.
 const UNIT: i64 = 100_003;
 
-/// The maximum number of adds in a scene. Their sum still fits into 32 bits.
+/// The number of adds that a scene can tell apart. Their sum still fits into 32 bits.
 const MAX_ADDS: u16 = 12;
 
 /// The default latency in milliseconds. Nodes rarely use a multiple of it as the period of a timer, so arrivals rarely

@@ -313,7 +313,8 @@ fn memory(server: &Server, info: &mut Info) {
 }
 
 /// Writes the state of the WALs, snapshots and saves of all shards. Sizes are sums, and a flag or an error shows if any
-/// shard has it. In Redis's terms, the WAL is the AOF, and a snapshot is a rewrite.
+/// shard has it; `loading` is that of the first shard. In Redis's terms, the WAL is the AOF, and a snapshot is a
+/// rewrite.
 fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     let any = |test: fn(&Shard) -> bool| shards.iter().any(test);
     let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));

@@ -11,7 +11,7 @@ use crate::protocol::{MonotonicTime, StoredMessage};
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
 
-/// Maximum size of a message, in bytes. A larger frame travels in parts.
+/// The largest limit for a part, in bytes. A message has one more byte, its flags.
 const MAX_MESSAGE: usize = 768 << 10;
 
 /// The flags of a message: it is the first part of its payload, the last one, or both.

@@ -1,8 +1,9 @@
 //! `FLUSHALL` as one change.
 //!
 //! A flush removes everything that its author had seen. A store that has seen more clears its data and
-//! reapplies the frames that the author had not seen. It keeps its recent frames for this. They suffice if
-//! the conditions of [`RecentFrames::allow_flush`] hold.
+//! reapplies the frames that the author had not seen. It keeps its recent frames for this, up to a size limit.
+//! Within that limit, they suffice if the conditions of [`RecentFrames::allow_flush`] hold. Otherwise the host must
+//! pass the missing frames to `Store::receive_flush`, or load a snapshot.
 
 use std::collections::{BTreeSet, VecDeque};
 

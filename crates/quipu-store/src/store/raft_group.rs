@@ -16,7 +16,7 @@ const FIRST_VOTERS: usize = 3;
 const RANDOM_BITS: u32 = 40;
 
 /// Starts a Raft group at this site, unless one is active. The site must be the home of all keys, so
-/// that two sites cannot start one at the same time.
+/// that two sites cannot start one at the same time. It also fails unless `has_first_voters` is true.
 pub(crate) fn bootstrap_raft_group(store: &mut Store) -> Result {
     store.require(ELECTIONS, "elected homes")?;
     if store.homes.raft_group().is_some() {

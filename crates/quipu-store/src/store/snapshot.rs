@@ -229,7 +229,8 @@ impl Store {
         Ok(store)
     }
 
-    /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Invalid bytes fail and change nothing.
+    /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Fails and changes nothing if the bytes cannot
+    /// be decoded, or if there are too many incarnations. Other corruption goes undetected.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let corrupt = FrameError::Malformed { at: 0 };
         let (chunk, more) =

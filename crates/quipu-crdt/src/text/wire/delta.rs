@@ -2,7 +2,7 @@
 //!
 //! It begins with a byte of flags and the replicas. The run follows with its number, its origins as distances
 //! from that number, and its text. Then come the deletions. Indexes into the list of replicas are left out if
-//! there is only one.
+//! there is only one. The reader rejects a text of more than `DELTA_MAX_BYTES`, which the writer does not check.
 
 use alloc::vec::Vec;
 

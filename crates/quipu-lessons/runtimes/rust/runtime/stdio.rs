@@ -20,7 +20,8 @@ pub enum Driver {
     },
 }
 
-/// Chooses the driver, and seeds the random numbers.
+/// Chooses the driver, and seeds the random numbers. In virtual time, it waits for the line `start` on stdin, and
+/// changes to the directory that this line names.
 pub fn open() -> io::Result<Driver> {
     // Quipu searches the binary for this name, so the optimizer must keep it in one piece.
     if env::var_os(hint::black_box("QUIPU_LOCK_STEP")).is_none() {

@@ -1,4 +1,5 @@
-//! Single faults. Clients of the sites that stay connected get a reply within three seconds, and no error.
+//! One scripted outage in each run. Clients of the sites that stay connected get a reply within three seconds, and no
+//! error.
 //!
 //! The *lock clock* is the clock of the elected home, by which locks expire. Locks last longer by the time that it
 //! loses in a failover.

@@ -247,7 +247,7 @@ pub(super) fn split_args(line: &str) -> Vec<Vec<u8>> {
     line.split(' ').map(arg).collect()
 }
 
-/// Runs a command in a draft, between `draft::enter` and `draft::leave`.
+/// Runs a command in a draft. Call it between `draft::enter` and `draft::leave`.
 pub(super) fn run(draft: &mut Store, source: &mut Store, database: usize, line: &str) -> Reply {
     let args = split_args(line);
     let call: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
