@@ -53,7 +53,8 @@ impl Cart {
             .change(|cart, id| cart.set_quantity(id, product, quantity))
     }
 
-    /// Replaces the notes of a product in the cart, such as its size, and returns the delta.
+    /// Replaces the notes of a product in the cart, such as its size, and returns the delta. Throws if the product is
+    /// not in the cart.
     #[wasm_bindgen(js_name = setNote)]
     pub fn set_note(&mut self, product: String, note: String) -> Change {
         self.0.change(|cart, id| cart.set_note(id, product, note))

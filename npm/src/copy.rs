@@ -17,7 +17,8 @@ pub(crate) enum Write<'a> {
 
 /// The changes that make up one write, in the order in which they apply.
 ///
-/// Removals come last: a container that another replica has removed exists only while something is in it.
+/// Within each container, removals come last: one that another replica has removed exists only while something is in
+/// it.
 pub(crate) type Plan<'a> = Vec<(Vec<Step<'a>>, Write<'a>)>;
 
 /// Plans the write of `new` at `path`, whose current value is `old`.
@@ -50,7 +51,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    /// Plans the writes that turn `old` into `new`, at the current path.
+    /// Plans the writes that turn `old` into `new`, at the current path. Of a conflict, only the visible value counts.
     fn write(&mut self, old: &'a Json, new: &'a Json) -> Result<(), Failure> {
         match (visible_value(old), new) {
             (old, new) if !contains_scalar(old, is_counter) || !contains_scalar(new, is_number) => {
@@ -160,7 +161,7 @@ fn surplus(long: &[Json], short: &[Json], equal: fn(&Json, &Json) -> bool) -> Op
     rest.peek().is_none().then_some(surplus)
 }
 
-/// Returns true if `new` is an unchanged copy of `old`. A conflict equals no plain value, so a write resolves it.
+/// Returns true if `new` is an unchanged copy of `old`. A conflict equals no plain value.
 fn is_unchanged(old: &Json, new: &Json) -> bool {
     match (old, new) {
         (Json::Counter(count), Json::Int(number)) => *count == i128::from(*number),

@@ -125,7 +125,8 @@ impl Session {
     /// Connects, and creates the stream if it is missing.
     async fn open(url: &str, deadline: Duration) -> Result<Self, KvError> {
         let refused = |error: &dyn Error| KvError::Refused(describe(error).into());
-        // A broken connection must not reconnect and send its buffered messages.
+        // A broken connection must not send its buffered messages much later. One attempt to reconnect is the
+        // minimum, because 0 means no limit.
         let options = ConnectOptions::new()
             .max_reconnects(1)
             .connection_timeout(deadline)
@@ -298,8 +299,8 @@ impl std::fmt::Debug for Nats {
     }
 }
 
-/// The subject of a key. Characters that a subject may not contain become `=` and two hexadecimal digits. This
-/// includes the dot, so that a key is one token. The empty key is a single `=`.
+/// The subject of a key. Bytes other than ASCII letters, digits, `-` and `_` become `=` and two hexadecimal digits.
+/// This includes the dot, so that a key is one token. The empty key is a single `=`.
 fn subject(key: &str) -> String {
     let mut subject = "$KV.quipu.".to_owned();
     if key.is_empty() {

@@ -19,7 +19,7 @@ pub(crate) use wire::EncodedUnit;
 pub trait Unit: 'static {
     /// The code, such as `EUR` or `kg`, which is shown and encoded. It has no spaces.
     const CODE: &'static str;
-    /// The number of decimals, at most 38. A larger number does not compile.
+    /// The number of decimals, at most 38. With a larger number, code that formats an amount does not compile.
     const SCALE: u8;
 }
 

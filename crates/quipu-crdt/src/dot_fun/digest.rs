@@ -4,7 +4,8 @@
 //!
 //! The digest has two sums, modulo 2^64, each of a different hash of every counter. An insertion or removal
 //! updates it in constant time, in any order. Two different sets that were not chosen to collide have equal
-//! digests with probability 2^-128. A bit flip in memory is more likely.
+//! digests with probability 2^-128, unless two of their counters collide in the first round, which both hashes
+//! share (2^-64 for a pair). A bit flip in memory is more likely.
 //!
 //! The hashes are fixed, so somebody can choose sets that collide. An attacker gains nothing: digests
 //! count only between states with equal contexts, and a sender who wants two replicas to differ can simply

@@ -75,7 +75,8 @@ fn explain_unreached_adds(
     cause.map(|cause| Cause { sure, ..cause })
 }
 
-/// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes.
+/// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes. Returns `None` unless a
+/// peer sent the reader a message after the first of them, which arrived before the read was answered.
 fn explain_lost_decrements(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,

@@ -1,4 +1,4 @@
-//! The effect of protocol mistakes on the verdict. Maelstrom ignores a node after such a mistake.
+//! The effect of protocol mistakes on the verdict. Maelstrom ignores a node after some of them.
 
 use serde_json::{Value as Json, json};
 
@@ -13,6 +13,7 @@ impl Checked {
     /// is only reported.
     ///
     /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
+    /// Other mistakes, such as a malformed reply, have no effect here.
     pub fn apply_mistakes(&mut self, mistakes: &[Mistake]) {
         self.apply_flood(mistakes);
 

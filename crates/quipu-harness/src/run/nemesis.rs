@@ -11,7 +11,7 @@ use crate::history::{NemesisKind, Options, TimedFault};
 ///
 /// Each kind alternates between start and stop independently. The first start is at time 0. Each next step follows
 /// after a uniform random time of up to 2 intervals, as in Jepsen's nemesis packages. If all nodes are down or paused,
-/// they come back sooner.
+/// they come back sooner. With the nemesis `no-store`, partitions from the key-value services never end.
 ///
 /// Such a schedule may cut no link at all, or only for a moment. In a thorough run, the first partition therefore
 /// splits the cluster in two, for at least a quarter of the load or one interval, whichever is shorter.

@@ -187,7 +187,7 @@ fn idea() -> Vec<String> {
     ]
 }
 
-/// Random reports in the order of arrival. Each is up to 30 s late, and 5 % are sent twice.
+/// Random reports in the order of arrival. Each is up to 30 s late, and 5 % are repeated up to 5 s after that.
 fn views(seed: u64) -> Vec<View> {
     let mut rng = Rng::new(seed);
     let mut views = Vec::new();

@@ -12,7 +12,8 @@ use crate::{Cx, Event, Node, PeerMessage, Reply, Request, Value};
 /// [`crate::Gossip`].
 ///
 /// A remove affects only the adds that this node has seen, so a concurrent add survives. Replies list the ids of the
-/// adds that were made and those that were replaced or removed. Acknowledged changes are durable.
+/// adds that were made and those that were replaced or removed. Acknowledged changes are durable, unless
+/// `Safeguard::Incarnation` is left out.
 ///
 /// *Without [`Safeguard::Context`]*, a node takes only the elements from a peer's message and ignores its removals,
 /// like a plain union of sets. Elements that were removed elsewhere stay in its set.

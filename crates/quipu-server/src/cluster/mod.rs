@@ -196,8 +196,8 @@ impl Ranges {
         self.releasing = None;
     }
 
-    /// Marks all ranges as leaving, so that the next announcement redirects their clients. Returns false if one of
-    /// them has no other holder.
+    /// Marks the ranges that this server serves as leaving, so that the next announcement redirects their clients.
+    /// Returns false if one of them has no other holder; they stay marked even then.
     pub(crate) fn leave(&mut self) -> bool {
         self.leaving = self.me.ranges.iter().copied().collect();
         self.leaving

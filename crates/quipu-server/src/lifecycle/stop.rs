@@ -311,7 +311,8 @@ pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
     }
 }
 
-/// Loads the orphans of the previous stop, waits for a signal or `SHUTDOWN`, and then stops cleanly.
+/// Loads the orphans of the previous stop, waits for a signal or `SHUTDOWN`, and then stops cleanly. If a script is
+/// still paused after a timeout, the stop neither drains the shards nor hands them over.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.

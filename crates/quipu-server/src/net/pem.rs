@@ -75,7 +75,8 @@ pub(super) fn read_identity(cert_file: &Path, key_file: &Path) -> Result<Certifi
     Ok(identity)
 }
 
-/// Reads the certificates of authorities from files, and from the PEM files in directories.
+/// Reads the certificates of authorities from files, and from the PEM files in directories. Skips unusable
+/// certificates, and unreadable files in directories. Fails if a path has no usable certificate.
 pub(super) fn read_authorities(paths: &[&Path]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for path in paths {

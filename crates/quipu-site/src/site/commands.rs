@@ -45,7 +45,7 @@ impl Site {
         quipu_store::run(&mut self.store, database, command, args, out);
     }
 
-    /// Runs a command like [`Site::run`] on behalf of a client, and counts its keyspace hits and misses.
+    /// Runs a command like [`Site::run`] on behalf of a client. Counts keyspace hits and misses if it is read-only.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub fn run_for(

@@ -25,7 +25,7 @@ const MAX_LOST_CHANGES: u64 = 1 << 24;
 /// Minimum time between two computations of [`Stable`].
 const STABLE_INTERVAL_MS: u64 = 1000;
 
-/// How long a forgotten site can still return and remove what it had seen.
+/// How long after its latest change a forgotten site can still return and remove what it had seen.
 const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
 /// The number of low bits of a [`Dot`] that hold the sequence number. The incarnation is above them.
@@ -256,7 +256,7 @@ impl History {
         fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
     }
 
-    /// Returns the arrival number of a change: how many changes this store knows once it has
+    /// Returns the arrival number of the change that is being applied: how many changes this store knows once it has
     /// applied it. Later arrivals have higher numbers. Depends only on the order of the site's WAL.
     pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
         self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
@@ -411,7 +411,7 @@ impl History {
     /// Recomputes [`Stable`] from what all other sites had seen in their latest frames. Does nothing within
     /// [`STABLE_INTERVAL_MS`] of the previous computation, unless the number of members has changed.
     ///
-    /// The other sites are the members `others`, and the sites forgotten less than a month ago,
+    /// The other sites are the members `others`, and the forgotten sites with a change in the last 30 days,
     /// which may return. The site `ended` never returns. A change is not stable until every site's
     /// clock has reached its time, because a site could still set an expiry that hides part of it.
     pub(crate) fn update_stable(

@@ -1,4 +1,5 @@
-//! The comparison of a received frame with the writes of this site that its author had not seen.
+//! The comparison of a received frame with the writes of this site that its author had not seen. Only the writes of
+//! the current incarnation count.
 //!
 //! `SET` and `INCR` record no claims, because they must stay fast. Their races are found from the dots of their
 //! values in the keyspace.
@@ -360,8 +361,8 @@ impl<'a> Unseen<'a> {
             .or(is_lost.then_some((kind, None)))
     }
 
-    /// Checks an edit of a string. Concurrent edits both apply. They race if both append or increment, or if their
-    /// bytes overlap. An edit also races with an `INCR` of this site, which can be lost.
+    /// Checks an edit of a string. Concurrent edits both apply. They race if both append, or if neither does and
+    /// their bits overlap. An edit also races with an `INCR` of this site, which can be lost.
     fn check_edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
         let content = self.content(name)?;
         if content
