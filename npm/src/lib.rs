@@ -8,9 +8,9 @@
 //! console.log(laptop.value); // 5
 //! ```
 //!
-//! Each type of the library becomes a class, which holds one replica: a state and the replica id of its local
-//! changes. The bytes are those of [`quipu_crdt::wire`], so programs in Rust and JavaScript can exchange
-//! them. Elements, keys and values are strings.
+//! Each exported type is a class, which holds one replica: a state and the replica id of its local changes. The bytes
+//! are those of [`quipu_crdt::wire`], so programs in Rust and JavaScript can exchange them. Elements, keys and values
+//! are strings, except in a document, which holds JSON values.
 //!
 //! Users do not get these classes directly. `wrappers.js` generates a JavaScript class around each, which checks the
 //! arguments and notifies listeners. Methods marked `skip_typescript` are for the JavaScript in `npm/lib` only.

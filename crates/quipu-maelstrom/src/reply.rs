@@ -85,7 +85,7 @@ impl std::error::Error for MalformedReply {}
 /// `null` counts as the empty list, as in Maelstrom. An error with a code that Maelstrom lacks comes back as
 /// [`ErrorKind::Crash`], which is also indefinite, with the code in its text. `init_ok` comes back as
 /// [`Reply::Custom`], and so does a log reply with offsets that [`quipu_node::LogReply`] cannot hold, such as negative
-/// ones.
+/// ones. In `init_ok`, only the type is checked.
 pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedReply> {
     let malformed = |why: String| MalformedReply {
         expected: shape.to_string(),

@@ -21,7 +21,7 @@ const LENGTH_COMMANDS: [&[u8]; 5] = [b"hlen", b"scard", b"zcard", b"llen", b"xle
 /// Entries are sorted before hashing, so `usize::MAX` keeps the order of the whole reply.
 type Reader = (&'static [u8], &'static [&'static [u8]], usize);
 
-/// For each type, the command that reads its whole content. All of them are run on a key, whatever its type.
+/// For each type, the command that reads its value. All of them are run on a key, whatever its type.
 const READERS: [Reader; 7] = [
     (b"get", &[], 1),
     (b"hgetall", &[], 2),
@@ -32,7 +32,8 @@ const READERS: [Reader; 7] = [
     (b"xrange", &[b"-", b"+"], usize::MAX),
 ];
 
-/// Returns a digest of what readers see under a stored name, equal at all sites. Takes linear time.
+/// Returns a digest of the value under a stored name, equal at sites with the same changes. It does not cover TTLs or
+/// a stream's consumer groups. Takes linear time.
 pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     let mut digest = sha1_smol::Sha1::new();
     for (reader, options, width) in READERS {

@@ -1,4 +1,4 @@
-//! Built-in nodes as subjects of a test.
+//! Built-in nodes as *subjects*: the node implementations that the grader tests.
 
 use std::sync::Arc;
 

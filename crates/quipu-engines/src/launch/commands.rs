@@ -85,7 +85,8 @@ pub(super) fn preparations(
     Ok(vec![initdb])
 }
 
-/// Returns the command that runs the engine's server. For Redis, it also creates the data directory.
+/// Returns the command that runs the engine's server. For Redis, it also creates the data directory. NATS
+/// ignores `fsync`.
 pub(super) fn serve(
     kind: EngineKind,
     fsync: bool,

@@ -24,7 +24,8 @@ use crate::world::{Arrival, World};
 /// The longest interval between two progress reports.
 const WATCH_EVERY: Duration = Duration::from_millis(250);
 
-/// Runs a test in `world`. Calls `watch` at least every quarter second, and stops the run if it returns `Break`.
+/// Runs a test in `world`. After the set-up, calls `watch` at least every quarter second of the world's time, and stops
+/// the run if it returns `Break`.
 pub fn run(
     options: &Options,
     plan: &Plan,
@@ -255,7 +256,8 @@ impl<'a> Runner<'a> {
         true
     }
 
-    /// Invokes operations and injects faults until the time is up or the script ends.
+    /// Invokes operations and injects faults until the script ends. Without a script, it stops when the time is up or
+    /// `max_operations` have completed.
     fn run_load(&mut self) {
         let limit = self.began + self.options.load_span();
         loop {
@@ -288,8 +290,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Ends every fault, and waits for the open operations. In a workload with final reads, the operations complete
-    /// first.
+    /// Ends the faults, except `no-store`, and waits for the open operations. In a workload with final reads, the
+    /// operations complete first.
     ///
     /// With `is_random`, ends the faults of the nemesis. Otherwise, ends those that were injected.
     fn recover(&mut self, is_random: bool) {

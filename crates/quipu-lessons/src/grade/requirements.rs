@@ -65,7 +65,8 @@ pub(super) enum Requirement {
 /// The reason why a node misses a requirement, if it does.
 type Reason = Result<Option<String>, SubjectError>;
 
-/// The reasons why a node misses the requirements that a task lists, or that follow from its faults.
+/// The reasons why a node misses the requirements that a task lists. A task with several nodes also implies separate
+/// memory and, depending on its faults and stores, tolerance of lost, duplicated and reordered messages.
 pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, SubjectError> {
     let options = &rules.options;
     let implied = [

@@ -132,7 +132,8 @@ impl Bucket {
         })
     }
 
-    /// Fails if the bucket can lose the snapshot, or has lost it. Removes abandoned snapshots.
+    /// Fails if the bucket can lose the snapshot, or has lost it. Except at a read replica, it removes abandoned
+    /// uploads, and a snapshot that already lacked chunks when this connection found it.
     pub(crate) async fn check(&self) -> Result<(), NatsError> {
         // The listing may be older than a snapshot that this site completes meanwhile.
         let had_snapshot = self.had_snapshot.get();

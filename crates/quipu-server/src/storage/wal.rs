@@ -1,7 +1,7 @@
 //! The write-ahead log (WAL): every frame that this site has made or received, in the order in which it applied them.
 //!
 //! This is the main thread's side. [`quipu_site::data_dir`] describes the files. A segment is deleted once a
-//! snapshot covers it and every member has its frames.
+//! snapshot covers it and every member has its frames, or can get them from the shared log.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;

@@ -1,8 +1,8 @@
 //! Channels in the mode `strong`, and the commands of Pub/Sub that a home can run.
 //!
 //! Such a channel has the home of the key with its name. `PUBLISH` and `PUBSUB` run there, so all subscribers see one
-//! order, and the counts are those of one site. The ranges of a sharded cluster have no common home, so no channel is
-//! strong there.
+//! order, and one site counts the subscribers of all sites. The ranges of a sharded cluster have no common home, so no
+//! channel is strong there.
 //!
 //! A client that subscribes and then counts the subscribers can be taking a lock, as with portalocker. In the mode
 //! `decisions`, the home therefore answers `PUBSUB NUMSUB` for a channel to which the asking site has a subscriber.
@@ -99,7 +99,7 @@ pub(crate) fn has_strong_mode(store: &Store, kind: TopicKind, name: &[u8]) -> bo
     !SENTINEL_CHANNELS.contains(&channel) && store.homes.mode_of(key_of(channel)) == Mode::Strong
 }
 
-/// Returns the other sites that are homes of a topic's channels.
+/// Returns the other sites that are homes of a topic's strong channels.
 pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHomes {
     let home = |name: &[u8]| match placement_of_channel(store, name) {
         Placement::Home { site, .. } if site != store.id().node.as_str() => {
@@ -147,7 +147,8 @@ pub(crate) fn check_publication(store: &Store, call: &[&[u8]]) -> Result<(), Wro
     }
 }
 
-/// Writes the reply to a call of `PUBSUB`.
+/// Writes the reply to a call of `PUBSUB`. Subscriber counts include all linked sites. Lists of channels and `NUMPAT`
+/// include the topics of other sites only under strong prefixes.
 pub(crate) fn write_pubsub_reply(
     store: &Store,
     audience: &Audience,

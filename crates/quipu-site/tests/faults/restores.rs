@@ -7,7 +7,7 @@ use crate::world::World;
 
 impl World {
     /// Backs up a home if it has no backup, and otherwise restores it from that backup. `fallback` is the site to use
-    /// if no home is running.
+    /// if no home is running. All partitions are healed first.
     ///
     /// Before a restore, one other site receives all of the home's decisions and is then isolated, while the third
     /// misses them. The restored home must not decide again before it has caught up. The restore is skipped unless

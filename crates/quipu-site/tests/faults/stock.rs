@@ -1,5 +1,6 @@
 //! Clients that buy from stocks (bounded counters). No unit is sold twice or lost, and a buyer gets `SOLDOUT` only if
-//! too few units were left.
+//! too few units were left. Restored or copied directories and forgotten sites are the exception: they can leave units
+//! that nobody can sell.
 //!
 //! The keys begin with `x`, so that the checks in `clients.rs` skip them.
 

@@ -149,7 +149,8 @@ impl<S: SimplePosition> ChunkList<S> {
         self.chunk_by(&|first| first.compare(position).is_le())
     }
 
-    /// Returns the last chunk whose first element passes a test, or the first chunk.
+    /// Returns the last chunk whose first element passes a test, or the first chunk. It is a binary search, so all
+    /// chunks that pass must precede those that fail.
     pub(super) fn chunk_by(&self, test: &dyn Fn(&Element<'_, S>) -> bool) -> usize {
         let passes = |(cell, _): &(u32, usize)| {
             Elements::new(self.cell(*cell))
@@ -233,7 +234,8 @@ impl<S: SimplePosition> ChunkList<S> {
         Some(std::mem::take(chunk.to_mut()))
     }
 
-    /// Replaces the elements between two cursors of a chunk. If it has no room, other chunks are added.
+    /// Replaces the elements between two cursors of a chunk. If it has no room, other chunks are added. If `new` is
+    /// empty, the chunk may become empty, and is not dropped.
     pub(super) fn replace(
         &mut self,
         chunk: usize,

@@ -89,7 +89,8 @@ impl<'s> SourceCall<'s, '_> {
     }
 }
 
-/// Translates `XADD` into an addition with the source's ID, followed by its trim.
+/// Translates `XADD` into an addition with the source's ID, followed by its trim. An entry that the source has
+/// rejected as a duplicate translates to no commands.
 pub(super) fn xadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let options = TrimOptions::parse(call.rest)?;
     let new = *options.rest.first()?;

@@ -17,7 +17,8 @@ use super::toolchain::{Build, BuildError};
 
 const LOCKFILE: &str = "Cargo.lock";
 
-/// Builds the project, and returns the path of its own copy of the binary.
+/// Builds the project, and returns the path of its own copy of the binary. A project without a `Cargo.lock` first gets
+/// that of the previous build.
 pub(super) fn build(build: &Build) -> Result<PathBuf, BuildError> {
     let project = &build.project;
     let shared = shared_directory(project)?;

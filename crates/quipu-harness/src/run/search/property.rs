@@ -19,7 +19,7 @@ pub enum Property {
     Linearizable,
 }
 
-/// For each operation, by number: the operations that were acknowledged before it began, as a bit set.
+/// For each operation, by number: the acknowledged operations that the property orders before it, as a bit set.
 pub(super) type Before = [u8; MAX_OPERATIONS];
 
 /// An operation with its outcome so far.

@@ -30,7 +30,8 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Finds the program in a Go file, or in a directory and its subdirectories.
+    /// Finds the program in a Go file, or in a directory and up to three levels below it. For a file without
+    /// `func main`, it searches the file's directory. Fails unless there is exactly one program.
     pub(super) fn from_path(path: &Path) -> Result<Self, RuntimeError> {
         let full = fs::canonicalize(path).map_err(|error| RuntimeError::io("find", path, error))?;
 
