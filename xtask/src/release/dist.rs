@@ -91,7 +91,7 @@ dpkg --purge quipu
 test ! -e /usr/bin/quipu
 ";
 
-/// Builds all files, and returns a list of their paths and sizes.
+/// Deletes `target/dist`, builds all files in it anew, and returns a list of their paths and sizes.
 pub(crate) fn make(root: &Path) -> Result<String> {
     ensure_programs(&[("strip", "binutils"), ("dpkg-deb", "dpkg")])?;
     npm::build(root)?;

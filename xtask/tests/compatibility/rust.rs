@@ -29,6 +29,9 @@ const CRATES: [&str; 5] = [
 ];
 
 /// Lists the public items and features of the [`CRATES`], keyed by file name, such as `quipu-crdt.txt`.
+///
+/// All features are enabled, except for an additional list, `quipu-crdt-default.txt`. Fails on any warning of rustdoc
+/// with all features.
 pub(crate) fn crate_apis(root: &Path) -> Result<BTreeMap<String, Api>> {
     let packages = CRATES.map(|name| format!("--package={name}"));
     let args: Vec<_> = packages

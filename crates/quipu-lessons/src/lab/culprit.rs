@@ -1,8 +1,8 @@
 //! Finds the step at which a short failing run goes wrong.
 //!
 //! The harness finds mistakes that are visible in messages, such as an overwritten key. A wrong merge is invisible
-//! there. To find it, every node is read after each delivery ([`super::probe`]), and the workload's checker tests that
-//! value against the node's *causal past*: the operations that a sequence of messages can have carried to it. The
+//! there. To find it, the receiver is read after each delivery ([`super::probe`]), and the workload's checker tests
+//! that value against the node's *causal past*: the operations that a sequence of messages can have carried to it. The
 //! culprit is the earliest delivery after which a node stays wrong. An error that a later message repairs is ignored.
 
 use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Validity};
@@ -215,8 +215,8 @@ impl<'a> Walk<'a> {
         Some(format!("after the marked step, {error}"))
     }
 
-    /// Names a node that knows the same changes and shows something else. Each value may be legal by itself, as with
-    /// two orders of concurrent insertions.
+    /// Names a node that knows the same changes and shows another text. Each text may be legal by itself, as with two
+    /// orders of concurrent insertions. Values of other types are not compared.
     fn disagreement(&self, past: Past, value: &Reply) -> Option<String> {
         self.nodes.iter().enumerate().find_map(|(node, other)| {
             let theirs = other.value?;

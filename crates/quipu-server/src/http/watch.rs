@@ -192,7 +192,7 @@ pub(super) struct Watcher {
     cursors: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The key and the base64 of the reader's latest delta.
     uploaded: Option<(Vec<u8>, String)>,
-    /// The keys whose last read has failed.
+    /// The keys of `subjects` whose last read has failed.
     unreadable: BTreeSet<Subject>,
     /// The monotonic time at which the next outage event is due.
     outage_at: u64,
@@ -238,7 +238,8 @@ impl Watch {
 }
 
 impl Watcher {
-    /// Sends events until the reader has gone or lags too much, or its token has expired.
+    /// Sends events until the reader has gone or lags too much, or its token has expired and is not renewed in time.
+    /// A watch with prefixes also ends when all keys are invalidated at once.
     pub(super) async fn follow(mut self, caller: &mut HttpClient) {
         // Take the push messages from the session, which would otherwise write them between its replies.
         let mut messages = caller.session.replace_messages(mpsc::unbounded_channel().1);
@@ -593,7 +594,8 @@ impl Watcher {
         chunk
     }
 
-    /// Records whether a read has succeeded. The first unreadable key starts the timer of the outage event.
+    /// Records whether a read has succeeded. The first unreadable key starts the timer of the outage event. A key that
+    /// only matches a prefix is not recorded, and so causes no such event.
     fn set_readable(&mut self, subject: Subject, is_readable: bool) {
         if is_readable {
             self.unreadable.remove(&subject);

@@ -44,7 +44,8 @@ impl Traffic {
         self.confirmed.update(|confirmed| confirmed + bytes as u64);
     }
 
-    /// Waits for a reply. Fails after [`SILENCE_TIMEOUT`] without other traffic, and after [`MAX_WAIT`] in any case.
+    /// Waits for a reply. Fails once the traffic has stayed below `BUSY` for [`SILENCE_TIMEOUT`], and after
+    /// [`MAX_WAIT`] in any case.
     pub(crate) async fn wait<T>(
         &self,
         reply: impl Future<Output = Result<T, NatsError>>,

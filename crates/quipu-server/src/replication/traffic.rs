@@ -110,7 +110,9 @@ pub(crate) async fn write_all(
     }
 }
 
-/// Receives messages, and passes them to the site or to subscribers.
+/// Receives messages, and passes them to the site or to subscribers. Returns only with an error.
+///
+/// While the WAL is unwritable, it stops at the next message for the site, and reads nothing more.
 pub(crate) async fn read_all(
     shard: &ShardHandle,
     reader: &mut (impl AsyncRead + Unpin),
@@ -155,7 +157,7 @@ pub(crate) async fn read_all(
     }
 }
 
-/// Takes the next batch for the peer `name`. Fails if the link was closed.
+/// Takes the next batch for the peer `name`. Fails if the link was closed; the batch is empty if there is no link.
 ///
 /// If the link has room or a heartbeat is due, this first commits and asks this site for messages, unless a script is
 /// paused.

@@ -112,7 +112,8 @@ impl<F: Files> DataDirWriter<F> {
         let _ = self.files.remove(UNFINISHED);
     }
 
-    /// Writes the manifest: these WAL files, synced up to this position. Then deletes older files.
+    /// Writes the manifest: these WAL files, synced up to this position. Then deletes older files, even if the write
+    /// has failed, as on a full disk. Before such a deletion, it sets the old manifest aside.
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.

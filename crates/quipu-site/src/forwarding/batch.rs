@@ -10,7 +10,8 @@ use super::{ForwardError, QueuedCommand, to_owned_args};
 use crate::protocol::{Now, Outcome, Task};
 use crate::site::Site;
 
-/// Maximum number of commands in a batch. Their replies share the home's limit for one result.
+/// The number of commands at which a batch ends, because their replies share the home's limit for one result. A
+/// transaction is never split, and can have more.
 pub(super) const MAX_BATCH_COMMANDS: usize = 32;
 
 /// A script counts as this many commands towards the size of a batch, because the home serves nobody else meanwhile.

@@ -223,6 +223,8 @@ impl World {
 
     /// Lets the engine answer a random request. If the class loses messages, the request or its answer may be lost, and
     /// the site gets a failure. Returns false if there is no request that the engine can answer.
+    ///
+    /// The site gets neither an answer nor a failure for `Trim`, or for a request of an ended session.
     pub(crate) fn serve_shared_log(&mut self) -> bool {
         let SharedLog { engine, calls, .. } = &self.shared_log;
         // A read is ready once there is a message for it. The other requests of a session keep their order.

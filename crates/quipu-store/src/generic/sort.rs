@@ -15,8 +15,8 @@ use crate::types::list::commands::{push_elements, require_format};
 use crate::types::string::value::MAX_STRING_LEN;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
-/// Maximum number of bytes that `SORT` copies from other keys. Patterns can name one key many times, so the size of
-/// the data does not bound the copies.
+/// Maximum number of bytes that `SORT` copies from other keys: once for the weights of `BY`, and once for the result of
+/// `GET` with `STORE`. Patterns can name one key many times, so the size of the data does not bound the copies.
 const MAX_COPIED_BYTES: usize = MAX_STRING_LEN;
 
 const TOO_LARGE: ErrorReply = ErrorReply::new(

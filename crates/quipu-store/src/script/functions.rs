@@ -1,7 +1,8 @@
 //! Libraries of functions: `FUNCTION` and `FCALL`.
 //!
 //! A library runs once to be checked, and once at each site for the first call of one of its functions. Its variables
-//! then last at that site. They are neither stored nor replicated.
+//! then last at that site, until the library is loaded again or is evicted to save memory (`loaded.rs`). They are
+//! neither stored nor replicated.
 
 use std::time::Duration;
 

@@ -27,7 +27,8 @@ pub(crate) fn prolong(store: &mut Store, name: &[u8]) {
 
 /// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
 ///
-/// If all of them exceed [`MAX_PROLONGED`], it first tries only those that expire before slewing would end the lag.
+/// These are all likely locks, and the possible ones that expire before slewing would end the lag. If they exceed
+/// [`MAX_PROLONGED`], the likely ones that expire later are left out too.
 pub(crate) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
     // A slewed clock would have caught up by this time, so the jump does not shorten a later TTL any more
     // than slewing would.

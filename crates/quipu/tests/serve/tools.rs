@@ -18,7 +18,7 @@ pub(crate) fn tool(name: &str) -> PathBuf {
     found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask setup` provides it"))
 }
 
-/// Returns a command that starts the program that [`tool`] finds.
+/// Returns a command that starts the program that [`tool`] finds. For `redis-server`, it looks for `redis-check-rdb`.
 pub(crate) fn tool_command(name: &str) -> Command {
     // Redis is one binary that chooses its role by `argv[0]`. The package `redis-tools` contains it as
     // `redis-check-rdb`, and installs no service.

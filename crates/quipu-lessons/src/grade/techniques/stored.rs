@@ -122,7 +122,7 @@ pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, SubjectErro
     Ok(coordinates && changes_by_key(stage)?.iter().any(takes_turns))
 }
 
-/// True if there are as many keys with sums as nodes, and each key has a single writer.
+/// True if there are several nodes and as many keys with sums, and each key has a single writer.
 pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     let keys = changes_by_key(stage)?;
     Ok(keys.len() > 1

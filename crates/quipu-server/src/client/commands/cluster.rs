@@ -26,7 +26,7 @@ pub(super) fn refuse(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resul
     Err("ERR the flags --ranges and --hold say which server holds which keys".into())
 }
 
-/// Returns each range with its servers.
+/// Returns the ranges that have a holder, each with its holders, the preferred one first.
 fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> {
     Ok(server
         .ranges
@@ -40,7 +40,7 @@ fn bounds(range: Range) -> [u16; 2] {
     [*range.slots().start(), *range.slots().end()]
 }
 
-/// Lists each range with its servers. Clients use the first one.
+/// `CLUSTER SLOTS`: lists the ranges that have a holder, each with its holders. Clients use the first one.
 pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     Ok(Response::array(nodes(server, session)?.into_iter().map(
         |(range, nodes)| {

@@ -68,7 +68,7 @@ impl Jobs {
     /// that of all sites, and `alive` has their current incarnations.
     ///
     /// As with Redis, a job can be lost with the reply to a client whose own site has ended. A power cut can also lose
-    /// a push that no decision has seen.
+    /// a push that no decision has seen. Stream entries are checked only for duplicates.
     pub(super) fn check(
         &mut self,
         remaining: &Reply,

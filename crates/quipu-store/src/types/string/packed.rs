@@ -11,6 +11,8 @@
 //! | 3 | sums on top of a written value | count, sums, and a value in encoding 1 |
 //! | 2 | a field with [annotations](super::expiry) | 0, expiry, their length, annotations, encoding of the rest, rest |
 //!
+//! An *annotation* is metadata about a field's expiry, which the scalar stores among its writes.
+//!
 //! Concurrent values, which are rare and short-lived, have no encoding: the block then becomes a table. The common
 //! changes have fast paths that work on the encoded bytes.
 
@@ -450,7 +452,8 @@ pub(crate) fn write_value(
 
 /// Rewrites the whole block, and returns true, if `fields` starts with all its fields in order and the author had
 /// seen their values. This is the fast path for applications that store an object as a hash. Otherwise returns
-/// false and changes nothing.
+/// false and changes nothing, as it does if a field has increments or annotations, if `fields` has a name twice, or
+/// if the result does not fit into a block.
 pub(crate) fn write_object(
     block: &mut Block<Scalar>,
     fields: &[(&Bytes, &Bytes)],
