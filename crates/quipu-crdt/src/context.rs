@@ -204,7 +204,7 @@ impl CausalContext {
             .map_or(0, |at| self.rows[at].seen.largest())
     }
 
-    /// The number of dots that have been seen.
+    /// The number of dots that have been seen. It saturates at `u64::MAX`.
     pub fn len(&self) -> u64 {
         self.rows
             .iter()

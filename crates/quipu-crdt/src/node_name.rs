@@ -22,9 +22,9 @@ const DIGITS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
 /// assert_eq!(NodeName::new(long.as_str()), long);
 /// ```
 ///
-/// Different names of up to 16 bytes are always different. Two longer ones get the same hash with probability
-/// 2^-75; the hash gives no protection against somebody who chooses names. Do not give nodes names that begin
-/// with `~`.
+/// Different names of up to 16 bytes, none of them zero, are always different. Two others get the same hash with
+/// probability 2^-75; the hash gives no protection against somebody who chooses names. Do not give nodes names that
+/// begin with `~`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeName([u8; Self::MAX_BYTES]);
 

@@ -3,7 +3,7 @@
 //! Numbers that one replica increases, and that others join by taking the larger, are 64 bits wide. Only the
 //! mutator that increases them checks for overflow, because a join selects one of two existing numbers. Sums
 //! over replicas are 128 bits wide, which no number of replicas that fits into memory can exceed. So:
-//! - nothing wraps, saturates or is truncated, in any build;
+//! - none of these numbers wraps, saturates or is truncated, in any build;
 //! - a mutator that fails has changed nothing, and the same call with a smaller amount may succeed;
 //! - a replica whose number is full can continue under a new incarnation.
 

@@ -13,7 +13,7 @@ use crate::value::Texts;
 /// The minimum number of bytes that are requested from the source at once.
 const MIN_READ: usize = 64 << 10;
 
-/// The maximum length of a header line in a command.
+/// The length beyond which an incomplete line is an error. A longer line is accepted if its end is already buffered.
 const MAX_LINE: usize = 4 << 10;
 
 /// An error while reading an RDB file or a command.
@@ -23,7 +23,7 @@ pub enum Error {
     Source(io::Error),
     /// The source has ended within the item that begins at this offset.
     Incomplete(u64),
-    /// The bytes at this offset are invalid.
+    /// Invalid bytes were found when reading had reached this offset. They usually precede it.
     Corrupt(u64, Corruption),
     /// The type byte at this offset is unknown. A newer server or a module has written it.
     Unknown(u64, u8),

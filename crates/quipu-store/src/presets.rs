@@ -11,8 +11,8 @@ pub struct Preset {
     pub prefix: &'static str,
     /// The mode that these keys need.
     pub mode: Mode,
-    /// True if every new cluster has this entry. No other program uses the prefix, and the package fails without
-    /// the mode.
+    /// True if a new cluster has this entry, unless it starts with the mode `local` for all keys. No other program uses
+    /// the prefix, and the package fails without the mode.
     pub is_default: bool,
     /// True if other programs are likely to have keys with this prefix, as with `retry` or `group_`.
     pub is_generic: bool,

@@ -70,7 +70,7 @@ pub(crate) struct Names<'a, K> {
     intents: &'a BTreeMap<usize, Intent<K>>,
     /// The operation that made the change of each name.
     makers: BTreeMap<&'a str, usize>,
-    /// The operations that may have made a contribution whose name is unknown.
+    /// The unacknowledged operations that may have made a contribution, whose name is therefore unknown.
     nameless: Vec<usize>,
     /// For each reply, the changes that it names as removed.
     removed: BTreeMap<usize, Removed>,

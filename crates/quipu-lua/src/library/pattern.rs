@@ -18,7 +18,8 @@ const MAX_CAPTURES: usize = 32;
 /// Maximum size of the backtracking stack.
 const MAX_RETRIES: usize = 1 << 16;
 
-/// Maximum number of byte comparisons in one scan of the text, between two chances to pause.
+/// Maximum number of byte comparisons in one call of `scan`. A greedy repetition can pause between two calls.
+/// `next_begin`, `%b` and back references cannot pause.
 const CHUNK: usize = 1 << 14;
 
 /// A marker in place of a capture's length: its end has not been found yet.
@@ -159,7 +160,8 @@ impl<'a> Matcher<'a> {
     ///
     /// If a pattern such as `(.-):` fails at the first byte of a run of its class, it also fails at the
     /// other bytes of the run, because it would try the rest of the pattern at the same positions. Skipping
-    /// the run makes the search linear. This does not hold for patterns with back references.
+    /// the run makes the search linear. This does not hold for patterns with back references. The skip ends early if
+    /// the library call has worked too long without a pause.
     fn next_begin(&self) -> usize {
         match self.leading {
             Some((class, Some(b'*' | b'+' | b'-')))

@@ -16,7 +16,8 @@ pub struct GossipSettings {
     /// collected until this time is over. A longer time means fewer messages and more latency per hop. Default: 50 ms.
     pub flush: Duration,
     /// The time between two rounds of anti-entropy. It is a quarter of this while a neighbour does not answer, and up
-    /// to four times as long while nothing changes. Rounds are postponed while deltas keep arriving. Default: 2 s.
+    /// to four times as long while nothing changes. Up to four rounds in a row are skipped while deltas keep arriving.
+    /// Default: 2 s.
     pub interval: Duration,
     /// The number of peers that receive a digest in each round. Default: 1.
     pub fanout: usize,

@@ -80,7 +80,7 @@ impl Keepalives {
     }
 }
 
-/// Sends keepalives while the main thread misses its ticks and the process uses the CPU.
+/// Sends keepalives while the main thread misses its ticks and the process uses the CPU, for up to `MAX_STALL`.
 #[expect(
     clippy::disallowed_methods,
     reason = "the thread has nothing else to do"

@@ -233,8 +233,8 @@ impl Client {
         self.messages.get().is_some()
     }
 
-    /// Queues a push message. Returns false if the connection has ended, or if the queue is over its limit. In the
-    /// second case the client is disconnected, as in Redis.
+    /// Queues a push message. Returns false if the client has no queue, if the connection has ended, or if the queue is
+    /// over its limit. In the last case the client is disconnected, as in Redis.
     pub(crate) fn send(&self, message: Push) -> bool {
         let fits = self.buffers.add_message(message.size());
         if !fits {
@@ -243,7 +243,7 @@ impl Client {
         fits && self.enqueue(message)
     }
 
-    /// Queues a message without counting its size. Returns false if the connection has ended.
+    /// Queues a message without counting its size. Returns false if there is no queue, or the connection has ended.
     pub(super) fn enqueue(&self, message: Push) -> bool {
         self.messages
             .get()

@@ -97,7 +97,7 @@ pub(crate) async fn publish_all(
         wait_for_script(shard.server()).await;
 
         let format = shard.get()?.site.format();
-        // Each batch has a stamp, because a read replica can begin to listen at any time.
+        // Each sequence of messages has a stamp, because a read replica can begin to listen at any time.
         let stamp = shard.with(|shard, global| {
             shard.commit(global);
             (format >= BATCH_FORMAT).then(|| shard.stamp())
@@ -251,7 +251,8 @@ impl Publisher {
     }
 }
 
-/// Delivers other sites' messages at a read replica. `was_down` is true if it may have missed some.
+/// Delivers other sites' messages at a read replica. `was_down` is true if it may have missed some; its subscribers
+/// are then disconnected first.
 pub(crate) async fn receive_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,

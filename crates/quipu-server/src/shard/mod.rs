@@ -289,7 +289,7 @@ impl Shard {
         self.site.shared_log_confirmed_offset().is_some() && !self.site.has_shared_log_gap()
     }
 
-    /// Returns the number of bytes of the WAL that the shared log lacks.
+    /// Returns the number of bytes of the WAL that the shared log lacks. Without an open session, the whole WAL counts.
     pub(crate) fn shared_log_lag(&self) -> u64 {
         if self.site.is_witness() {
             return 0;

@@ -56,7 +56,8 @@ pub(crate) fn cluster(store: &Store) -> u64 {
         .unwrap_or(0)
 }
 
-/// Creates a cluster. This site becomes its home, unless its format is that of a release without homes.
+/// Creates a cluster with the format and the modes of `settings`. This site becomes its home, unless the format is
+/// that of a release without homes. With `settings.elects`, that home then waits for voters to become an elected one.
 pub(crate) fn create_cluster(store: &mut Store, number: u64, settings: &Settings) {
     store.write_reserved(b"", number.to_string().as_bytes());
     if settings.format >= HOMES {

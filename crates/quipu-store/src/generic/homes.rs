@@ -60,7 +60,8 @@ fn named_prefix(argument: &[u8]) -> &[u8] {
 }
 
 /// Gives a prefix the home `site`: the name of a member, `NONE`, `AUTO` or `REMOVE`. With `forced`, the new home
-/// need not be linked, and the other prefixes of an elected home move too.
+/// need not be linked, and the other prefixes of an elected home move too, except with `REMOVE`. `AUTO` cannot be
+/// forced.
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
     let prefix = named_prefix(prefix);
     store.require(HOMES, "homes")?;

@@ -303,7 +303,7 @@ fn commands_count_for_the_memory_of_a_script() {
     }
 }
 
-/// A host at which each command takes a tenth of a second, and whose client is at another site.
+/// A host whose clock advances by a tenth of a second at each reading, and whose client is at another site.
 struct Slow(Store);
 
 impl Caller for Slow {

@@ -80,7 +80,7 @@ pub(super) fn error_reply(error: &RedisError) -> Reply {
     Reply::error(kind, error.to_string())
 }
 
-/// Converts an answer to `T`. Fails if it has another RESP type.
+/// Converts an answer to `T` by the lenient rules of the `redis` crate: numbers and strings convert into each other.
 pub(super) fn convert<T: FromRedisValue>(answer: RedisValue) -> Result<T, ReplyError> {
     T::from_redis_value(answer).map_err(|error| ReplyError::WrongType {
         detail: error.to_string(),

@@ -62,7 +62,7 @@ pub(super) struct GroupConsumer {
     attempt: Arc<AtomicU64>,
 }
 
-/// The groups of a stream. Totals are kept, so that no command has to visit all groups.
+/// The groups of a stream. Totals are kept, so that reading them need not visit all groups.
 #[derive(Clone, Default)]
 pub(super) struct Groups {
     /// The groups with each name, in the order of their births. Readers see the last.
@@ -279,6 +279,7 @@ impl Groups {
         self.by_name.values().flatten()
     }
 
+    /// Makes the pending lists copy-on-write, so that the following clones are cheap.
     pub(super) fn share(&mut self) {
         for group in self.by_name.values_mut().flatten() {
             group.pending.share();
