@@ -16,7 +16,8 @@ fn cpu_nanoseconds() -> f64 {
     time.tv_sec as f64 * 1e9 + time.tv_nsec as f64
 }
 
-/// Takes samples of CPU time. Each sample runs batches for a fixed duration.
+/// Takes samples of CPU time. A sample runs batches until it has measured a fixed duration, or has used five times as
+/// much with the making and checking of inputs.
 #[derive(Clone, Copy, Debug)]
 pub struct Meter {
     /// Measured CPU time, in nanoseconds, after which a sample is complete. A sample has at least one batch.

@@ -51,7 +51,7 @@ pub(crate) enum Suite {
     Test,
     /// The rest of continuous integration: linters, proofs, other targets and earlier releases.
     Check,
-    /// The steps that only `--all` runs. Each takes minutes.
+    /// The steps that run only with `--all` or by name. Each takes minutes.
     Long,
 }
 

@@ -48,7 +48,7 @@ impl CallerHandle {
         self.0.send(job).map(|_| result)
     }
 
-    /// Executes encoded commands, and returns their replies.
+    /// Executes encoded commands, and returns their replies, or none if the client is gone.
     pub(super) async fn run(&self, input: Vec<u8>) -> Vec<Reply> {
         let replies = self
             .submit(async move |caller| caller.run(input).await)
@@ -139,6 +139,8 @@ impl HttpClient {
 
     /// Executes encoded commands, and returns their encoded replies once they need not wait for the WAL any more. If
     /// the replies are too large to convert to JSON, a single error replaces all of them.
+    ///
+    /// The replies count against `maxmemory-clients`, so this can disconnect the largest clients.
     pub(super) async fn run(&mut self, input: Vec<u8>) -> Vec<u8> {
         let Self {
             server,

@@ -97,6 +97,8 @@ impl FrameProgress {
     /// Records the version that the peer reports at the time `now`. `peer` is the id that it
     /// writes as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The
     /// clock of this site measures all times, and never goes back.
+    ///
+    /// A new incarnation of the peer resets all progress, including the confirmed position.
     pub(crate) fn record_version(
         &mut self,
         peer: ReplicaId,
@@ -161,7 +163,7 @@ impl FrameProgress {
     /// their size.
     ///
     /// # Errors
-    /// [`UnreadableFrame`] if the peer lacks a frame that the WAL no longer has.
+    /// [`UnreadableFrame`] if a frame in the WAL cannot be read. Frames before the WAL's beginning are skipped.
     pub(crate) fn send_due(
         &mut self,
         wal: &mut dyn Wal,

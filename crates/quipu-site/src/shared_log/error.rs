@@ -1,6 +1,6 @@
 //! The errors of loading a snapshot from the shared log.
 //!
-//! A snapshot arrives in *parts*: a head, chunks and an end.
+//! A snapshot arrives in *parts*: a title with its cluster and version, a head, chunks and an end.
 
 use std::fmt;
 

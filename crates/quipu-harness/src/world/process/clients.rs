@@ -97,7 +97,7 @@ impl Clients {
         self.abandoned.contains(&(client, msg_id))
     }
 
-    /// True if a client with this number has left.
+    /// True if a client with this number has left. An unused number below the highest one also counts.
     pub(super) fn has_left(&self, client: u32) -> bool {
         !self.is_connected(client) && self.highest_number.is_some_and(|highest| client <= highest)
     }

@@ -70,7 +70,8 @@ impl ProcessWorld {
     /// Handles a reply that does not match its client's pending request. The client ignores it, as in Maelstrom.
     ///
     /// It is recorded as a mistake, unless the client is idle or the reply answers an abandoned request. A reply with
-    /// an earlier id is recorded later, and only if the matching reply never comes.
+    /// an earlier id is recorded later, and only if the matching reply never comes. If `init` is pending, the mistake
+    /// is recorded at once, and the node's initialization fails.
     fn on_unmatched_reply(&mut self, client: u32, envelope: &Envelope<Payload>, body: &Body) {
         let in_reply_to = body.get("in_reply_to");
         let reply_id = in_reply_to

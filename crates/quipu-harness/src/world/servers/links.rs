@@ -25,7 +25,7 @@ use crate::world::process::clock::Clock;
 /// Number of chunks of up to 64 KiB that one direction of a connection holds. The sender then has to wait.
 const CHUNKS_IN_TRANSIT: usize = 256;
 
-/// All links of a cluster. Dropping it closes every connection.
+/// All links of a cluster. Dropping it stops the proxies. An idle connection ends only once it carries bytes again.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     cuts: Arc<Cuts>,
@@ -116,7 +116,7 @@ impl Links {
         Ok(proxy_port)
     }
 
-    /// Delays all bytes from now on, in each direction.
+    /// Delays the bytes between different sites from now on, in each direction.
     pub(super) fn set_latency(&self, latency: Latency, seed: u64) {
         self.cuts.lock().latency = Some((latency, Rng::new(seed)));
     }

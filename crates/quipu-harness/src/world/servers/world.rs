@@ -188,8 +188,8 @@ impl ServerWorld {
         Ok(world)
     }
 
-    /// Probes a server. If this world starts the servers, starts it first, and retries until it answers, ends or times
-    /// out.
+    /// Probes a server. If this world starts the servers, starts it first, and retries while it is unreachable or
+    /// loading, until it ends or times out. A server that does not become ready is killed.
     fn make_ready(&mut self, node: u16, workload: Workload) -> Result<(), ServerError> {
         let index = usize::from(node);
         let try_probe = |world: &Self| {

@@ -1,5 +1,5 @@
-//! Runs the scripts of clients. A long script is executed in *steps*, time slices of a few milliseconds, so that
-//! other clients are served in between.
+//! Runs the scripts of clients. A long script is executed in *steps*, time slices of a few milliseconds. In
+//! between, other clients are served, but their commands on keys wait for the script's end or fail with `BUSY`.
 
 use std::cell::Cell;
 use std::rc::Rc;

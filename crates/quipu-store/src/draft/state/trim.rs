@@ -44,6 +44,7 @@ pub(super) struct LeftoverSweep {
 
 /// Drops the keys that are neither pinned nor watched: small ones that were not used since the last call, and
 /// large ones after ten idle seconds. Call it at each tick. `now` is the host's monotonic clock, in milliseconds.
+/// No key is dropped while an open frame has very many changes.
 ///
 /// It seals both stores as [`enter`] does, and can leave changes for [`Store::take_frames`].
 pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {

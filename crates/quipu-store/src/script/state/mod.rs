@@ -33,7 +33,7 @@ pub enum ScriptSource {
     Function,
 }
 
-/// Maximum size of the messages that the host has not taken yet, in bytes.
+/// Size of the messages that the host has not taken yet, in bytes, above which further ones are dropped.
 const MAX_LOG_BYTES: usize = 1 << 20;
 
 /// Estimated size of a message apart from its text, in bytes.

@@ -24,7 +24,10 @@ pub(super) struct CombinedSettings {
 
 /// Merges all sources of settings. `flags` has the flags and the environment, `path` is the configuration file.
 ///
-/// Creates the data directory if the directive `dir` names it. Fails if that directory has only data of Redis.
+/// The image's data directory overrides the file's if only the former has the data of a site.
+///
+/// Creates the data directory if the directive `dir` names it. Fails if the data directory, from any source, has data
+/// of Redis and none of a site.
 pub(super) fn combine(
     mut flags: Settings,
     redis: RedisFlags,

@@ -100,6 +100,8 @@ pub(crate) fn window(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 /// `QUIPU.WINDOW ADD key n [AT ms] [LAST seconds]`: adds to a window, and replies with its sum.
+///
+/// `LAST` sets the window's length, also for later commands. An event older than the window changes nothing.
 fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let by = integer(args[1])?;
