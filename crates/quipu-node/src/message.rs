@@ -314,8 +314,8 @@ pub enum PeerMessage {
     ///   answer to a digest that differs (with `pull`), and in answer to that delta.
     /// - *Guarantee:* `state` may omit changes that came from the receiver. A receiver that has the sender's log up to
     ///   `base` has it up to `upto` after joining `state`. With `base` 0, this holds for every receiver.
-    /// - *Lost:* it is sent again. *Duplicated, late or reordered:* the join has no effect, and the receipt is
-    ///   repeated.
+    /// - *Lost:* it is sent again. *Duplicated, late or reordered:* it is harmless, because joins are idempotent and
+    ///   commute. The receipt is repeated.
     /// - *Answer:* a receipt within 250 ms by default, alone or in a delta that goes the other way.
     GossipDelta {
         /// The sender's boot number. The positions refer to the log of this incarnation.
@@ -391,8 +391,8 @@ pub enum PeerMessage {
     /// Chain: a link that is in the chain.
     ///
     /// - *Sent* by a helper to the nodes that asked it.
-    /// - *Lost:* after a timeout, the receiver reads the chain itself. *Duplicated, late or reordered:* it has no
-    ///   effect, because links never change.
+    /// - *Lost:* after a timeout, the receiver reads the chain itself. *Duplicated, late or reordered:* it is
+    ///   harmless, because links never change.
     ChainLink {
         /// The link as it is stored.
         link: Value,

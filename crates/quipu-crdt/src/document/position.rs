@@ -102,7 +102,7 @@ enum Side {
 
 impl Position {
     /// The position of the item that the change `dot` inserts between two neighbours. `None` if a rank would
-    /// overflow, which takes 2^62 insertions at one end.
+    /// overflow, which takes about 2^54 new runs at one end.
     pub(crate) fn between(left: Option<&Self>, right: Option<&Self>, dot: Dot) -> Option<Self> {
         let fits = |new: &Self| {
             left.is_none_or(|left| left < new) && right.is_none_or(|right| new < right)

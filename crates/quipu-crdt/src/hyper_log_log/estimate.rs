@@ -6,11 +6,10 @@
 //! (`sigma` and `tau`). So it has no ranges, no tables and no bump.
 //!
 //! Of the other registers it only needs the sum of 2^-register. [`Harmonic`] stores this sum as an integer,
-//! so an estimate takes a few operations, and more only while some registers are empty.
+//! so an estimate takes a few operations, and more only while some registers are empty or full.
 //!
-//! This is the only place in the crate that uses floats. It uses additions, multiplications, divisions and
-//! square roots, which IEEE 754 rounds the same way everywhere. So equal registers give the same estimate on
-//! every platform.
+//! The estimator uses only basic arithmetic and square roots, which IEEE 754 rounds the same way everywhere. So
+//! equal registers give the same estimate on every platform.
 //!
 //! *Source:* Ertl, *New cardinality estimation algorithms for `HyperLogLog` sketches*, 2017, algorithm 6.
 

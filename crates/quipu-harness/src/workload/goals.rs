@@ -158,7 +158,7 @@ impl Meter<'_> {
         goals
     }
 
-    /// The goals that only this challenge has.
+    /// The goals that depend on the challenge, and not just on its workload.
     fn challenge_goals(&self, challenge: Challenge) -> Vec<Goal> {
         let efficient = |messages, median_ms, maximum_ms| {
             vec![
@@ -338,7 +338,7 @@ impl Meter<'_> {
     }
 
     /// Reports the size of the largest message among nodes and services, which shows whether nodes send their whole
-    /// state. `None` if no such message was recorded.
+    /// state. Only the bodies that the run has kept count, and their total size is limited. `None` if there is none.
     fn message_size(&self) -> Option<Goal> {
         let between_nodes = self
             .sent_messages()

@@ -35,7 +35,7 @@
 //! # Lists
 //! A read shows all elements in order, so it shows the order of the versions, too. A committed element that no read
 //! shows comes after those that the longest read shows. With this, a history without findings under `serializable`,
-//! `strong-session-serializable` or `strict-serializable` does have such an order.
+//! `strong-session-serializable` or `strict-serializable` does have such an order, within the limits below.
 //!
 //! # Registers
 //! A read shows one version. The order of two versions is known if the absent register is one of them, if a transaction

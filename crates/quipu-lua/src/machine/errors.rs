@@ -168,8 +168,9 @@ impl Machine {
 
     /// Passes an error to the continuation of the call that failed.
     ///
-    /// `pcall`, `xpcall` and the end of a coroutine catch it. Any other continuation returns it, so that the caller
-    /// unwinds further. A fatal error is always returned.
+    /// `pcall`, `xpcall` and `coroutine.resume` catch it. A coroutine of `coroutine.wrap` ends, and raises it again in
+    /// its parent. Any other continuation returns it, so that the caller unwinds further. A fatal error is always
+    /// returned.
     pub(super) fn deliver_error(
         &mut self,
         host: &mut dyn Host,

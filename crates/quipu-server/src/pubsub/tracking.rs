@@ -13,7 +13,8 @@ use crate::registry::{Buffer, Client, Clients, Push};
 /// The maximum number of keys that are remembered by default, as in Redis.
 const MAX_KEYS: usize = 1_000_000;
 
-/// The maximum memory of the tracked keys, in bytes: an eighth of `maxmemory`, within these bounds.
+/// The maximum memory of the tracked keys, in bytes: an eighth of `maxmemory`, within these bounds. Without
+/// `maxmemory`, it is the upper bound.
 const MIN_BYTES: u64 = 1 << 20;
 const MAX_BYTES: u64 = 256 << 20;
 

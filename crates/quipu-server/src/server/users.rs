@@ -39,7 +39,7 @@ impl From<PermissionError> for ErrorReply {
     }
 }
 
-/// The check of a client's permissions. It records each denial in `ACL LOG`.
+/// The check of a client's permissions. It records each denial in `ACL LOG`, except that of an option of `SORT`.
 pub(crate) struct AclCheck<'a> {
     acl: &'a mut Acl,
     global: &'a Global,
@@ -101,7 +101,7 @@ impl<'a> AclCheck<'a> {
 }
 
 impl Server {
-    /// Fails if the client's user may not run a command, and records that in `ACL LOG`.
+    /// Fails if the client's user may not run a command. `AclCheck` says which denials enter `ACL LOG`.
     #[inline]
     pub(crate) fn check_permission(
         &mut self,

@@ -86,7 +86,8 @@ pub enum Outcome {
     Reply(Vec<u8>),
     /// The commands did not run, because the home with this name cannot be reached.
     Refused(String),
-    /// The request has timed out after it was sent, or a snapshot has replaced the store. The commands may have run.
+    /// After the request was sent, it has timed out, its home has become unreachable, or a snapshot has replaced the
+    /// store. The commands may have run.
     Unknown,
 }
 

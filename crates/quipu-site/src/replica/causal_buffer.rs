@@ -16,8 +16,9 @@ pub struct CausalBuffer {
 }
 
 impl CausalBuffer {
-    /// Applies a frame to the store, and then all waiting frames that it unblocks. Returns the frames that
-    /// belong in the WAL, in order: the applied ones, and the store's own changes before and among them.
+    /// Applies a frame to the store, and then all waiting frames that it unblocks. A frame that cannot be applied yet
+    /// is buffered instead, and a duplicate is ignored. Returns the frames that belong in the WAL, in order: the
+    /// applied ones, and the store's own changes before and among them.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.

@@ -210,7 +210,8 @@ impl CommandSpec {
         self.search(KeySearch::Range(KeyRange { first, last, step }), access)
     }
 
-    /// Adds a key specification. A command can have up to three.
+    /// Adds a key specification. A command can have up to three, but the keys of a third one are found only by the
+    /// parser of `parsed_keys`.
     pub const fn search(mut self, search: KeySearch, access: Access) -> Self {
         let mut free = 0;
         while self.key_specs[free].is_some() {
@@ -592,7 +593,8 @@ impl CommandSpec {
         self.has_home() && arguments >= self.home_from as usize
     }
 
-    /// Returns true if this call runs at the home of its keys.
+    /// Returns true if this call is coordinated: it runs at the home of its keys in the mode `decisions`. The actual
+    /// mode of the keys is not considered.
     #[inline]
     pub fn needs_home(&self, store: &Store, database: Database, args: &[&[u8]]) -> bool {
         self.home.is_some_and(|test| test(store, database, args))

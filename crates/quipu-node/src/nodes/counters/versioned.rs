@@ -29,7 +29,7 @@
 //! Partitions between nodes have no effect, because nodes communicate only with the store.
 //!
 //! # Cost
-//! A request takes at least two round trips to the store, and the map grows by one entry per session. All requests
+//! A request normally takes two or more round trips to the store. The map grows by one entry per session. All requests
 //! compete for one key, so some time out if there are many nodes, and all do if a round trip exceeds 500 ms.
 //! [`chain`](super::chain) is the fast version: one node batches the requests of all. Its source is in
 //! `crates/quipu-node/src/nodes/counters/chain/`.

@@ -79,6 +79,7 @@ pub(super) async fn initiate_handshake(
 }
 
 /// Performs the holder's side of the handshake, after the greeting: checks the proxy's proof, and then sends its own.
+/// With `tls-cluster yes`, it also refuses a proxy without a certificate.
 pub(super) async fn accept_handshake(
     server: &ServerHandle,
     reader: &mut ReadEnd,

@@ -182,7 +182,7 @@ impl SortedSet {
         }
     }
 
-    /// Returns the members that are more than one written score, or none if no member has increments.
+    /// Returns the members whose content is not just a single written score, or none if no member has increments.
     pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         let members = self
             .has_increments()
