@@ -165,7 +165,7 @@ pub fn format_value(value: f64, unit: Unit) -> String {
     }
 }
 
-/// Formats a value with three significant digits.
+/// Formats a value with up to two decimals, which gives three significant digits from 1 to 999.
 fn three_digits(value: f64) -> String {
     let after_point = match value {
         small if small < 9.995 => 2,

@@ -35,9 +35,9 @@ use crate::{Dot, Lattice, Overflow, ReplicaId};
 /// A join takes the larger count of each replica.
 ///
 /// # Cost
-/// For n replicas, numbering a change takes O(1) if the same replica made the previous change here, else O(log n). A
-/// look-up takes O(log n), and a join or comparison with m entries O(m + n). Memory and encoded size are the same as
-/// for a [`GCounter`](crate::GCounter).
+/// For n replicas, numbering a change takes O(1) if the same replica made the previous change here, else O(log n).
+/// The first change of a replica that is new here takes O(n). A look-up takes O(log n), and a join or comparison with m
+/// entries O(m + n). Memory and encoded size are the same as for a [`GCounter`](crate::GCounter).
 ///
 /// *Source:* Parker et al., *Detection of mutual inconsistency in distributed systems*, 1983.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]

@@ -1,8 +1,8 @@
 //! The key-value interface over PostgreSQL: one table, `quipu_kv`, with keys and values as text.
 //!
 //! Each [`Kv`] operation is one statement and therefore one transaction. If the server reports an error, the
-//! operation was not done. The outcome is unknown if the connection ends without a reply, or with one of the codes
-//! of a server that is shutting down.
+//! operation was not done, except with the codes of `is_indeterminate`, such as those of a shutdown. The outcome is
+//! also unknown if the connection ends or the deadline passes before the reply.
 //!
 //! The deadline is also the server's `statement_timeout`, so the server aborts a statement that runs longer.
 
@@ -65,7 +65,7 @@ const STATEMENTS: [&str; 7] = [READ, WRITE, SWAP, SWAP_OR_CREATE, ADD, LOCK, CRE
 
 impl Postgres {
     /// Connects to the server at `postgres://USER:PASSWORD@HOST:PORT/DATABASE`. Creates the table for all keys if it
-    /// is missing.
+    /// is missing. Connections do not use TLS.
     ///
     /// # Errors
     /// [`KvError::Refused`] if `url` is not such a URL, or if no server answers there within the deadline. Nothing

@@ -1,6 +1,7 @@
 //! Quantiles, and the confidence interval of a measured rate.
 
-/// The value at `quantile` (0 to 1) of an ascending list; none if it is empty. Uses the nearest rank, as Jepsen does.
+/// The value at `quantile` (0 to 1) of an ascending list; none if it is empty. Like Jepsen, it takes the index
+/// `floor(length * quantile)` without interpolation, so the median of an even number of values is the upper one.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -15,7 +15,7 @@ pub struct TraceEvent {
     pub id: u64,
     /// The sender, or the node that the event concerns. Meaningless for [`TraceKind::Fault`].
     pub from: Endpoint,
-    /// The destination of a message. For other events, it equals `from`.
+    /// The destination of a message, or the caller in `Observed`. For other events, it equals `from`.
     pub to: Endpoint,
     /// The kind of event.
     pub kind: TraceKind,

@@ -18,7 +18,7 @@ pub struct Settings {
     /// The addresses of further sites to link to.
     pub peers: Vec<String>,
     /// The number of the cluster that the site creates if its directory is empty. With `None`, it joins that of
-    /// `peers`.
+    /// `peers`, or bootstraps one with them if all are new and have the same list.
     pub cluster: Option<NonZeroU64>,
     /// The modes of prefixes in a cluster that the site creates.
     pub initial_modes: Vec<(Vec<u8>, Mode)>,

@@ -11,7 +11,7 @@ use super::parts::{Parts, array_position};
 use crate::memory::Meter;
 use crate::value::Value;
 
-/// The base-2 logarithm of the largest array size that a rehash chooses.
+/// The base-2 logarithm of the largest array size that `rehash_scattered` chooses. A dense list can grow larger.
 const MAX_BITS: usize = 26;
 
 /// A histogram of the positive integer keys. Bucket `n` counts those above `2^(n-1)` and up to `2^n`.

@@ -27,7 +27,7 @@ use crate::slots::{slot, tag_for};
 
 const MAX_COMMANDS: usize = 100;
 
-/// The largest number of a command. JavaScript represents it exactly.
+/// The exclusive limit on the number of a batch's first command. It is JavaScript's largest safe integer.
 const MAX_POSITION: u64 = (1 << 53) - 1;
 
 /// The number of times that a batch is tried while other browser tabs send batches of the same source.

@@ -73,7 +73,7 @@ struct FollowState {
     has_failed: bool,
     /// True if the snapshot is complete.
     has_snapshot: bool,
-    /// True if clients have written here since the snapshot began, or another site has changed something.
+    /// True if clients have written here since `REPLICAOF`, or another site has changed something.
     has_writes: bool,
     /// The replication ID of the Redis, to which the offsets refer.
     replication_id: Option<String>,
@@ -592,7 +592,8 @@ impl Follower {
         self.execute(import, &mut input)
     }
 
-    /// Imports a snapshot of the Redis, in place of any previous one. Returns the input after it.
+    /// Imports a snapshot of the Redis, in place of any previous one. Returns the input after it. Refuses to
+    /// replace a previous one if `has_writes` is set, because that would undo those writes.
     fn full_sync(
         &self,
         import: &mut Import,

@@ -1,8 +1,8 @@
 //! The site that this server names as the master to clients of Redis Sentinel.
 //!
 //! The master is the fixed home or the elected leader, because Sentinel clients expect to share one server. Each site
-//! chooses independently. A site that is partitioned from the others names no master, so that clients ask the next
-//! server.
+//! chooses independently. A site that has lost the home, and cannot stand in for it, names no master after
+//! `DOWN_AFTER`, so that clients ask the next server.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -89,7 +89,8 @@ pub(super) fn tick(server: &mut Server) {
 /// Chooses the master, and records whether it is down. After `None`, clients ask the next server on their list.
 ///
 /// This site names itself if there is no home, or if a fixed home has been unreachable for [`DOWN_AFTER`] and this site
-/// [can stand in](can_stand_in) for it. In both cases it must accept writes.
+/// [can stand in](can_stand_in) for it. In both cases it must accept writes. A read replica, a witness and a site that
+/// is loading name no master.
 fn choose_master(server: &mut Server) -> Option<Member> {
     let shard = server.shards.first();
     let site = &shard.site;

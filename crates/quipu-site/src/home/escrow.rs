@@ -5,7 +5,7 @@
 //! - **A site that has too few units asks all linked sites at once.** Each transfers what it can, and answers with
 //!   its version. Once the asking site has that version, it knows exactly how many units the other site has kept.
 //! - **A buyer is refused only after a round of requests that began after its arrival.** The units are then sold out,
-//!   or unreachable.
+//!   or unreachable. If there is no site to ask, the buyer is refused at once.
 //! - **If several sites have buyers, the first by name gets the units.** Otherwise they could starve each other.
 //! - **A sale or transfer must be on disk before anybody learns of it.** `replica/holdback.rs` ensures it.
 

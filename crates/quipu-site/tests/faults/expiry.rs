@@ -256,7 +256,8 @@ impl World {
         }
     }
 
-    /// Checks the guarantees once all sites have the same version.
+    /// Checks the guarantees once all sites have the same version. In fault classes whose event is not `Expiry`, the
+    /// keys `x0` to `x3` only have to converge.
     pub(crate) fn check_expiry(&mut self) -> Result<(), String> {
         self.running()
             .into_iter()
@@ -312,8 +313,8 @@ fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<()
         let is_cause = |by: &(usize, &Operation)| match by.1.change {
             Change::Clear(_) | Change::Flush => had_seen(*by, *target),
             Change::Prolong(u64::MAX, _) => false,
-            // The write is concurrent with the expiry, so only its rounded time counts.
             Change::Prolong(until, _) if had_seen(*target, *by) => target.1.time < until,
+            // The writer had not seen the expiry, so only the rounded time of the write counts.
             Change::Prolong(until, _) => target.1.time - target.1.time % INTERVAL < until,
             _ => false,
         };
@@ -325,7 +326,7 @@ fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<()
 }
 
 /// Checks that the values that a client saw when it set an expiry last until that expiry. Exceptions: a client has
-/// changed the expiry since, or a concurrent expiry had already passed.
+/// removed the value or changed the expiry since, or a concurrent expiry had already passed.
 fn check_prolonged(
     all: &[(usize, &Operation)],
     shown: &BTreeSet<usize>,

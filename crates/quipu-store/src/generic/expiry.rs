@@ -61,7 +61,7 @@ impl Conditions {
 }
 
 /// `EXPIRE`, `PEXPIRE`, `EXPIREAT` and `PEXPIREAT`. `command` is the name for errors. An expiry in the past deletes
-/// the key.
+/// the key, except in a command that a migration replays, whose TTL is held.
 pub(crate) fn expire(
     store: &mut Store,
     args: Args<'_>,

@@ -59,8 +59,8 @@ impl Store {
     }
 
     /// Prepares a key for a new value, so that an expiry which has passed hides only the older values. This can write
-    /// a [mark](crate::types::expiries). If the key has an expiry but no value, or has expired in format 4, it is
-    /// removed instead.
+    /// a [mark](crate::types::expiries). The key is removed instead if it has no value and only a future expiry, or if
+    /// it has expired in format 4.
     pub(crate) fn refresh(&mut self, key: &[u8]) {
         if !self.keys.has_expiries() {
             return;
@@ -344,7 +344,7 @@ impl Store {
     }
 
     /// Removes the values of a key that were written from `since` on and have expired by `until`, and the expiries
-    /// that hide nothing else.
+    /// that hide nothing else. Leaves a key with a stock alone while a member is unlinked (`since` is not 0).
     fn free_expired(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.keys.object(key) else {
             return;

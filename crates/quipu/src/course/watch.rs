@@ -89,7 +89,7 @@ fn snapshot(project: &Project) -> Vec<(PathBuf, Option<SystemTime>, u64)> {
     project.sources().into_iter().filter_map(describe).collect()
 }
 
-/// The keys that the learner presses. `q` also takes effect during a check.
+/// The keys that the learner presses. `q` also takes effect during a check, but does not stop its build.
 struct Keys {
     pressed: Receiver<u8>,
     has_quit: Arc<AtomicBool>,

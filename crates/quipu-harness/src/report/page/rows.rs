@@ -70,7 +70,8 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
 }
 
 impl Rows {
-    /// Places the moments of all flights, events and client operations, and of the faults within the shown time span.
+    /// Places the moments of all flights and events, which define the shown time span. Adds the starts and ends of
+    /// faults within that span, and the completions of client operations from its start on.
     pub(super) fn new(data: &PageData, flights: &[Flight<'_>], top: f64) -> Self {
         let mut moments: Vec<Moment> = flights
             .iter()

@@ -79,7 +79,9 @@ impl UnitRoute {
 }
 
 impl AnyRange<'_> {
-    /// Executes commands, and returns their encoded replies.
+    /// Executes commands, and returns their encoded replies. Input with `WATCH` or a part of a transaction is not
+    /// forwarded: all of it runs on this server. Replies are missing after an error that ends the pipeline, such as
+    /// exceeding the output limit.
     pub(crate) async fn execute(&mut self, input: Vec<u8>) -> Vec<u8> {
         let units = if self.session.transaction().is_open() {
             None
@@ -106,7 +108,8 @@ impl AnyRange<'_> {
     }
 
     /// Runs the units one pipeline at a time, and returns their replies in the order of the input. Units that have not
-    /// run, for example because their range has moved, are retried after a delay.
+    /// run, for example because their range has moved, are retried after a delay, up to `MAX_RETRIES` times for the
+    /// whole input. They fail at once if no server is available for their range, or if the client is an event stream.
     async fn execute_units(&mut self, units: &[InputUnit<'_>]) -> Vec<u8> {
         let mut answers = vec![Vec::new(); units.len()];
         let mut rest: VecDeque<Unanswered<'_>> = units.iter().enumerate().collect();

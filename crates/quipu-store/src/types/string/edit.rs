@@ -51,8 +51,8 @@ impl<B: AsRef<[u8]>> Edit<B> {
         }
     }
 
-    /// Applies the edit, and returns its undo record. Does nothing if the string would exceed the maximum length,
-    /// which concurrent edits can cause.
+    /// Applies the edit, and returns its undo record. Does nothing if the string would exceed the maximum length by
+    /// more than 8 bytes, which concurrent edits can cause.
     pub(super) fn apply(&self, string: &mut Vec<u8>) -> Undo {
         let length = string.len();
         let range = self.range(length);

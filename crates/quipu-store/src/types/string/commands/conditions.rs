@@ -1,6 +1,7 @@
 //! Conditions on the value of a string: compare-and-set with `SET`, and compare-and-delete.
 //!
-//! These commands run at the home, so that only one of several concurrent ones succeeds.
+//! Calls with a condition run at the home, so that only one of several concurrent ones succeeds. `DIGEST` and a `DELEX`
+//! without a condition do not need the home.
 
 use xxhash_rust::xxh3::xxh3_64;
 
