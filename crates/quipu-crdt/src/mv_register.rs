@@ -45,7 +45,7 @@ use crate::{Causal, CausalContext, Dot, DotFun, DotStore, Overflow, ReplicaId, W
 /// read and use [`MvRegister::write_over`]. This also works at another replica.
 ///
 /// # Cost
-/// For s siblings, a read or write takes O(s) and a join O(s log s). A delta holds one value. To let one
+/// For s siblings, a write takes O(s), and `value` or a join O(s log s). A delta holds one value. To let one
 /// write win, use an [`LwwRegister`](crate::LwwRegister).
 ///
 /// *Source:* `DeCandia` et al., *Dynamo*, 2007; Shapiro et al., *A comprehensive study of CRDTs*, 2011; with

@@ -62,7 +62,7 @@ impl Rules for GSet {
 struct Element {
     /// The invocation of its add.
     invoked: Time,
-    /// True if the node reported that it was not added. Maelstrom believes such reports.
+    /// True if its add counts as failed, so that no read may show it. See `Rules::trusts_errors`.
     refused: bool,
     /// The first time at which it was known to be added: acknowledged, or shown by a read.
     known_at: Option<Time>,
@@ -94,7 +94,8 @@ struct FinalRead<'a> {
     never_added: Vec<&'a Value>,
 }
 
-/// Checks that the final reads show all elements that were added, and no others.
+/// Checks that the final reads show all elements that were added, and no others, and that no read at all shows an
+/// element whose add has failed. Without a violation, the verdict is unknown if no element is stable.
 pub(super) fn check_history(history: &[Operation]) -> Finding {
     let (elements, finals) = analyze(history);
     let ids = |wanted: fn(&Element) -> bool| -> Vec<u64> {

@@ -258,7 +258,8 @@ async fn check_ranges(
     Ok(())
 }
 
-/// Opens a connection. `is_lost` is set when it ends.
+/// Opens a connection. `is_lost` is set when it ends, or when the client drops messages of a slow subscription. Fails
+/// if the `max_payload` of NATS is below `MAX_MESSAGE`.
 async fn open(
     settings: &SharedLog,
     tls: &Tls,
@@ -303,7 +304,8 @@ async fn open(
 }
 
 impl Engine {
-    /// Connects to the shared log of a range, or to that of all keys.
+    /// Connects to the shared log of a range, or to that of all keys. Creates its stream and its snapshot bucket if
+    /// they are missing. Fails if their settings could lose data.
     pub(crate) async fn connect(
         settings: &SharedLog,
         tls: &Tls,

@@ -22,7 +22,7 @@ pub(super) struct Elections {
     unsynced_vote: Option<(Ballot, WalOffset)>,
     /// The latest term in which this site has known a leader.
     leader_term: Term,
-    /// The uptime at the latest contact with the leader of `leader_term`.
+    /// The uptime at the latest contact with the leader of `leader_term`, or at which this site stepped down.
     leader_contact: u64,
     /// The number of terms whose leader this site has known since its start.
     leaders_seen: u64,
@@ -157,7 +157,8 @@ impl Raft {
         }
     }
 
-    /// Sends the granted vote once it is on disk.
+    /// Sends the granted vote once it is on disk, and restarts the election timer. A vote for this site itself is
+    /// counted instead, which can make it the leader.
     pub(super) fn send_synced_vote(&mut self, host: &mut dyn RaftHost) {
         // A voter that forgot its vote in a power cut could vote again.
         let synced = self
@@ -184,7 +185,9 @@ impl Raft {
         }
     }
 
-    /// Counts a vote. A majority of pre-votes starts the election. A majority of real votes makes this site the leader.
+    /// Counts a vote. A majority of pre-votes starts the election. A majority of real votes makes this site the leader,
+    /// unless it is loading. The majority must include its own vote.
+    ///
     /// `clock` is the voter's lower bound of the clock of the leader of `ballot.last.term`.
     pub(super) fn receive_vote(
         &mut self,

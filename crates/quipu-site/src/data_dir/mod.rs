@@ -3,7 +3,8 @@
 //! The WAL holds every frame that the site made or received, in the order in which it learned them. It is a
 //! sequence of segments, `log-POSITION`, each named after the position at which it begins. A record consists
 //! of its length, a checksum and a frame. A snapshot, `copy-POSITION`, replaces all frames before that
-//! position. A start loads the newest snapshot and applies the frames after it again.
+//! position. A start loads the newest snapshot and applies the frames after it again. The WAL also holds the votes
+//! and entries of Raft, wrapped as frames.
 //!
 //! # Rules
 //! - **A file whose sync failed is never written or synced again.** The operating system may have dropped the dirty

@@ -112,8 +112,9 @@ impl Absence {
     }
 
     /// Returns the time since which the absent members cannot have received anything from any site, and the time that
-    /// all linked sites have reached. Returns `None` if no member is absent, or if an absent member may be linked to
-    /// another site. Sites with format 4 do not report their absent members.
+    /// all linked sites have reached. The interval is narrowed by `MAX_CLOCK_SKEW` at each end. Returns `None` if it is
+    /// then empty, if no member is absent, or if an absent member may be linked to another site. Sites with format 4
+    /// do not report their absent members.
     fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
         if store.format() < EXTENDED_MESSAGES {
             return None;

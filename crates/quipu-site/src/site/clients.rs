@@ -206,6 +206,7 @@ impl Site {
     /// units return to their bounded counter. Returns false if there is nothing to put back.
     ///
     /// An element that was moved to another list stays there, because programs look there for unfinished work.
+    /// A transaction of several commands is not undone, nor is a sale with an idempotency id, which its client retries.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) -> bool {
         executor::put_back(task, reply, &mut self.store)
     }
@@ -264,7 +265,8 @@ impl Site {
 
 /// Blocking commands, such as `BLPOP`. Each blocked client is an open request.
 impl Site {
-    /// Runs a blocking command, such as `BLPOP`, if it can finish here and now, and returns its recorded reply.
+    /// Runs a blocking command, such as `BLPOP`, if it can finish here and now, and returns its recorded reply. If it
+    /// would have to wait and there is no room for a request, the reply is the error `Task::NO_ROOM`.
     ///
     /// # Errors
     /// `Err` is not a failure: the client is blocked, and the value is the number of its request. A later
@@ -444,6 +446,7 @@ impl Site {
 
     /// Records that the data directory may lack changes that other sites have, as after a restore. Call it before the
     /// first tick. As a home, the site then runs no coordinated command until it has caught up with every member.
+    /// Does nothing at a read replica.
     pub fn mark_behind(&mut self) {
         if !self.is_read_replica() {
             self.homes.readiness.mark_behind(&mut self.store);

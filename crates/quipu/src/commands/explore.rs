@@ -259,7 +259,8 @@ impl ExploreCommand {
         run_dir_path(out.as_deref(), options, &self.label(options))
     }
 
-    /// The first directory to be written: that of the first run in real time, or that of the shrunk run.
+    /// The directory to check before the exploration: that of the first run in real time, or that of the shrunk run.
+    /// The failing seed is not known yet, so the default name has the first seed.
     fn first_dir(&self, options: &Options) -> PathBuf {
         if self.subject().is_real_time() {
             return self.run_dir(options);

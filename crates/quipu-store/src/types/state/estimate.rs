@@ -3,7 +3,8 @@
 //! The encoding is compressed, so the size is only known after encoding the whole state. Near a
 //! limit, that must not happen for each keystroke. A delta that exceeds the limit by the estimate is rejected,
 //! unless the estimate may be far too high. It then gets a *trial*: it is joined into a copy, which is measured.
-//! The limit always holds, but its last 64th may stay unused.
+//! The last 64th of the limit may stay unused. In a state that is already above the limit, a trial accepts a delta
+//! that does not make it larger.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -16,7 +17,7 @@ const MIN_DELETED: usize = 256;
 /// After a trial that rejects its delta, the next trial waits 1 ms for each this many bytes of the state.
 const BYTES_PER_MILLISECOND: usize = 1000;
 
-/// Number of such trials that can follow each other without a pause.
+/// Number of further trials that can follow such a trial without a pause.
 const BURST: u64 = 4;
 
 /// The size of a state at its last measurement, and the changes since.

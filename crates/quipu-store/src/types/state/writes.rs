@@ -20,7 +20,8 @@ const MAX_SETTLED: usize = 8;
 /// Joins an encoded delta or state into the state under a key, and replicates only the part that is new. Returns
 /// true if the key has changed.
 ///
-/// Fails if the result would exceed `limit` bytes. An empty delta creates a missing key only if `creates` is true.
+/// Fails if the state would grow beyond `limit` bytes. For an existing state, that may be judged by an estimate that
+/// errs on the high side. An empty delta creates a missing key only if `creates` is true.
 pub(super) fn join_state(
     store: &mut Store,
     key: &[u8],

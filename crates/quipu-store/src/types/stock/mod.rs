@@ -171,7 +171,8 @@ impl Directories {
         self.has_traded = true;
     }
 
-    /// Returns the site that runs with a directory, if known. `site` ran with it when its share was made.
+    /// Returns the other site that runs with a directory. `site` ran with it when its share was made, and is assumed to
+    /// do so still unless a link has shown otherwise.
     fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
         let owner = self.others.iter().find(|(_, known)| **known == directory);
         match owner {

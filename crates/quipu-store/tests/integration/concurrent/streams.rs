@@ -30,8 +30,8 @@ fn entries(sites: &mut Sites, site: usize) -> String {
     entries.iter().map(entry).collect::<Vec<_>>().join(", ")
 }
 
-/// Checks one case: both sites know `before`, execute `one` and `other` concurrently, and then both have the
-/// entries `after`.
+/// Checks one case: both sites know `before`, execute `one` and a moment later `other` concurrently, and then both
+/// have the entries `after`.
 fn case(before: &str, one: &str, other: &str, after: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
         let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
@@ -165,8 +165,8 @@ fn an_empty_stream_exists_until_it_is_removed() {
     }
 }
 
-/// Checks one case: both sites know `before`, and execute `one` and `other` concurrently. Then both have the
-/// pending entries `after`, each with its consumer, or no group for `None`.
+/// Checks one case: both sites know `before`, and execute `one` and a moment later `other` concurrently. Then both
+/// have the pending entries `after`, each with its consumer, or no group for `None`.
 fn case_of_group(before: &str, one: &str, other: &str, after: Option<&str>) {
     for (first, second) in [(0, 1), (1, 0)] {
         let mut sites = Sites::after_partition(FORMAT, before, (first, one), (second, other), 1);
