@@ -1,11 +1,11 @@
 //! A sorted map that takes little memory while it has few entries.
 //!
 //! Most nested maps have one or two entries, and a tree map allocates room for eleven at once. So up to
-//! [`FEW`] entries are stored in a sorted vector of exactly their number, and only larger maps are trees. The
-//! two representations differ only in memory and time.
+//! [`FEW`] entries are stored in a sorted vector that grows by one entry at a time. An insertion into a full vector
+//! converts it to a tree, even if the key exists. The two representations differ only in memory and time.
 //!
 //! *Cost* for n entries: that of a `BTreeMap`. The memory of few entries is that of the entries and three
-//! words.
+//! words. A vector keeps the room of removed entries until it is empty.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -105,7 +105,7 @@ impl Table {
     }
 }
 
-/// The median of the list; 0 if it is empty.
+/// The median of the list, or the greater of its two middle values; 0 if it is empty.
 pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     quipu_harness::statistics::quantile(&values, 0.5).unwrap_or(0.0)

@@ -40,7 +40,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     compare_runs(root, [QUIPU; 2])
 }
 
-/// Runs each case once with optimizations and once without, and compares the results.
+/// Makes the release build, runs each case with it and with the debug build, and compares the results.
 pub(crate) fn check_release(root: &Path) -> Result<()> {
     build_release(root)?;
     compare_runs(root, ["target/release/quipu", QUIPU])

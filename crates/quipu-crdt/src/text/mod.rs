@@ -101,11 +101,13 @@ use whole::Whole;
 /// compared, so two equal texts may have different encodings.
 ///
 /// # Cost
-/// Characters that were typed one after another make up a run. Typed text has at most a tenth as many runs as
-/// characters. For r runs, an edit takes O(log r). Joining n runs of another replica takes O(n log r), and
-/// comparing whole states O(r log r). A run takes about 70 bytes of memory and its text. On the wire a typed
-/// character takes about 10 bytes and the name of its replica. A whole history takes up to 3 bytes for each
-/// edit. With the feature `wire`, `Text::save` and `Text::load` are faster and take more space on disk.
+/// Characters that were typed one after another make up a run. Typical prose has ten or more characters for each
+/// run. For r runs, an edit takes O(log r). Joining n runs of another replica takes O(n log r), plus a scan of the
+/// runs that were inserted concurrently at the same positions. Comparing whole states takes O(r log r).
+///
+/// A run takes about 70 bytes of memory and its text. On the wire a typed character takes about 10 bytes and the
+/// name of its replica. A whole history of ordinary typing takes up to 3 bytes for each edit.
+/// With the feature `wire`, `Text::save` and `Text::load` are faster and take more space on disk.
 ///
 /// # Limits
 /// A replica can insert 2^32 - 2 characters, and 2^28 bytes at a time. Rich text and moving text are left

@@ -1,4 +1,4 @@
-//! Compares each data type with its *twin*: its executable specification in Coq, in `proofs/Twin*.v`.
+//! Compares a data type with its *twin*: its executable specification in Coq, in `proofs/Twin*.v`. Not all have one.
 //!
 //! Random executions change, join, send, encode, decode, lose and restore two states side by side: that of the Rust
 //! type, and that of its twin, which `coq.rs` computes. After every step they must be equal **in full**: contexts and

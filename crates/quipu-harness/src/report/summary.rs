@@ -1,5 +1,5 @@
-//! The summary that is printed after a run. Each line begins with a label, padded to 13 columns. Most private functions
-//! here return the lines for one label.
+//! The summary that is printed after a run. A line begins with a label, padded to 13 columns, or is indented and
+//! continues the label above it. Most private functions here return the lines for one label.
 
 mod exchange;
 mod faults;
@@ -125,7 +125,8 @@ fn steps(run: &Run, checked: &Checked) -> Vec<String> {
         .collect()
 }
 
-/// The last stderr lines of the node at fault, unless the run is valid. They may contain a stack trace.
+/// The last stderr lines of the node at fault, or of the first node with a log if none is at fault. They may contain a
+/// stack trace. Empty if the run is valid, or if no node has a log.
 fn log(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     let Some(StderrTail { node, lines }) = culprit::log(options, run, checked) else {
         return Vec::new();

@@ -94,10 +94,11 @@ pub struct Violation {
     pub sources: Vec<usize>,
     /// The contradiction.
     pub reason: Reason,
-    /// The index of the first operation whose answer the beam search could not explain. If that search was
-    /// inconclusive, the operation at which the deciding search failed.
+    /// The index of the first operation whose answer the first beam search could not explain. If that search
+    /// exceeded a limit, the operation at which the deciding search failed.
     pub failed_at: usize,
-    /// A linearization of the operations that completed before that answer.
+    /// A linearization of the operations that completed before that answer. It ends earlier if the first beam search
+    /// exceeded a limit.
     pub order: Vec<Step>,
 }
 
@@ -116,7 +117,7 @@ pub fn check(history: &[Operation<Access>]) -> BTreeMap<u64, Verdict> {
 /// of steps, without those that explain a violation.
 ///
 /// A step is the comparison of two configurations, or the creation of one. The steps limit the memory, too: with n
-/// steps, there are at most √(2n) configurations at once.
+/// steps, a search keeps at most √(2n) configurations from one answer to the next.
 pub fn check_within(
     history: &[Operation<Access>],
     max_steps: u64,

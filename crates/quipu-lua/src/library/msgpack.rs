@@ -91,7 +91,8 @@ fn write_head(kind: u8, number: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(number);
 }
 
-/// Appends a number in the shortest encoding that is exact.
+/// Appends a whole number that fits an `i64` in the shortest integer format, and any other number in the shortest
+/// float format that is exact.
 fn write_number(number: f64, out: &mut Vec<u8>) {
     let integer = number as i64;
     if integer as f64 != number || integer == i64::MAX {

@@ -278,7 +278,8 @@ impl Leader {
         }
     }
 
-    /// Extends all locks by the lag of the group's clock, so that the clock can jump to this site's.
+    /// Extends all locks by the lag of the group's clock, so that the clock can jump to this site's. If there are too
+    /// many, it changes nothing, and a later tick tries again.
     ///
     /// Voters learn the clock from heartbeats, so it may jump only after the commit. A lock that was taken in
     /// between would end early.
@@ -353,7 +354,7 @@ impl Leader {
         self.leave_and_propose(voters, raft, host);
     }
 
-    /// Brings the draft up to date. Each use of the draft lies between this and [`Self::leave_and_propose`].
+    /// Brings the draft up to date. Commands run on the draft between this and [`Self::leave_and_propose`].
     fn enter(&mut self, cx: &mut Cx<'_>) {
         draft::enter(&mut self.draft, cx.store);
         self.advance_clock(cx.now);
@@ -375,7 +376,7 @@ impl Leader {
     }
 
     /// Ends a use of the draft, and proposes its new frames as entries. The last entry carries the new `voters`, if
-    /// any.
+    /// any. If Raft refuses an entry, this site steps down and the rest is not proposed.
     fn leave_and_propose(
         &mut self,
         mut voters: Option<Vec<Voter>>,

@@ -160,7 +160,8 @@ fn the_definition_explains_every_answer_of_the_simulated_stores() {
     }
 }
 
-/// Tries every order of all answered operations, with every subset of the unanswered ones.
+/// Tries every order of all answered operations, with every subset of the unanswered ones, in which each operation
+/// follows its `predecessors`.
 fn explained_by_some_order(sessions: &[&[Rpc]], placed: &mut Vec<(usize, usize)>) -> bool {
     let is_placed = |placed: &[_], session, index| placed.contains(&(session, index));
     let all = || {

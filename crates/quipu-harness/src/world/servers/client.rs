@@ -42,7 +42,8 @@ impl Client {
         Ok(Self { calls })
     }
 
-    /// Sends a request. Each request gets an answer, at the latest after the timeout.
+    /// Sends a request. Each request gets an answer. The timeout applies separately to connecting and to each command,
+    /// so a request can take several times as long.
     pub(super) fn send(&self, call: Call) {
         // The thread lives as long as this sender.
         let _ = self.calls.send(call);

@@ -34,8 +34,8 @@ impl Session {
         self.each_home.is_some()
     }
 
-    /// Runs a command at the home of each range. Whenever it forwards the command, it postpones it with
-    /// `Stop::Drain` and returns `Ok`. It is called again once the result has arrived.
+    /// Runs a command at the home of each range that this server holds. Whenever it forwards the command, it postpones
+    /// it with `Stop::Drain` and returns `Ok`. It is called again once the result has arrived. Fails in a transaction.
     ///
     /// A `FUNCTION` command that changes libraries runs only in the first range, from which the server copies the
     /// change to the others.

@@ -39,7 +39,8 @@ pub struct Libraries {
 }
 
 impl Libraries {
-    /// Reads the fields of the reserved key that begin with [`LIBRARY_FIELD`].
+    /// Reads fields of the reserved key, which must all begin with [`LIBRARY_FIELD`]. Skips those that cannot be
+    /// decoded. Of two functions with one name, that of the library whose name sorts first wins.
     pub(super) fn read(mut fields: Vec<(Vec<u8>, Vec<u8>)>) -> Self {
         fields.sort();
         let mut libraries = Self::default();

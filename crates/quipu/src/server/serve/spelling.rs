@@ -60,7 +60,8 @@ fn split_flag(argument: &str) -> Option<(String, Vec<String>)> {
     (!name.contains('=')).then(|| (name.to_ascii_lowercase(), values))
 }
 
-/// Returns the arguments for one flag. After `=`, clap accepts a value that begins with a hyphen.
+/// Returns the arguments for one flag, and translates a value that Redis spells differently. Credentials, and the
+/// joined values of `bind` and `user`, follow a `=`, after which clap accepts a leading hyphen.
 fn to_clap_args(name: &str, mut values: Vec<String>) -> Vec<String> {
     let flag = match (canonical(name), &values[..]) {
         (_, []) => format!("--{name}"),
