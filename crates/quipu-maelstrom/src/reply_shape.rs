@@ -143,8 +143,9 @@ impl ReplyShape {
         }
     }
 
-    /// Builds a reply from the values of its fields, in the order of the schema. Returns `None` if a value has the
-    /// wrong type, and for [`ReplyShape::Init`].
+    /// Builds a reply from the values of its fields, in the order of the schema. Returns `None` if a value cannot
+    /// be converted, and for [`ReplyShape::Init`]. It accepts some values of the wrong type, so callers check them with
+    /// `Content::fits`.
     pub(crate) fn decode(self, values: &[&Value]) -> Option<Reply> {
         Some(match (self, values) {
             (Self::Echo, [payload]) => Reply::Echo((*payload).clone()),

@@ -61,7 +61,7 @@ impl fmt::Display for Level {
     }
 }
 
-/// Writes messages for the operator. It logs each state of a link once, however often it recurs.
+/// Writes messages for the operator. It logs the state of a link only when that changes.
 #[derive(Clone)]
 pub(crate) struct Logger {
     sink: Rc<dyn Fn(Level, String)>,

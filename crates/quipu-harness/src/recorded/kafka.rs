@@ -1,6 +1,6 @@
 //! Converts the events of Maelstrom's `kafka` to the format of our own histories.
 //!
-//! Each operation is a list with one step: `[[:send key message]]` or `[[:poll]]`. A result has the offsets:
+//! A send or a poll is a list with one step: `[[:send key message]]` or `[[:poll]]`. A result has the offsets:
 //! `[[:send key [offset message]]]` or `[[:poll {key [[offset message]]}]]`. Commits, and the committed offsets that an
 //! `assign` found, are not recorded.
 

@@ -69,7 +69,7 @@ fn probes(failing: &ScriptedRun, make: &MakeNode, run: &Run) -> Option<Vec<Probe
 struct Probe {
     node: NodeId,
     at: Time,
-    /// `None` if the node did not answer at once.
+    /// `None` if the node did not answer at once, or answered with an error.
     reply: Option<Reply>,
 }
 

@@ -80,7 +80,8 @@ impl Compiler<'_> {
         }
     }
 
-    /// Returns an operand with the value of an expression. Constants and variables need no new register.
+    /// Returns an operand with the value of an expression. It gets a new register, unless it is a local variable
+    /// without a cell, or a constant whose index fits an operand.
     fn operand(&mut self, expr: &Expr) -> Result<u16, SyntaxError> {
         match expr {
             Expr::Local(local) if !local.needs_cell() => Ok(local.register.get().into()),

@@ -401,7 +401,8 @@ impl Session {
         command
     }
 
-    /// Records a write: the client's replies wait for the shard's next frame, which will have its changes.
+    /// Records a write: the client's replies wait for the shard's next frame, which will have its changes. Also informs
+    /// a running migration, and may turn on backpressure.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(super) fn record_write(&mut self, shard: &mut Shard, global: &Global) {

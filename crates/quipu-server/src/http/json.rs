@@ -231,7 +231,8 @@ pub(super) fn conversion_size(bytes: &[u8]) -> usize {
     bytes.iter().map(size).sum()
 }
 
-/// Reads all replies. Push messages between them are skipped.
+/// Reads replies, and skips the push messages between them. A reply that is nested too deeply becomes an error, and
+/// the replies after it are dropped.
 pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
     let mut replies = Vec::new();
     while !bytes.is_empty() {
@@ -250,7 +251,8 @@ pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
     replies
 }
 
-/// Reads one reply, and advances `bytes` past it. Returns `None` if it is nested too deeply, truncated or malformed.
+/// Reads one reply, and advances `bytes` past it. Returns `None` if it is nested too deeply. The bytes must be this
+/// server's own output: malformed ones may give `None`, `Reply::Null` or a panic.
 fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     if depth > MAX_DEPTH {
         return None;
@@ -298,7 +300,7 @@ impl Reply {
         matches!(self, Self::Error(error) if is_unavailable(error.as_bytes()))
     }
 
-    /// Returns the reply as a number, if it is one.
+    /// Returns an integer, or a string that holds a number. A `Double` gives `None`.
     pub(super) fn number(&self) -> Option<Number> {
         match self {
             Self::Integer(integer) => Some((*integer).into()),

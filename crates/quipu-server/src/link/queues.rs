@@ -89,7 +89,7 @@ impl SendQueues {
         !self.unstamped.is_empty()
     }
 
-    /// Returns true if messages of a class wait to be sent.
+    /// Returns true if messages of a class are ready to be sent. Unstamped messages do not count.
     pub(crate) fn has(&self, class: Class) -> bool {
         !self.by_class[class as usize].messages.is_empty()
     }
@@ -123,7 +123,7 @@ impl SendQueues {
     }
 
     /// Returns a batch with all heartbeats and about `room` bytes of other messages. `position` is the number of bytes
-    /// that the link has sent before.
+    /// that the link has sent before. If the other end does not support chunks, a whole message can far exceed `room`.
     pub(crate) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
         // Reserve the capacity, because growing would copy the batch. One frame is usually most of it, and the last
         // turn can exceed `room`.

@@ -67,7 +67,8 @@ impl Missed {
         Publication::decode(message).inspect(|message| self.record(message.channel, now))
     }
 
-    /// Empties the list, and returns it as an encoded [`Signal::Dropped`]. Returns `None` if it was empty.
+    /// Empties the list, and returns it as an encoded [`Signal::Dropped`], which has ages in place of times. Returns
+    /// `None` if it was empty.
     pub(crate) fn take(&mut self, now: impl FnOnce() -> u64) -> Option<Vec<u8>> {
         if self.is_empty() {
             return None;

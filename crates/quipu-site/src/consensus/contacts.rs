@@ -22,7 +22,7 @@ struct Contact {
     latest: Option<RaftHeartbeat>,
     /// The latest time at which a heartbeat or a keepalive arrived.
     alive_at: Option<u64>,
-    /// The latest time at which the site reported that it receives this site's messages.
+    /// The latest `alive_at` at which the site's heartbeat said that it receives this site's messages.
     connected_at: Option<u64>,
 }
 
@@ -53,7 +53,8 @@ impl Contacts {
         !(was_alive && had_heartbeat)
     }
 
-    /// Records that a site is still alive, so that its latest heartbeat does not time out.
+    /// Records that a site is still alive, so that its latest heartbeat does not time out. Does nothing until a
+    /// heartbeat has arrived on the current link.
     pub(super) fn mark_alive(&mut self, name: NodeName, now: u64) {
         let Some(contact) = self.sites.get_mut(&name) else {
             return;

@@ -27,7 +27,7 @@ impl Membership {
     /// Records the other members, and switches to the newest format that every site can read. Until that switch, each
     /// site can be rolled back to the previous release. An unlinked member may have been rolled back already.
     ///
-    /// Also applies the configured modes, once after each start.
+    /// Also applies the configured modes, once after each start. The format and the modes wait while the site loads.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;

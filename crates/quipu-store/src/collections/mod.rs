@@ -1,4 +1,4 @@
-//! Compact containers. They know nothing of Redis's data types.
+//! Compact containers, on which the data types are built.
 //!
 //! - `container.rs`: the interface for expiry, snapshots and merges, which every data type has.
 //! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.

@@ -62,7 +62,8 @@ macro_rules! transfers {
 
 types::with_types!(transfers);
 
-/// Returns true for a collection without elements, which Redis does not restore.
+/// Returns true for an empty list, set or sorted set, which Redis does not restore. A hash does not count: it is also
+/// empty if all its fields have expired.
 fn is_empty(value: &Value) -> bool {
     matches!(value, Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty())
 }

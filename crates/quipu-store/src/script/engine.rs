@@ -37,7 +37,8 @@ thread_local! {
     static LOADED: RefCell<LoadedLibraries<Box<Interpreter>>> = const { RefCell::new(LoadedLibraries::new()) };
 }
 
-/// An interpreter in use by one script. Dropping the lease makes it available again.
+/// An interpreter in use by one script. Dropping the lease makes it available again, unless its library was only
+/// checked or has failed to load.
 pub(super) struct Lease {
     /// `None` only while it is dropped.
     inner: Option<Box<Interpreter>>,
@@ -130,6 +131,8 @@ impl Lease {
 
     /// Prepares a call of a function in the library with this hash and text. `args` has the keys and the other
     /// arguments. If the library is not loaded, it will run first, and the result has the registry that it needs.
+    ///
+    /// If the loaded libraries exceed their memory limit, first unloads the largest ones, which resets their variables.
     pub(super) fn begin_function(
         store: &mut Store,
         (hash, text): (&Hash, &[u8]),

@@ -2,7 +2,8 @@
 //!
 //! The file shows the content of one moment. Keys are written in the order of their cells, in chunks, and
 //! clients are served between them. If a key is about to change before it was written, its old value is written
-//! first. So a save needs memory only for the names of the keys that have changed meanwhile.
+//! first. So a save holds the names of such keys and of new ones, and the old values only until the next chunk. After
+//! a `FLUSHALL` it holds all removed keys. A key that expires before it is written is left out.
 
 use std::collections::BTreeSet;
 

@@ -135,8 +135,8 @@ fn run_script(root: &Path, options: &Options, script: &Script) -> Row {
     row
 }
 
-/// Runs a script in a new cluster, and returns its output. Fails unless the script passes or, in a control run, exits
-/// with [`LOST_RACE`].
+/// Runs a script in a new cluster, and returns its output. A control run succeeds only if the script exits with
+/// [`LOST_RACE`], and any other run only if the script passes.
 fn run_once(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
     let data = script.new_directory(root, run.name())?;
     // A control run takes away what the script needs. All other runs provide it.

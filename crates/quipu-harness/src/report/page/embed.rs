@@ -195,7 +195,8 @@ fn lanes(data: &PageData) -> (Lanes, usize) {
     )
 }
 
-/// The first operations, plus wrong and final ones beyond them.
+/// The first operations, plus wrong and final ones beyond them. Those of a worker without a lane are left out, even if
+/// they are wrong.
 fn operations(data: &PageData, lanes: &Lanes, clock: Clock) -> Vec<ShownOperation> {
     let lane_of = |op: &PageOperation| {
         lanes
@@ -287,7 +288,8 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
     )
 }
 
-/// The participants of the chosen messages, and the messages with participants as indices.
+/// The participants of the chosen messages, and the messages with participants as indices. Keeps at most
+/// `MAX_PARTICIPANTS`, and drops the messages from or to the others.
 fn with_participants(
     data: &PageData,
     chosen: &[&PageMessage],

@@ -1,7 +1,7 @@
 //! The event loop of a world of child processes.
 //!
 //! It waits for the next event: output of a child, a message due on the network, or the time that the runner asked for.
-//! One thread handles everything, so no state is locked.
+//! One thread makes all decisions; other threads only serve the children's streams and wait for their exits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

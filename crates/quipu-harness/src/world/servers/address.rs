@@ -22,7 +22,7 @@ impl Address {
 /// Text that is not an [`Address`].
 #[derive(Debug, thiserror::Error)]
 pub enum AddressError {
-    /// The port is missing, or the scheme is not `redis`.
+    /// The port is missing, a path such as `/0` follows it, or the scheme is not `redis`.
     #[error("{USAGE}")]
     Syntax,
     /// The Redis client rejects the URL.

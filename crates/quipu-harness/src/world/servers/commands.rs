@@ -60,7 +60,7 @@ const WAIT: &str = "1";
 const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 
-/// An example of each command that a workload uses, for probing a server. Empty if Redis cannot express the workload.
+/// Examples of the main commands of a workload, for probing a server. Empty if Redis cannot express the workload.
 const fn sample_commands(workload: Workload) -> &'static [&'static [&'static str]] {
     match workload {
         Workload::Echo => &[&["ECHO", KEY]],

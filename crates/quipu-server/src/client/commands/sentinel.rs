@@ -40,7 +40,8 @@ pub(super) fn masters(server: &mut Server, session: &mut Session, _: &[&[u8]]) -
     ))
 }
 
-/// Lists the sites other than the master. No site knows the read replicas, so each read replica lists only itself.
+/// Lists the sites other than the master, if their address for this client is known. No site knows the read replicas,
+/// so each read replica lists only itself. A witness lists nothing.
 pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
@@ -84,7 +85,7 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     Ok(Response::Array(replicas))
 }
 
-/// Lists the other sites. Clients add them to the servers that they ask.
+/// Lists the other sites whose address for this client is known. Clients add them to the servers that they ask.
 pub(super) fn sentinels(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     check_name(server, args[0])?;
     let mut sentinels = Vec::new();

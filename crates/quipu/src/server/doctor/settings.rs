@@ -198,7 +198,8 @@ fn evicts(site: &SiteStatus) -> bool {
     site.number("maxmemory") > 0 && site.text("maxmemory_policy") != "noeviction"
 }
 
-/// Returns true if the clients of any site have run one of [`LOCKS_AND_QUEUES`]. Any script counts.
+/// Returns true if the clients of any site have run one of [`LOCKS_AND_QUEUES`]. Any script counts, unless it was
+/// called by a read-only command such as `EVAL_RO`.
 fn has_locks(survey: &Survey) -> bool {
     let mut fields = LOCKS_AND_QUEUES
         .split_whitespace()
