@@ -272,7 +272,9 @@ impl Calls {
         let mut shown: Vec<(i64, u64)> = Vec::new();
         for micros in (0..40).map(|doublings| 1 << doublings) {
             let timed = self.within(micros as f64);
-            let calls = timed * self.count / self.timed.max(1);
+            // The product exceeds 64 bits after a few days of load.
+            let calls = u128::from(timed) * u128::from(self.count) / u128::from(self.timed.max(1));
+            let calls = u64::try_from(calls).unwrap_or(u64::MAX);
             if calls > shown.last().map_or(0, |(_, calls)| *calls) {
                 shown.push((micros, calls));
             }
@@ -343,6 +345,16 @@ mod tests {
         let (count, seconds) = get.kept();
         assert_eq!((get.within(2000.0), count), (1, 1));
         assert!((seconds - 0.001).abs() < 1e-9, "{seconds}");
+    }
+
+    #[test]
+    fn the_histogram_counts_a_hundred_billion_calls() {
+        let mut get = Calls::new("get");
+        get.count = 100_000_000_000;
+        get.timed = 2_000_000_000;
+        get.durations[bucket(1500)] = 2_000_000_000;
+
+        assert_eq!(get.cumulative_histogram(), [(2, 100_000_000_000)]);
     }
 
     #[test]
