@@ -158,6 +158,41 @@ fn writes_after_an_expiry_are_kept() {
 }
 
 #[test]
+fn a_write_to_a_key_that_another_site_recreated_after_its_expiry_is_kept() {
+    let list = ["RPUSH k old", "RPUSH k a"];
+    let stream = ["XADD k 1-1 f old", "XADD k 2-1 f a"];
+    for ([old, new], write, query, expected) in [
+        (list, "LSET k 0 b", "LRANGE k 0 -1", "{b}"),
+        (list, "LINSERT k BEFORE a b", "LRANGE k 0 -1", "{a b}"),
+        (stream, "XSETID k 9-9", "XINFO STREAM k", "9-9"),
+        (stream, "XGROUP CREATE k g 0", "XPENDING k g - + 9", "{}"),
+    ] {
+        // The writer's clock is before the expiry, or after it in the same interval.
+        for clock in [500, 1100] {
+            let mut sites = Sites::of(FORMAT);
+            sites.call(0, old);
+            sites.call(0, "PEXPIRE k 1050");
+            sites.heal();
+
+            sites.stores[0].set_time(BEGIN + 1100);
+            sites.stores[1].set_time(BEGIN + clock);
+            sites.call(0, new);
+            sites.heal();
+            sites.call(1, write);
+            sites.heal();
+
+            for site in 0..2 {
+                let shown = show(&sites.call(site, query));
+                assert!(
+                    shown.contains(expected),
+                    "{write} at {clock}, site {site}: {shown}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
 fn a_timely_extension_keeps_values_although_another_site_recreated_the_key() {
     let apart = |extends, new| [(1, 1, extends), (0, 10, new)];
     check(
