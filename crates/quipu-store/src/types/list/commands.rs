@@ -282,6 +282,7 @@ pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         .and_then(|index| list.position(index));
     let position = position.ok_or("ERR index out of range")?;
 
+    store.refresh(key);
     put_element(store, key, position, value);
     store.raise(LIST, "lset", key);
     reply(out, OK)
@@ -301,9 +302,11 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     };
 
     let index = found + usize::from(is_after);
-    if let Some(left) = index.checked_sub(1).and_then(|left| list.position(left))
-        && let Some(right) = list.position(index)
-    {
+    let left = index.checked_sub(1).and_then(|left| list.position(left));
+    let neighbours = left.and_then(|left| Some((left, list.position(index)?)));
+
+    store.refresh(key);
+    if let Some((left, right)) = neighbours {
         let (author, number) = next_step(store);
         let position = ListPosition::between(&left, &right, author, number);
         put_element(store, key, position, value);

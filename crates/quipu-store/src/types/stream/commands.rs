@@ -351,6 +351,7 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         ));
     }
 
+    store.refresh(args[0]);
     set_last_id(
         store,
         args[0],

@@ -184,8 +184,9 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         return Err("BUSYGROUP Consumer Group name already exists".into());
     }
 
-    if stream.is_none() {
-        store.open_for_write(key);
+    let is_missing = stream.is_none();
+    store.open_for_write(key);
+    if is_missing {
         set_last_id(store, key, Id::MIN, None, None);
     }
     set_position(store, key, (name, new_birth(store)), position, (0, read));
