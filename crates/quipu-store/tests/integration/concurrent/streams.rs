@@ -231,6 +231,35 @@ fn a_pending_entry_belongs_to_the_consumer_that_took_it_last() {
 }
 
 #[test]
+fn concurrent_cursors_are_joined_and_a_later_one_replaces_them() {
+    let before = "XADD x 1-1 f a; XGROUP CREATE x g 0";
+    let beyond = "XGROUP SETID x g 9-9 ENTRIESREAD 1";
+    let back = "XGROUP SETID x g 0 ENTRIESREAD 0";
+    let read = "XREADGROUP GROUP g c STREAMS x >";
+    for (first, second) in [(0, 1), (1, 0)] {
+        let mut sites = Sites::after_partition(FORMAT, before, (first, beyond), (second, back), 1);
+        assert_eq!(
+            sites.call(0, "XINFO GROUPS x"),
+            sites.call(1, "XINFO GROUPS x")
+        );
+
+        sites.call_all(0, "XADD x 5-1 f b; XADD x 10-1 f c");
+        sites.heal();
+        for site in 0..2 {
+            let shown = show(&sites.call(site, read));
+            assert!(shown.contains("10-1") && !shown.contains("5-1"), "{shown}");
+        }
+
+        sites.call(0, back);
+        sites.heal();
+        for site in 0..2 {
+            let shown = show(&sites.call(site, read));
+            assert!(shown.contains("1-1") && shown.contains("5-1"), "{shown}");
+        }
+    }
+}
+
+#[test]
 fn a_late_entry_is_kept_until_the_group_has_read_it() {
     let read = "XADD s 5-1 a 1; XREADGROUP GROUP g c STREAMS s >";
     let mut sites = Sites::after_partition(
