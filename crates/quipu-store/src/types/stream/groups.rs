@@ -221,7 +221,7 @@ impl Group {
     }
 
     /// Applies a [`GroupChange::Begin`], unless the group has a later turn. Concurrent cursors of one turn are
-    /// joined. `next` is the new value of [`Self::next`].
+    /// joined, and the one with the highest id decides [`Self::read`]. `next` is the new value of [`Self::next`].
     fn set_cursor(
         &mut self,
         (is_new, first, next): (bool, Id, Arrival),
@@ -232,6 +232,7 @@ impl Group {
         if progress.turn < self.turn {
             return;
         }
+        let replaces = progress.turn > self.turn || author.dot == self.dot;
         if progress.turn > self.turn {
             self.turn = progress.turn;
             self.delivered = Vec::new();
@@ -257,9 +258,13 @@ impl Group {
             }
         }
 
+        if replaces || (progress.last, progress.read) > (self.last, self.read) {
+            self.read = progress.read;
+        }
+        if replaces || first > self.first {
+            self.first = first;
+        }
         self.last = self.last.max(progress.last);
-        self.read = progress.read;
-        self.first = first;
         self.next = next;
     }
 }
