@@ -344,3 +344,49 @@ fn script_denial_error(denial: Denial) -> String {
     };
     format!("ERR The user executing the script {reason}")
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::client::commands::catalog;
+
+    /// Returns the guard of a site whose only user is `ada`.
+    fn guard(rules: &[&str]) -> ScriptGuard {
+        let mut user = User::new(catalog());
+        user.apply_all(rules).unwrap();
+        ScriptGuard {
+            users: Arc::new(Users {
+                catalog: catalog(),
+                by_name: BTreeMap::from([("ada".to_owned(), user)]),
+            }),
+            renames: Arc::default(),
+            range: None,
+            gauges: Gauges {
+                clock: || Duration::ZERO,
+                allocated: None,
+            },
+        }
+    }
+
+    #[test]
+    fn forwarded_scripts_sort_by_pattern_only_with_access_to_all_keys() {
+        let limited = guard(&["+@all", "~app:*"]);
+        let reader = guard(&["+@all", "~app:*", "%R~*"]);
+
+        for (line, option) in [
+            ("SORT app:k BY nosort GET secret:*", Some("GET")),
+            ("SORT_RO app:k BY secret:*", Some("BY")),
+            ("SORT app:k BY nosort", None),
+        ] {
+            let call: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let expected = option.map(|option| {
+                format!("ERR {option} option of SORT denied due to insufficient ACL permissions.")
+            });
+            let error = limited.check("ada", &call, false).err();
+            assert_eq!(error.as_deref(), expected.as_deref(), "{line}");
+            assert_eq!(reader.check("ada", &call, false), Ok(()), "{line}");
+        }
+    }
+}
