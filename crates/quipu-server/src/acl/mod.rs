@@ -249,7 +249,10 @@ impl Guard for ScriptGuard {
         }
 
         let Some((denial, name)) = self.users.denial(user, command, args) else {
-            return Ok(());
+            return match self.users.denied_option(user, command, args) {
+                Some(option) => Err(sort_option_error(option).into()),
+                None => Ok(()),
+            };
         };
         let call_context = if is_blocking {
             CallContext::Sent
@@ -331,6 +334,11 @@ pub(crate) fn denial_error(call_context: CallContext, denial: Denial, name: &str
             )
         }
     }
+}
+
+/// Returns the error reply for an option of `SORT` that [`Users::denied_option`] names.
+pub(crate) fn sort_option_error(option: &str) -> String {
+    format!("ERR {option} option of SORT denied due to insufficient ACL permissions.")
 }
 
 /// Returns the error for a script that calls something that its user may not do.

@@ -7,7 +7,9 @@ use quipu_site::{Site, TopicKind};
 use quipu_store::{CommandSpec, ErrorReply};
 
 use super::Server;
-use crate::acl::{Acl, CallContext, Denial, User, UserError, denial_error, store_user};
+use crate::acl::{
+    Acl, CallContext, Denial, User, UserError, denial_error, sort_option_error, store_user,
+};
 use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
@@ -29,7 +31,7 @@ pub(crate) enum PermissionError {
         command: &'static str,
     },
     /// `BY` and `GET` read keys that the call does not name.
-    #[error("ERR {0} option of SORT denied due to insufficient ACL permissions.")]
+    #[error("{}", sort_option_error(.0))]
     SortOption(&'static str),
 }
 
