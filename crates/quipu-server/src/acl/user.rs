@@ -339,6 +339,35 @@ mod tests {
     }
 
     #[test]
+    fn patterns_after_a_pattern_for_all_keys_are_read_back() {
+        for rules in [
+            "on +@all %RW~* ~foo",
+            "%R~* ~app:* %W~*",
+            "~a %RW~* %R~b",
+            "(%RW~* ~foo +get)",
+        ] {
+            let original = user(rules);
+            assert_eq!(
+                user(&original.to_rules()).selectors,
+                original.selectors,
+                "{rules}"
+            );
+        }
+        assert_eq!(user("%RW~*").to_rules(), "off ~* resetchannels -@all");
+    }
+
+    #[test]
+    fn rules_that_cannot_be_read_back_are_refused() {
+        for rule in ["+select|0 x", "(~a) +get)", "(&a))"] {
+            let error = User::new(catalog()).apply_all(&[rule]).unwrap_err();
+            assert_eq!(
+                error.to_string(),
+                format!("Error in ACL SETUSER modifier '{rule}': Syntax error")
+            );
+        }
+    }
+
+    #[test]
     fn wrong_rules_change_nothing() {
         for (rules, error) in [
             (
