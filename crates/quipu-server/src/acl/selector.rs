@@ -295,7 +295,8 @@ impl Selector {
         if entry.name.contains('|') {
             return Err(RuleError::FirstArgOfSubcommand);
         }
-        if argument.is_empty() {
+        // Stored rules are separated by spaces.
+        if argument.is_empty() || argument.contains(' ') {
             return Err(RuleError::Syntax);
         }
         if entry.is_container() {
@@ -363,17 +364,21 @@ impl Selector {
     }
 
     pub(super) fn key_rules(&self) -> String {
-        let show = |(pattern, access): &(String, u8)| {
+        let Some(patterns) = &self.keys else {
+            return "~*".to_owned();
+        };
+
+        let rules = patterns.iter().enumerate().map(|(at, (pattern, access))| {
             let sign = match *access {
                 READ => "%R~",
                 WRITE => "%W~",
+                // `~*` means `allkeys`, which no pattern may follow.
+                _ if pattern == "*" && at + 1 < patterns.len() => "%RW~",
                 _ => "~",
             };
             format!("{sign}{pattern}")
-        };
-
-        let patterns = |patterns: &Vec<_>| patterns.iter().map(show).collect::<Vec<_>>().join(" ");
-        self.keys.as_ref().map_or_else(|| "~*".to_owned(), patterns)
+        });
+        rules.collect::<Vec<_>>().join(" ")
     }
 
     pub(super) fn channel_rules(&self) -> String {

@@ -192,6 +192,10 @@ impl User {
                     for rule in rules[..rules.len() - 1].split_ascii_whitespace() {
                         selector.apply(self.catalog, rule)?;
                     }
+                    // In the stored rules, a rule that ends with `)` would close the selector early.
+                    if selector.to_rules(self.catalog).contains(") ") {
+                        return Err(RuleError::Syntax);
+                    }
                     self.selectors.push(selector);
                 }
                 _ => self.selectors[0].apply(self.catalog, rule)?,
