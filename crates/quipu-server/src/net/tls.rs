@@ -284,3 +284,32 @@ impl ServerCertVerifier for AnyName {
         self.algorithms.supported_schemes()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_file_overwritten_in_the_directory_of_authorities_is_noticed() {
+        let directory =
+            std::env::temp_dir().join(format!("quipu-authorities-{}", std::process::id()));
+        fs::create_dir_all(&directory).unwrap();
+        let file = File::create(directory.join("ca.pem")).unwrap();
+        let tls = Tls {
+            ca_cert_dir: Some(directory.clone()),
+            ..Tls::default()
+        };
+
+        let before = modification_times(&tls);
+        assert_eq!(modification_times(&tls), before);
+        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_001))
+            .unwrap();
+        assert_ne!(modification_times(&tls), before);
+
+        drop(file);
+        fs::remove_dir_all(directory).unwrap();
+    }
+}
