@@ -222,7 +222,8 @@ async fn reload_certificates(server: ServerHandle) {
         let mut server = server.borrow_mut();
         let times = modification_times(&server.global.config.tls);
         // A failure is logged. If only some of the files were replaced so far, the next one causes another attempt.
-        let has_changed = std::mem::replace(&mut seen, times) != times;
+        let has_changed = times != seen;
+        seen = times;
         if has_changed && server.reload_certificates().is_ok() {
             server
                 .global

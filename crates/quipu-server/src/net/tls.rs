@@ -2,8 +2,9 @@
 //!
 //! They are read again when the files change, so a renewed certificate needs no restart.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -127,17 +128,33 @@ fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, TlsErro
     }
 }
 
-/// Returns the times at which the files of certificates and keys were last changed.
-pub(crate) fn modification_times(tls: &Tls) -> [Option<SystemTime>; 6] {
-    [
+/// Returns the times at which the files of certificates and keys were last changed, including the files in the
+/// directory of authorities. Missing files are left out.
+pub(crate) fn modification_times(tls: &Tls) -> BTreeMap<PathBuf, SystemTime> {
+    let configured = [
         &tls.cert_file,
         &tls.key_file,
         &tls.ca_cert_file,
         &tls.ca_cert_dir,
         &tls.client_cert_file,
         &tls.client_key_file,
-    ]
-    .map(|file| std::fs::metadata(file.as_ref()?).ok()?.modified().ok())
+    ];
+    let mut paths: Vec<PathBuf> = configured.into_iter().flatten().cloned().collect();
+
+    // Overwriting a file does not change the time of its directory.
+    for authority in tls.authorities() {
+        if let Ok(files) = std::fs::read_dir(authority) {
+            paths.extend(files.flatten().map(|file| file.path()));
+        }
+    }
+
+    paths
+        .into_iter()
+        .filter_map(|path| {
+            let time = path.metadata().ok()?.modified().ok()?;
+            Some((path, time))
+        })
+        .collect()
 }
 
 fn provider() -> Arc<CryptoProvider> {
