@@ -434,6 +434,17 @@ mod tests {
     }
 
     #[test]
+    fn the_replies_after_a_deep_one_are_read() {
+        let nested = "*1\r\n".repeat(500);
+        let deep = format!("%2\r\n+a\r\n{nested}$4\r\n*9\r\n\r\n+b\r\n~2\r\n_\r\n=6\r\ntxt:ab\r\n");
+        let input = format!(":1\r\n{deep}:2\r\n>1\r\n{deep}:3\r\n");
+        assert_eq!(
+            to_string(&read_replies(input.as_bytes())).unwrap(),
+            r#"[1,{"error":"ERR the reply is nested too deeply"},2,3]"#
+        );
+    }
+
+    #[test]
     fn a_deep_reply_is_an_error() {
         let replies = read_replies(format!("{}:1\r\n", "*1\r\n".repeat(100_000)).as_bytes());
         assert!(to_string(&replies).unwrap().contains("nested too deeply"));
