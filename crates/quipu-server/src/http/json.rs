@@ -231,24 +231,40 @@ pub(super) fn conversion_size(bytes: &[u8]) -> usize {
     bytes.iter().map(size).sum()
 }
 
-/// Reads replies, and skips the push messages between them. A reply that is nested too deeply becomes an error, and
-/// the replies after it are dropped.
+/// Reads replies, and skips the push messages between them. A reply that is nested too deeply becomes an error.
 pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
     let mut replies = Vec::new();
     while !bytes.is_empty() {
-        let is_message = bytes[0] == b'>';
-        match read_reply(&mut bytes, 0) {
-            Some(_) if is_message => {}
-            Some(reply) => replies.push(reply),
-            None => {
-                replies.push(Reply::Error(
-                    "ERR the reply is nested too deeply".to_owned(),
-                ));
-                break;
-            }
+        let start = bytes;
+        let reply = read_reply(&mut bytes, 0).unwrap_or_else(|| {
+            bytes = skip_reply(start).unwrap_or_default();
+            Reply::Error("ERR the reply is nested too deeply".to_owned())
+        });
+        let is_message = start[0] == b'>';
+        if !is_message {
+            replies.push(reply);
         }
     }
     replies
+}
+
+/// Returns the bytes after the first reply, or `None` if it is incomplete. Does not recurse, so any depth is safe.
+fn skip_reply(mut bytes: &[u8]) -> Option<&[u8]> {
+    let mut unread = 1_usize;
+    while unread > 0 {
+        unread -= 1;
+        let (mark, content, rest) = split_line(bytes)?;
+        bytes = rest;
+
+        let text = str::from_utf8(content).unwrap_or_default();
+        match (mark, text.parse::<usize>()) {
+            (b'$' | b'=', Ok(length)) => bytes = rest.get(length + 2..)?,
+            (b'*' | b'~' | b'>', Ok(length)) => unread += length,
+            (b'%', Ok(pairs)) => unread += 2 * pairs,
+            _ => {}
+        }
+    }
+    Some(bytes)
 }
 
 /// Reads one reply, and advances `bytes` past it. Returns `None` if it is nested too deeply. The bytes must be this
@@ -258,9 +274,7 @@ fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
         return None;
     }
 
-    let end = bytes.iter().position(|byte| *byte == b'\r')?;
-    let (mark, content) = bytes[..end].split_first()?;
-    let rest = &bytes[end + 2..];
+    let (mark, content, rest) = split_line(bytes)?;
     *bytes = rest;
 
     let text = str::from_utf8(content).unwrap_or_default();
@@ -281,7 +295,7 @@ fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
             let value = rest.get(..length)?;
             *bytes = rest.get(length + 2..)?;
             // A verbatim string begins with its format.
-            let start = if *mark == b'=' { "txt:".len() } else { 0 };
+            let start = if mark == b'=' { "txt:".len() } else { 0 };
             Reply::Text(Text(value[start..].to_vec()))
         }
         (b'*' | b'~' | b'>', Some(length)) => Reply::List(parts(length)?),
@@ -291,6 +305,13 @@ fn read_reply(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
         }
         _ => Reply::Null,
     })
+}
+
+/// Returns the type mark and the content of the first line, and the bytes after that line.
+fn split_line(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let end = bytes.iter().position(|byte| *byte == b'\r')?;
+    let (mark, content) = bytes[..end].split_first()?;
+    Some((*mark, content, bytes.get(end + 2..)?))
 }
 
 impl Reply {
