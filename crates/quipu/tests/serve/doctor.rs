@@ -202,6 +202,22 @@ fn the_doctor_finds_races_and_its_suggested_command_prevents_them() {
 }
 
 #[test]
+fn the_doctor_does_not_reset_a_server_that_it_does_not_report() {
+    let stranger = ProxiedPair::start();
+    stranger.race(&["ZADD tick:report:done 1 noon"]);
+
+    // New connections to the address of tokyo reach a site of the other cluster.
+    let cluster = ProxiedPair::start();
+    cluster.race(&[]);
+    cluster.proxies[1].set_target(stranger.sites[0].port);
+
+    let (_, report) = quipu(&cluster.sites[0], "doctor --json --reset");
+    assert!(report.contains("is the address of paris"), "{report}");
+    let kept = stranger.sites[0].client().call("QUIPU.RACES");
+    assert!(kept.contains("tick:report:done"), "{kept}");
+}
+
+#[test]
 fn a_plain_write_concurrent_with_a_watch_at_the_home_is_a_race() {
     let cluster = ProxiedPair::start();
     let [mut paris, mut tokyo] = cluster.sites.each_ref().map(Site::client);
