@@ -66,17 +66,18 @@ pub(super) struct RaceEntry {
 impl Survey {
     /// Queries a server, and then in parallel all other servers that it names. Fails if the first does not answer.
     ///
-    /// With `reset_races`, each site clears its races after it has reported them.
+    /// With `reset_races`, each site in [`Self::sites`] clears its races after it has reported them.
     pub(super) fn collect(access: &Access, reset_races: bool) -> Result<Self, Exit> {
         let start = now();
-        let first = Probe::spawn(access.clone(), start, reset_races)
+        let fetch = move |access: &Access| SiteStatus::fetch(access, start);
+        let first = Probe::spawn(access.clone(), fetch)
             .wait()
             .map_err(Exit::usage)?;
 
         let spawn = |(name, address): &(String, String)| {
             (
                 name.clone(),
-                Probe::spawn(access.with_address(address), start, reset_races),
+                Probe::spawn(access.with_address(address), fetch),
             )
         };
         let probes: Vec<_> = first.others.iter().map(spawn).collect();
@@ -116,7 +117,38 @@ impl Survey {
                 reason,
             });
         }
+
+        // Only now is it known which replies are reported.
+        if reset_races {
+            survey.reset_races(access);
+        }
         Ok(survey)
+    }
+
+    /// Clears the races of all sites in parallel, and records the races that each has cleared. `access` leads to the
+    /// first site. A site that fails keeps the races of its earlier reply, and gets a gap.
+    fn reset_races(&mut self, access: &Access) {
+        let reset = |access: &Access| access.call(&["QUIPU.RACES", "RESET"]);
+        let mut probes = Vec::new();
+        for (index, site) in self.sites.iter_mut().enumerate() {
+            if site.is_witness() || !site.counts_races() {
+                continue;
+            }
+            // The first address may be a Unix socket.
+            let access = if index == 0 {
+                access.clone()
+            } else {
+                access.with_address(&site.address)
+            };
+            probes.push((site, Probe::spawn(access, reset)));
+        }
+
+        for (site, probe) in probes {
+            match probe.wait() {
+                Ok(races) => site.races = parse_races(&races, site.name()),
+                Err(error) => site.gaps.push(format!("QUIPU.RACES RESET fails: {error}")),
+            }
+        }
     }
 
     /// Returns the elections as the first site sees them.
@@ -140,13 +172,13 @@ impl Survey {
 }
 
 /// The queries to one site. They run on a thread, because connecting to an unreachable host can block for minutes.
-struct Probe {
+struct Probe<T> {
     address: String,
-    answer: Receiver<Result<SiteStatus, ProbeError>>,
+    answer: Receiver<Result<T, ProbeError>>,
     deadline: Instant,
 }
 
-/// The reason why a site has no status.
+/// The reason why a probe has no result.
 #[derive(Debug, thiserror::Error)]
 enum ProbeError {
     #[error("{}", access.describe_error(source))]
@@ -158,18 +190,21 @@ enum ProbeError {
     TimedOut { address: String },
 }
 
-impl Probe {
-    fn spawn(access: Access, start: Instant, reset_races: bool) -> Self {
+impl<T: Send + 'static> Probe<T> {
+    fn spawn(
+        access: Access,
+        query: impl FnOnce(&Access) -> io::Result<T> + Send + 'static,
+    ) -> Self {
         let (sender, answer) = channel();
         let address = access.address();
         std::thread::spawn(move || {
-            let status = SiteStatus::fetch(&access, start, reset_races);
-            let status = status.map_err(|source| ProbeError::Failed {
+            let result = query(&access);
+            let result = result.map_err(|source| ProbeError::Failed {
                 access: Box::new(access),
                 source,
             });
             // After the deadline, nobody waits for the answer.
-            let _ = sender.send(status);
+            let _ = sender.send(result);
         });
 
         Self {
@@ -179,11 +214,11 @@ impl Probe {
         }
     }
 
-    /// Waits for the site's status until the deadline.
-    fn wait(self) -> Result<SiteStatus, ProbeError> {
+    /// Waits for the result until the deadline.
+    fn wait(self) -> Result<T, ProbeError> {
         let timeout = self.deadline.saturating_duration_since(now());
         match self.answer.recv_timeout(timeout) {
-            Ok(status) => status,
+            Ok(result) => result,
             Err(_) => Err(ProbeError::TimedOut {
                 address: self.address,
             }),
@@ -215,7 +250,7 @@ impl SiteStatus {
     }
 
     /// Queries a site for its `INFO`, members, modes and races. `start` is the start of the survey.
-    fn fetch(access: &Access, start: Instant, reset_races: bool) -> io::Result<Self> {
+    fn fetch(access: &Access, start: Instant) -> io::Result<Self> {
         let elapsed = || u64::try_from((now() - start).as_millis()).unwrap_or(u64::MAX);
         let sent = elapsed();
         let info = access.call(&["INFO", "everything"])?;
@@ -253,7 +288,7 @@ impl SiteStatus {
             }
         }
 
-        if site.info.contains_key("total_races") {
+        if site.counts_races() {
             let modes = site.call(access, &["QUIPU.CONSISTENCY"])?;
             let mode = |[prefix, mode]: &[String; 2]| {
                 Some((
@@ -263,12 +298,7 @@ impl SiteStatus {
             };
             site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
 
-            let args: &[&str] = if reset_races {
-                &["QUIPU.RACES", "RESET"]
-            } else {
-                &["QUIPU.RACES"]
-            };
-            let races = site.call(access, args)?;
+            let races = site.call(access, &["QUIPU.RACES"])?;
             site.races = parse_races(&races, site.name());
         } else {
             site.gaps
@@ -312,6 +342,11 @@ impl SiteStatus {
     /// Returns true if a field of `INFO` is 1.
     pub(super) fn is_set(&self, field: &str) -> bool {
         self.text(field) == "1"
+    }
+
+    /// Returns false for an older Quipu, which has no `QUIPU.RACES`.
+    fn counts_races(&self) -> bool {
+        self.info.contains_key("total_races")
     }
 
     pub(super) fn is_witness(&self) -> bool {
