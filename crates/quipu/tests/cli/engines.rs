@@ -68,6 +68,18 @@ fn the_page_links_to_its_csv_and_its_chart() {
 }
 
 #[test]
+fn the_page_claims_no_loss_if_no_add_was_lost() {
+    let dir = TempDir::new();
+    let outcome =
+        dir.quipu("compare --engine memory --clients 1 --seconds 0.05 --rounds 1 --out page");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+
+    let page = dir.read("page/engines.md");
+    assert!(page.contains("Read-modify-write lost no adds"), "{page}");
+    assert!(!page.contains("wrong on every engine"), "{page}");
+}
+
+#[test]
 fn an_unknown_or_unreachable_engine_is_reported() {
     let dir = TempDir::new();
     for (args, code, message) in [
