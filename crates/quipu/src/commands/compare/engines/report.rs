@@ -123,23 +123,9 @@ fn method(
 /// Returns the summary: sentences whose numbers are computed from the rows.
 fn findings(rows: &[Row]) -> Vec<String> {
     let largest = max_clients(rows);
-    let mut sentences = Vec::new();
-
-    let lossy = |row: &&Row| row.mechanism == Mechanism::ReadModifyWrite;
-    let lost = |clients: u16| {
-        let rows = rows
-            .iter()
-            .filter(lossy)
-            .filter(|row| row.clients == clients);
-        format_range(rows.map(|row| row.median_run().share_lost() * 100.0), 0)
-    };
     let smallest = rows.iter().map(|row| row.clients).min().unwrap_or(0);
-    if let (Some(few), Some(many)) = (lost(smallest), lost(largest)) {
-        sentences.push(format!(
-            "Read-modify-write **loses** {few} % of the acknowledged adds with {smallest} clients and {many} \
-             % with {largest}. It is fast, but wrong on every engine."
-        ));
-    }
+    let mut sentences = Vec::new();
+    sentences.extend(loss_finding(rows, smallest, largest));
 
     let wrong = rows
         .iter()
@@ -176,6 +162,44 @@ fn findings(rows: &[Row]) -> Vec<String> {
     sentences.extend(scaling_findings(rows, smallest, largest));
     sentences.extend(fsync_cost(rows, largest));
     sentences
+}
+
+/// Returns a sentence about the adds that read-modify-write has lost, if it was measured.
+fn loss_finding(rows: &[Row], smallest: u16, largest: u16) -> Option<String> {
+    let lossy: Vec<&Row> = rows
+        .iter()
+        .filter(|row| row.mechanism == Mechanism::ReadModifyWrite)
+        .collect();
+    let lost = |clients: u16| {
+        let rows = lossy.iter().filter(|row| row.clients == clients);
+        format_range(rows.map(|row| row.median_run().share_lost() * 100.0), 0)
+    };
+    let (few, many) = (lost(smallest)?, lost(largest)?);
+
+    let wrong_engines: Vec<&String> = lossy
+        .iter()
+        .filter(|row| !row.is_right())
+        .map(|row| &row.setting.name)
+        .collect();
+    if wrong_engines.is_empty() {
+        return Some(
+            "Read-modify-write lost no adds in these runs. It loses one whenever two clients read the same sum."
+                .to_owned(),
+        );
+    }
+
+    let is_wrong_everywhere = lossy
+        .iter()
+        .all(|row| wrong_engines.contains(&&row.setting.name));
+    let engines = if is_wrong_everywhere {
+        "every engine"
+    } else {
+        "some engines"
+    };
+    Some(format!(
+        "Read-modify-write **loses** {few} % of the acknowledged adds with {smallest} clients and {many} \
+         % with {largest}. It is fast, but wrong on {engines}."
+    ))
 }
 
 /// Returns sentences on how goodput changes from the fewest to the most clients, and on contention in PostgreSQL.
