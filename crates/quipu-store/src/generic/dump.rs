@@ -330,6 +330,36 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_collection_is_rejected_unless_its_fields_have_expired() {
+        let mut store = store_at("paris", 1, 1_000_000);
+        say(&mut store, "SET k old");
+        let mut restore = |content: Vec<u8>| {
+            let payload = seal_dump(content, REDIS_7_4);
+            let reply = call(&mut store, &[b"RESTORE", b"k", b"0", &payload, b"REPLACE"]);
+            (reply, say(&mut store, "GET k"))
+        };
+        // The earliest expiry is at 5 ms.
+        let with_expiries = |fields: &[u8]| {
+            let mut content = vec![type_byte::HASH_WITH_EXPIRIES];
+            content.extend(5_u64.to_le_bytes());
+            content.extend_from_slice(fields);
+            content
+        };
+
+        for content in [
+            vec![type_byte::LIST, 0],
+            vec![type_byte::SET, 0],
+            vec![type_byte::HASH, 0],
+            with_expiries(&[0]),
+        ] {
+            let malformed = Reply::Error("ERR Bad data format".into());
+            assert_eq!(restore(content), (malformed, bulk("old")));
+        }
+        let expired = with_expiries(&[1, 1, 1, b'f', 1, b'v']);
+        assert_eq!(restore(expired), (ok(), Reply::Null));
+    }
+
+    #[test]
     fn corrupt_and_hostile_payloads_are_rejected() {
         let mut store = store("paris", 1);
         let mut rng = Rng::with_seed(1);
