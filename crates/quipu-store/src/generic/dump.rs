@@ -62,10 +62,26 @@ macro_rules! transfers {
 
 types::with_types!(transfers);
 
-/// Returns true for an empty list, set or sorted set, which Redis does not restore. A hash does not count: it is also
-/// empty if all its fields have expired.
+/// Decodes the content of a dump, without the hash fields that have expired at `now`. Returns `None` if it is corrupt,
+/// or a collection without elements, which Redis does not restore. A hash whose fields have all expired is valid.
+fn read_value(content: &[u8], version: u32, now: u64) -> Option<Value> {
+    let value = Value::read(content, version, now)?;
+    // At time 0, no field has expired.
+    if is_empty(&value) && is_empty(&Value::read(content, version, 0)?) {
+        return None;
+    }
+    Some(value)
+}
+
+/// Returns true for an empty list, set, sorted set or hash.
 fn is_empty(value: &Value) -> bool {
-    matches!(value, Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty())
+    match value {
+        Value::List(texts)
+        | Value::Set(texts)
+        | Value::SortedSet(texts, _)
+        | Value::Hash(texts, _) => texts.is_empty(),
+        Value::String(_) | Value::Stream(_) => false,
+    }
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`.
@@ -94,9 +110,7 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     } else {
         store.now()
     };
-    let value = Value::read(content, version, now)
-        .filter(|value| !is_empty(value))
-        .ok_or(MALFORMED)?;
+    let value = read_value(content, version, now).ok_or(MALFORMED)?;
     check_format(store, &value)?;
 
     store.reset_key(key);
