@@ -222,3 +222,34 @@ fn raw_id(rest: &mut Cursor<'_>) -> Option<Id> {
         u64::from_be_bytes(rest.array()?),
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_that_are_far_apart_are_read_back() {
+        for (first, last) in [
+            ((1, 0), (1, u64::MAX)),
+            ((1, u64::MAX), (2, 0)),
+            ((1, 0), (u64::MAX, 0)),
+        ] {
+            let mut stream = Stream {
+                entries: vec![(first, 2), (last, 2)],
+                last,
+                added: 2,
+                ..Stream::default()
+            };
+            for text in [b"f", b"v", b"f", b"w"] {
+                stream.texts.push(text);
+            }
+
+            let mut bytes = Vec::new();
+            stream.write_to(&mut bytes);
+            assert_eq!(
+                Stream::read(&mut Cursor(&bytes), type_byte::STREAM_2),
+                Some(stream)
+            );
+        }
+    }
+}
