@@ -94,7 +94,7 @@ impl Stream {
         stream.entries.iter().all(is_valid).then_some(stream)
     }
 
-    /// Appends the live entries of one listpack. Their IDs are stored as differences from `first`.
+    /// Appends the live entries of one listpack. Their IDs are stored as wrapping differences from `first`.
     fn read_entries(&mut self, first: Id, elements: &[Element<'_>]) -> Option<()> {
         let mut elements = elements.iter();
         // The numbers of live and of deleted entries.
@@ -109,8 +109,8 @@ impl Stream {
             let ms = elements.next()?.integer()?;
             let number = elements.next()?.integer()?;
             let id = (
-                first.0.checked_add_signed(ms)?,
-                first.1.checked_add_signed(number)?,
+                first.0.wrapping_add_signed(ms),
+                first.1.wrapping_add_signed(number),
             );
 
             let has_names = flags & SAME_NAMES == 0;
