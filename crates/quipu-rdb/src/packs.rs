@@ -138,3 +138,34 @@ pub(crate) fn intset(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
         .map(|number| integer(number).map(Element::Integer))
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_forms_of_a_backlen_at_a_boundary_are_read() {
+        let cases: [(u32, &[u8]); 4] = [
+            (16_383, &[0x00, 0xff, 0xff]),
+            (16_383, &[0x7f, 0xff]),
+            (2_097_151, &[0x00, 0xff, 0xff, 0xff]),
+            (2_097_151, &[0x7f, 0xff, 0xff]),
+        ];
+        for (length, backlen) in cases {
+            // The element's length includes its head of 5 bytes.
+            let text = vec![b'x'; length as usize - 5];
+            let mut pack = vec![0, 0, 0, 0, 2, 0, 0xf0];
+            pack.extend((length - 5).to_le_bytes());
+            pack.extend_from_slice(&text);
+            pack.extend_from_slice(backlen);
+            // The integer 7, its backlen, and the terminator.
+            pack.extend([7, 1, 0xff]);
+            let size = u32::try_from(pack.len()).unwrap();
+            pack[..4].copy_from_slice(&size.to_le_bytes());
+
+            let expected = [Element::Text(&text), Element::Integer(7)];
+            let is_read = listpack(&pack).is_some_and(|elements| elements == expected);
+            assert!(is_read, "{backlen:x?}");
+        }
+    }
+}
