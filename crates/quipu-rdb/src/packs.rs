@@ -71,12 +71,23 @@ pub(crate) fn listpack(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
             _ => return None,
         };
         // The length of the element follows it, for readers that go backwards.
-        rest.take(backlen_size(before - rest.0.len()))?;
+        skip_backlen(before - rest.0.len(), &mut rest)?;
         elements.push(element);
     }
 }
 
-/// Returns the size of the *backlen*: the field after a listpack element that repeats its `length`.
+/// Skips the backlen of an element of `length` bytes.
+///
+/// At three lengths, older versions of Redis and Valkey write a redundant leading zero. Newer ones leave it out, so
+/// their backlen begins with `0x7f`.
+fn skip_backlen(length: usize, rest: &mut Cursor<'_>) -> Option<()> {
+    let is_short =
+        matches!(length, 16_383 | 2_097_151 | 268_435_455) && rest.0.starts_with(&[0x7f]);
+    rest.take(backlen_size(length) - usize::from(is_short))?;
+    Some(())
+}
+
+/// Returns the size of the *backlen* in Redis 7: the field after a listpack element that repeats its `length`.
 pub(crate) const fn backlen_size(length: usize) -> usize {
     match length {
         0..=127 => 1,
