@@ -324,4 +324,15 @@ mod tests {
         }
         assert_eq!(parse_in_base(b"zz", 36), Some(1295.0));
     }
+
+    #[test]
+    fn all_spaces_of_c_are_ignored_around_a_number() {
+        for space in [' ', '\t', '\n', '\x0b', '\x0c', '\r'] {
+            let text = format!("{space} 10 {space}");
+            assert_eq!(parse_number(text.as_bytes()), Some(10.0), "{text:?}");
+            assert_eq!(parse_in_base(text.as_bytes(), 2), Some(2.0), "{text:?}");
+        }
+        assert_eq!(parse_number(b"\x0b"), None);
+        assert_eq!(parse_number(b"1\x0b0"), None);
+    }
 }
