@@ -58,7 +58,7 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
         );
     }
 
-    let text = text.trim_ascii();
+    let text = trim_spaces(text);
     let (sign, digits) = match text {
         [b'-', rest @ ..] => (-1.0, rest),
         [b'+', rest @ ..] => (1.0, rest),
@@ -73,6 +73,17 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
         return None;
     }
     Some(sign * std::str::from_utf8(digits).ok()?.parse::<f64>().ok()?)
+}
+
+/// Removes the bytes for which C's `isspace` is true from both ends. `trim_ascii` would keep a vertical tab.
+fn trim_spaces(mut text: &[u8]) -> &[u8] {
+    while let [b' ' | b'\t'..=b'\r', rest @ ..] = text {
+        text = rest;
+    }
+    while let [rest @ .., b' ' | b'\t'..=b'\r'] = text {
+        text = rest;
+    }
+    text
 }
 
 /// Parses a hexadecimal number after its `0x`, with an optional fraction and binary exponent.
@@ -118,7 +129,7 @@ fn parse_hex(text: &[u8]) -> Option<f64> {
 /// Parses an integer in a base from 2 to 36, as `strtoul` does: a negative one wraps around, and one beyond 64 bits
 /// becomes the largest. Spaces around it are ignored.
 pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
-    let text = text.trim_ascii();
+    let text = trim_spaces(text);
     let (is_negative, mut digits) = match text {
         [b'-', rest @ ..] => (true, rest),
         [b'+', rest @ ..] => (false, rest),
