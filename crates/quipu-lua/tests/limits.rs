@@ -373,6 +373,28 @@ fn a_pattern_that_begins_with_a_repetition_takes_linear_time() {
 }
 
 #[test]
+fn json_numbers_of_any_length_are_decoded() {
+    let mut machine = Machine::new(7);
+    for condition in [
+        "cjson.decode('1' .. ('0'):rep(77)) == 1e77",
+        "cjson.decode('[-1.' .. ('0'):rep(1e5) .. 'E+2,3]')[1] == -100",
+        "cjson.decode('0x' .. ('0'):rep(99) .. '.8p2') == 2",
+        "cjson.decode('-Infinity') == -1 / 0",
+        "not pcall(cjson.decode, '1e+')",
+        "not pcall(cjson.decode, '0x')",
+        // Trying every prefix would take quadratic time.
+        "not pcall(cjson.decode, ('1'):rep(5e5) .. ('e'):rep(5e5))",
+    ] {
+        let program = format!("return {condition}");
+        assert_eq!(
+            run(&mut machine, &program, MAX_STEPS),
+            "[true]",
+            "{condition}"
+        );
+    }
+}
+
+#[test]
 fn programs_leave_no_cycles() {
     let mut machine = Machine::new(7);
     for cycle in [
