@@ -176,25 +176,15 @@ impl<'a> Reader<'a> {
         Token::Value(value)
     }
 
-    /// Reads the longest prefix, of at most 64 bytes, that parses as a number. Hexadecimal numbers, `inf` and `nan`
+    /// Reads the longest prefix that has the form of a number. Hexadecimal numbers, `inf` and `nan`
     /// count only with the setting `decodes_invalid_numbers`.
     fn number(&mut self) -> Token {
         let rest = &self.text[self.at..];
-        let is_part =
-            |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'+' | b'-');
-        let max_len = rest.iter().take(64).take_while(is_part).count();
-
-        for length in (1..=max_len).rev() {
-            let text = &rest[..length];
-            let is_plain = text
-                .iter()
-                .all(|byte| !byte.is_ascii_alphabetic() || matches!(byte, b'e' | b'E'));
-            if (is_plain || self.settings.decodes_invalid_numbers)
-                && let Some(number) = parse_number(text)
-            {
-                self.at += length;
-                return Token::Value(Value::from(number));
-            }
+        if let Some(length) = number_length(rest, self.settings.decodes_invalid_numbers)
+            && let Some(number) = parse_number(&rest[..length])
+        {
+            self.at += length;
+            return Token::Value(Value::from(number));
         }
 
         Token::Error(if self.text[self.at].is_ascii_alphabetic() {
@@ -279,4 +269,53 @@ impl<'a> Reader<'a> {
         self.at += 6 * ch.len_utf16();
         Some(ch)
     }
+}
+
+/// Returns the length of the number at the start of `text`. `allows_invalid` adds hexadecimal numbers, `inf` and `nan`.
+fn number_length(text: &[u8], allows_invalid: bool) -> Option<usize> {
+    let sign = usize::from(text.starts_with(b"-"));
+    let rest = &text[sign..];
+    if allows_invalid {
+        for name in ["infinity", "inf", "nan"] {
+            if let Some(head) = rest.get(..name.len())
+                && head.eq_ignore_ascii_case(name.as_bytes())
+            {
+                return Some(sign + name.len());
+            }
+        }
+        if let [b'0', b'x' | b'X', digits @ ..] = rest
+            && let Some(length) = unsigned_length(digits, 16, b'p')
+        {
+            return Some(sign + 2 + length);
+        }
+    }
+    unsigned_length(rest, 10, b'e').map(|length| sign + length)
+}
+
+/// Returns the length of the digits at the start of `text`, with their optional point and exponent. The letter
+/// `marker` begins the exponent. Returns `None` if there is no digit.
+fn unsigned_length(text: &[u8], radix: u32, marker: u8) -> Option<usize> {
+    let count_digits = |from: usize, radix: u32| {
+        text[from..]
+            .iter()
+            .take_while(|byte| char::from(**byte).is_digit(radix))
+            .count()
+    };
+
+    let whole = count_digits(0, radix);
+    let point = usize::from(text.get(whole) == Some(&b'.'));
+    let fraction = count_digits(whole + point, radix);
+    if whole + fraction == 0 {
+        return None;
+    }
+
+    let mantissa = whole + point + fraction;
+    if text.get(mantissa).map(u8::to_ascii_lowercase) == Some(marker) {
+        let sign = usize::from(matches!(text.get(mantissa + 1), Some(b'+' | b'-')));
+        let exponent = count_digits(mantissa + 1 + sign, 10);
+        if exponent > 0 {
+            return Some(mantissa + 1 + sign + exponent);
+        }
+    }
+    Some(mantissa)
 }
