@@ -346,6 +346,42 @@ fn without_a_file_records_are_durable_after_the_step() {
 }
 
 #[test]
+fn only_records_that_were_taken_become_durable() {
+    let seen = Arc::new(Mutex::new(Vec::new()));
+    let node = Scripted {
+        seen: Arc::clone(&seen),
+        act: Box::new(|cx: &mut Cx<'_>, event: &Event| {
+            if matches!(event, Event::Request { .. }) {
+                cx.persist(quipu_node::Record(vec![1]));
+            }
+        }),
+    };
+    let mut world = World::new(|_| Box::new(node));
+    world.session = world.session.with_records();
+    world.request(
+        0,
+        r#"{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}"#,
+    );
+
+    world.request(0, r#"{"type":"read","msg_id":2}"#);
+    assert_eq!(world.session.take_records().len(), 1);
+    // This request arrives while the first record is being written.
+    world.request(0, r#"{"type":"read","msg_id":3}"#);
+    world.session.synced(Time::ZERO);
+    assert_eq!(
+        seen.lock().unwrap().last(),
+        Some(&Event::Durable { records: 1 })
+    );
+
+    assert_eq!(world.session.take_records().len(), 1);
+    world.session.synced(Time::ZERO);
+    assert_eq!(
+        seen.lock().unwrap().last(),
+        Some(&Event::Durable { records: 2 })
+    );
+}
+
+#[test]
 fn every_service_is_reached_under_its_name() {
     let (mut world, _) = scripted(|cx, event| {
         if matches!(event, Event::Start { .. }) {
