@@ -88,9 +88,8 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
     /// Notifies the node that all records taken so far are durable. In response, it may persist further ones.
     pub fn synced(&mut self, now: Time) {
         if let Some(running) = &mut self.running {
-            running.events.push_back(Event::Durable {
-                records: running.persisted,
-            });
+            let taken = running.persisted - running.records.len() as u64;
+            running.events.push_back(Event::Durable { records: taken });
             running.run_events(now, &mut self.output, &mut self.log);
         }
     }
