@@ -364,6 +364,11 @@ mod tests {
                 "not JSON at column 14: trailing characters",
             ),
             ("[1]", "an array instead of a message object"),
+            (r#"["n1","c1",{}]"#, "an array instead of a message object"),
+            (
+                r#" ["n1","c1",{},7]"#,
+                "an array instead of a message object",
+            ),
             ("1", "an integer instead of a message object"),
             (r#"{"dest":"c1","body":{}}"#, "`src` is missing"),
             (r#"{"src":"n1","body":{}}"#, "`dest` is missing"),
