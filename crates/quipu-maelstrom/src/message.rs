@@ -215,8 +215,10 @@ pub struct RawMessage<'a> {
 
 /// Reads one line as strictly as [`parse_line`], but keeps the body as text. Several times as fast.
 pub fn parse_raw_line(line: &str) -> Result<RawMessage<'_>, LineError> {
+    // Serde also reads a struct from an array of its fields.
+    let is_object = line.trim_ascii_start().starts_with('{');
     match serde_json::from_str::<StrictEnvelope<'_>>(line) {
-        Ok(envelope) if envelope.body.get().starts_with('{') => Ok(RawMessage {
+        Ok(envelope) if is_object && envelope.body.get().starts_with('{') => Ok(RawMessage {
             src: envelope.src.0,
             dest: envelope.dest.0,
             body: envelope.body.get().into(),
