@@ -543,6 +543,32 @@ mod tests {
     }
 
     #[test]
+    fn a_credential_that_looks_like_a_comment_is_refused() {
+        let ambiguity = |text: &str| parse(text).unwrap().unwrap().ambiguity();
+        for name in CREDENTIALS {
+            for separator in [" ", "=", " = ", " =", "= ", ":", ": ", " : "] {
+                for value in ["#hunter2", "#hunter2 # comment"] {
+                    let text = format!("{name}{separator}{value}");
+                    assert!(
+                        matches!(ambiguity(&text), Err(Exit::Usage(message))
+                            if message.contains("put it in quotes") && !message.contains("hunter2")),
+                        "{text}"
+                    );
+                }
+            }
+            for rest in [
+                "# none",
+                "= # none",
+                "= ## none",
+                "\"\" #none",
+                "= '#hunter2'",
+            ] {
+                assert_eq!(ambiguity(&format!("{name} {rest}")), Ok(None), "{rest}");
+            }
+        }
+    }
+
+    #[test]
     fn common_variants_of_the_syntax_are_parsed() {
         for (line, name, value) in [
             ("port 7002", "port", "7002"),
