@@ -91,7 +91,8 @@ impl Line {
 
     /// Returns a warning if this line sets a credential that Redis would parse differently.
     ///
-    /// Fails if Redis reads a value where this parser sees only a comment, because the credential would be unset.
+    /// Fails if this parser sees only a comment where Redis reads a value, or where the text looks like one, as in
+    /// `requirepass=#abc`. The credential would be unset.
     pub(super) fn ambiguity(&self) -> Result<Option<String>, Exit> {
         let name = &self.name;
         let is_different = |value: &&[u8]| {
@@ -100,15 +101,21 @@ impl Line {
         if !CREDENTIALS.contains(&canonical(name)) {
             return Ok(None);
         }
-        let Some(redis_value) = self.redis_value.as_deref().filter(is_different) else {
-            return Ok(None);
-        };
+        let redis_value = self.redis_value.as_deref().filter(is_different);
 
-        if self.value.is_empty() && redis_value.starts_with(b"#") {
+        if self.value.is_empty() && redis_value.is_some_and(|value| value.starts_with(b"#")) {
             return Err(self.error(format!(
                 "the text after `{name}` is a value for Redis, and a comment here: put it in quotes, or write `{name} \"\"` for none"
             )));
         }
+        if self.value.is_empty() && self.begins_with_hash_word() {
+            return Err(self.error(format!(
+                "`#` after `{name}` begins a comment: put the value in quotes, or write `{name} \"\"` for none"
+            )));
+        }
+        let Some(redis_value) = redis_value else {
+            return Ok(None);
+        };
 
         let difference = match redis_value {
             [b'=', ..] => "the `=` at the start is not part of the value",
@@ -120,6 +127,14 @@ impl Line {
             "{}: Redis reads `{name}` differently; here {difference}: {hint}",
             self.origin()
         )))
+    }
+
+    /// Returns true if the text after the separator begins with a word such as `#abc`, as opposed to `# abc`.
+    fn begins_with_hash_word(&self) -> bool {
+        let mut words = self.raw_value.split_whitespace();
+        words
+            .find(|word| *word != ":")
+            .is_some_and(|word| word.starts_with('#') && !word.trim_start_matches('#').is_empty())
     }
 }
 
@@ -551,7 +566,7 @@ mod tests {
                     let text = format!("{name}{separator}{value}");
                     assert!(
                         matches!(ambiguity(&text), Err(Exit::Usage(message))
-                            if message.contains("put it in quotes") && !message.contains("hunter2")),
+                            if message.contains("in quotes") && !message.contains("hunter2")),
                         "{text}"
                     );
                 }
