@@ -110,6 +110,29 @@ fn settings_from_redis_conf_includes_and_flags_take_effect_or_are_reported() {
 }
 
 #[test]
+fn config_rewrite_and_acl_save_leave_other_files_alone() {
+    let dir = TempDir::new();
+    write(&dir, "redis.conf", "timeout 0\n");
+    write(&dir, "users.acl", "");
+    let drafts = ["redis.new", "redis.conf.new", "users.new", "users.acl.new"];
+    for name in drafts {
+        write(&dir, name, "draft");
+    }
+
+    let site = Site::start_in(dir, "paris", "--config redis.conf --aclfile users.acl");
+    site.client().expect(&[
+        ("CONFIG SET timeout 100", "+OK"),
+        ("CONFIG REWRITE", "+OK"),
+        ("ACL SAVE", "+OK"),
+    ]);
+
+    for name in drafts {
+        let text = fs::read_to_string(site.dir.0.join(name));
+        assert_eq!(text.ok().as_deref(), Some("draft"), "{name}");
+    }
+}
+
+#[test]
 fn lines_that_are_unsafe_to_ignore_are_refused_with_their_location_and_a_hint() {
     let dir = TempDir::new();
     write(&dir, "old/dump.rdb", "REDIS");
