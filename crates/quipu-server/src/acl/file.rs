@@ -168,7 +168,8 @@ impl Users {
 /// Replaces a file atomically, so that a crash leaves either the old or the new content. The file keeps its
 /// permissions. If it is missing, only the owner can read the new one, because it has the hashes of passwords.
 pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
-    let new = path.with_added_extension("new");
+    // Several processes can share the file.
+    let new = path.with_added_extension(format!("unfinished-{}", std::process::id()));
 
     let mut file = File::options()
         .create(true)
@@ -176,13 +177,20 @@ pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
         .write(true)
         .mode(0o600)
         .open(&new)?;
-    file.write_all(text.as_bytes())?;
-    if let Ok(old) = fs::metadata(path) {
-        file.set_permissions(old.permissions())?;
+    let mut replace = || {
+        file.write_all(text.as_bytes())?;
+        if let Ok(old) = fs::metadata(path) {
+            file.set_permissions(old.permissions())?;
+        }
+        file.sync_all()?;
+        fs::rename(&new, path)
+    };
+    if let Err(error) = replace() {
+        // Only the first error is reported.
+        let _ = fs::remove_file(&new);
+        return Err(error);
     }
-    file.sync_all()?;
 
-    fs::rename(new, path)?;
     File::open(path.with_file_name("."))?.sync_all()
 }
 

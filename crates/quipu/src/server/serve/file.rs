@@ -268,7 +268,8 @@ pub(super) fn write(
         text = without_users(&text) + users;
     }
 
-    let new = path.with_extension("new");
+    // Several processes can share the file or its directory.
+    let new = path.with_added_extension(format!("unfinished-{}", std::process::id()));
     // The file may hold passwords.
     let mut file = OpenOptions::new()
         .create(true)
@@ -276,10 +277,17 @@ pub(super) fn write(
         .write(true)
         .mode(0o600)
         .open(&new)?;
-    file.write_all(&encoding::encode(&text))?;
-    file.set_permissions(fs::metadata(&path)?.permissions())?;
-    file.sync_all()?;
-    fs::rename(new, &path)?;
+    let mut replace = || {
+        file.write_all(&encoding::encode(&text))?;
+        file.set_permissions(fs::metadata(&path)?.permissions())?;
+        file.sync_all()?;
+        fs::rename(&new, &path)
+    };
+    if let Err(error) = replace() {
+        // Only the first error is reported.
+        let _ = fs::remove_file(&new);
+        return Err(error);
+    }
     fs::File::open(path.with_file_name("."))?.sync_all()
 }
 
