@@ -532,6 +532,26 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_pattern_matches_only_existing_files() {
+        let dir = std::env::temp_dir().join(format!("quipu-include-{}", std::process::id()));
+        for name in ["with", "without"] {
+            fs::create_dir_all(dir.join(name)).unwrap();
+        }
+        for name in ["README", "with/extra.conf"] {
+            fs::write(dir.join(name), "").unwrap();
+        }
+
+        assert_eq!(
+            glob_paths(&dir.join("*/extra.conf")),
+            [dir.join("with/extra.conf")]
+        );
+        let missing = dir.join("without/extra.conf");
+        assert_eq!(glob_paths(&missing), [missing]);
+
+        fs::remove_dir_all(&dir).unwrap();
+    }
+
     /// Either Redis rejects a line, or both read the same password, or there is a message.
     #[test]
     fn no_password_is_misread_silently() {
