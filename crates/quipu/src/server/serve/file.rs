@@ -178,9 +178,10 @@ fn expand_into(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<()
 /// Returns the paths that match a pattern such as `conf.d/*.conf`, in alphabetical order. A path without wildcards is
 /// returned even if it does not exist.
 fn glob_paths(pattern: &Path) -> Vec<PathBuf> {
-    pattern.iter().fold(vec![PathBuf::new()], |parents, part| {
+    let has_wildcard = |text: &[u8]| text.iter().any(|byte| b"*?[".contains(byte));
+    let mut found = pattern.iter().fold(vec![PathBuf::new()], |parents, part| {
         let glob = part.as_bytes();
-        if !glob.iter().any(|byte| b"*?[".contains(byte)) {
+        if !has_wildcard(glob) {
             return parents.iter().map(|parent| parent.join(part)).collect();
         }
 
@@ -202,6 +203,22 @@ fn glob_paths(pattern: &Path) -> Vec<PathBuf> {
             }
         }
         paths
+    });
+
+    // The parts after the last wildcard have not been looked up yet.
+    if has_wildcard(pattern.as_os_str().as_bytes()) {
+        found.retain(|path| !is_missing(path));
+    }
+    found
+}
+
+/// Returns true if nothing has this path. A broken link or a path without access is not missing.
+fn is_missing(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_err_and(|error| {
+        matches!(
+            error.kind(),
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+        )
     })
 }
 
