@@ -226,3 +226,35 @@ pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
         data.display()
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::super::Settings;
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        settings: Settings,
+    }
+
+    #[test]
+    fn ports_are_consecutive_unless_they_are_0() {
+        for (flags, expected) in [
+            ("--http 0 --metrics 9000", [0, 9001]),
+            ("--http 8000 --metrics 0", [8001, 0]),
+        ] {
+            let line = format!("serve --cores 2 --port 7000 {flags}");
+            let settings = Flags::try_parse_from(line.split(' ')).unwrap().settings;
+            let ranges = settings.ranges.clone();
+            let config = settings.into_config();
+            let plan = ranges.plan(&config).unwrap().unwrap();
+
+            let second = plan.process_config(config, 1);
+            assert_eq!(second.port, 7001);
+            let addresses = [second.http.address, second.http.metrics];
+            assert_eq!(addresses.map(|address| address.unwrap().port()), expected);
+        }
+    }
+}
