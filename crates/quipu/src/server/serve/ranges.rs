@@ -159,10 +159,13 @@ impl Plan {
         })
     }
 
-    /// Returns the configuration of one process. Its ports are offset by `index`, and it gets an equal share of
-    /// `maxmemory`.
+    /// Returns the configuration of one process. Its ports other than 0 are offset by `index`, and it gets an equal
+    /// share of `maxmemory`.
     pub(super) fn process_config(self, config: Config, index: usize) -> Config {
-        let port = |port: u16| port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX));
+        let port = |port: u16| match port {
+            0 => 0,
+            _ => port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX)),
+        };
         let address = |address: String| {
             let parts = address
                 .rsplit_once(':')
@@ -173,11 +176,7 @@ impl Plan {
         };
 
         let mut changed = Config {
-            port: if config.port == 0 {
-                0
-            } else {
-                port(config.port)
-            },
+            port: port(config.port),
             or_next_port: false,
             announce: config.announce.map(address),
             max_memory: config.max_memory.div_ceil(self.processes.len() as u64),
