@@ -3,6 +3,7 @@
 //! A worker is this program with the same arguments, and with its index in [`PROCESS_VARIABLE`].
 
 use std::io::{self, BufRead, BufReader};
+use std::path::Path;
 use std::process::{Child, ChildStdout, Command, ExitCode, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
@@ -33,8 +34,8 @@ struct Process {
 }
 
 impl Process {
-    fn start(index: usize) -> io::Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
+    fn start(program: &Path, index: usize) -> io::Result<Self> {
+        let mut command = Command::new(program);
         command
             .args(std::env::args_os().skip(1))
             .env(PROCESS_VARIABLE, index.to_string());
@@ -102,10 +103,13 @@ pub(super) fn run(
     messages: &Messages,
     service: &Service,
 ) -> Result<ExitCode, Exit> {
+    // Resolved once, because Linux appends " (deleted)" to the path after an upgrade has replaced the file.
+    let program = std::env::current_exe()
+        .map_err(|error| Exit::crash(format!("cannot start a process: {error}")))?;
     let mut signals = Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(Exit::crash)?;
     let mut processes = Vec::new();
     for index in 0..plan.processes.len() {
-        match Process::start(index) {
+        match Process::start(&program, index) {
             Ok(process) => processes.push(process),
             Err(error) => {
                 stop_all(processes);
@@ -142,7 +146,7 @@ pub(super) fn run(
                     let message = format!("process {index} exited ({status}); restarting it");
                     messages.write(Level::Warning, &message);
                     sleep(RESTART_DELAY);
-                    processes.push(Process::start(index).map_err(Exit::crash)?);
+                    processes.push(Process::start(&program, index).map_err(Exit::crash)?);
                 }
                 _ => processes.push(process),
             }
