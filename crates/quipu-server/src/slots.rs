@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(numbers("0-3"), Some(vec![0, 1, 2, 3]));
         assert_eq!(numbers("5, 0-1,1"), Some(vec![0, 1, 5]));
         assert!(
-            ["", "3-1", "a", "1-", "-1"]
+            ["", "3-1", "0,3-1", "a", "1-", "-1"]
                 .iter()
                 .all(|text| numbers(text).is_none())
         );
