@@ -54,7 +54,11 @@ pub fn numbers(text: &str) -> Option<Vec<u16>> {
     let mut numbers = Vec::new();
     for part in text.split([',', ' ']).filter(|part| !part.is_empty()) {
         let (begin, end) = part.split_once('-').unwrap_or((part, part));
-        numbers.extend(begin.parse::<u16>().ok()?..=end.parse().ok()?);
+        let span = begin.parse::<u16>().ok()?..=end.parse().ok()?;
+        if span.is_empty() {
+            return None;
+        }
+        numbers.extend(span);
     }
 
     numbers.sort_unstable();
