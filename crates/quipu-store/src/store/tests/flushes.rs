@@ -69,3 +69,14 @@ fn a_reader_of_a_stream_finds_all_entries_after_a_flush() {
         "{stream:?}"
     );
 }
+
+#[test]
+fn a_flush_keeps_the_count_of_expired_keys() {
+    let mut paris = store_at("paris", 1, 1000);
+    say_all(&mut paris, "SET brief v PX 10; SET lasting v");
+    paris.set_time(2000);
+    assert_eq!(paris.lookups().expired, 1);
+
+    assert_eq!(say(&mut paris, "FLUSHALL"), ok());
+    assert_eq!(paris.lookups().expired, 1);
+}
