@@ -749,6 +749,7 @@ impl Keyspace {
         let mut new = Self {
             now: self.now,
             counted_until: self.counted_until,
+            expired: self.expired,
             uses,
             ..Self::new(self.seed, self.me)
         };
