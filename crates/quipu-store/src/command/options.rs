@@ -111,3 +111,43 @@ pub(super) fn has_distinct_streams(args: Args<'_>) -> bool {
     let mut streams = BTreeSet::new();
     stream_keys::<true>(args).all(|at| streams.insert(args[at]))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::store;
+
+    fn split(line: &str) -> Vec<&[u8]> {
+        line.split(' ').map(str::as_bytes).collect()
+    }
+
+    #[test]
+    fn a_field_or_value_named_fnx_is_not_an_option() {
+        let paris = store("paris", 1);
+        for (line, expected) in [
+            ("k FNX EX 9 FIELDS 1 f v", true),
+            ("k FIELDS 2 f v g w FNX", true),
+            ("fields FNX FIELDS 1 f v", true),
+            ("k EX 9 FIELDS 1 f fnx", false),
+            ("k FIELDS 2 f v fnx w EX 9", false),
+            ("fnx FIELDS 1 f v", false),
+            ("k FIELDS 9223372036854775807 f fnx", false),
+        ] {
+            let found = has_fnx(&paris, Database::STORED, &split(line));
+            assert_eq!(found, expected, "HSETEX {line}");
+        }
+    }
+
+    #[test]
+    fn a_compared_value_named_get_is_not_an_option() {
+        for (line, expected) in [
+            ("k v GET", true),
+            ("k v IFEQ ifeq GET", true),
+            ("k get", false),
+            ("k v IFEQ get", false),
+            ("k v EX 9 IFNE get", false),
+        ] {
+            assert_eq!(has_get(&split(line)), expected, "SET {line}");
+        }
+    }
+}
