@@ -332,6 +332,35 @@ fn a_read_that_a_busy_script_has_rejected_is_retried() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn a_scan_that_a_busy_script_has_rejected_is_retried() {
+    let site = crate::Site::start("paris", "--http 0");
+    let mut admin = site.client();
+    admin.expect(&[
+        ("CONFIG SET busy-reply-threshold 1", "+OK"),
+        ("SET cart:ada apple", "+OK"),
+    ]);
+
+    // The events of these keys fill the socket, so the scan does not begin until they are read.
+    let mut query = vec!["prefix=cart:".to_owned()];
+    for index in 0..12 {
+        admin.expect(&[(&format!("SETRANGE large{index} 199999 x"), ":200000")]);
+        query.push(format!("key=large{index}"));
+    }
+    let mut events = Events::open(&site, &query.join("&"));
+    assert_eq!(events.next()["key"], "large0");
+
+    let mut worker = site.client();
+    worker.send(b"EVAL 'while true do end' 0\r\n");
+    admin.until("GET k", |reply| reply.contains("BUSY"));
+
+    let reader = std::thread::spawn(move || while events.next()["key"] != "cart:ada" {});
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    admin.expect(&[("SCRIPT KILL", "+OK")]);
+    reader.join().unwrap();
+}
+
+#[test]
 fn a_holder_serves_only_servers_with_its_password_or_secret() {
     for (options, status) in [
         ("--requirepass sesame", 503),
