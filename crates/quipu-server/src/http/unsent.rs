@@ -4,6 +4,9 @@
 //! misses intermediate values and no final one.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 use super::caller::HttpClient;
 use super::json::{Reply, Text};
@@ -15,6 +18,9 @@ const MAX_BACKLOG: usize = 8 << 20;
 
 /// The approximate memory of a queued name in addition to its bytes.
 const KEY_OVERHEAD: usize = 64;
+
+/// The delay before a step of a scan is repeated, if the server could not answer it.
+const SCAN_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A key, and the kind of events that a reader has requested for it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +56,8 @@ pub(super) struct Unsent {
     size: usize,
     /// The patterns and cursors of the scans for existing keys.
     scans: Vec<(Vec<u8>, Text)>,
+    /// True if a scan has failed with an error that is not temporary.
+    has_failed_scan: bool,
 }
 
 impl Unsent {
@@ -76,8 +84,9 @@ impl Unsent {
         self.queue.is_empty() && self.ready.is_empty() && self.scans.is_empty()
     }
 
-    pub(super) const fn is_too_large(&self) -> bool {
-        self.size > MAX_BACKLOG
+    /// Returns true if the reader must start over, because the backlog is too large or lacks the keys of a failed scan.
+    pub(super) const fn must_start_over(&self) -> bool {
+        self.size > MAX_BACKLOG || self.has_failed_scan
     }
 
     /// Takes the text of the events that are complete without reading a key.
@@ -105,7 +114,8 @@ impl Unsent {
         Some(changed)
     }
 
-    /// Runs one step of a scan, and queues the keys that it finds.
+    /// Runs one step of a scan, and queues the keys that it finds. If the server is unavailable, it waits and
+    /// schedules the same step again.
     async fn scan(&mut self, caller: &mut HttpClient, pattern: Vec<u8>, cursor: &Text) {
         let count = MAX_ENTRIES.to_string();
         let args: [&[u8]; 6] = [
@@ -117,7 +127,14 @@ impl Unsent {
             count.as_bytes(),
         ];
         let reply = caller.call(&args).await;
+        if reply.is_unavailable() {
+            // Unlike a failed read of a key, a failed scan gets no invalidation that signals when to try again.
+            self.scans.push((pattern, Text(cursor.0.clone())));
+            sleep(SCAN_RETRY_INTERVAL).await;
+            return;
+        }
         let Ok([Reply::Text(cursor), keys]) = <[Reply; 2]>::try_from(reply.parts()) else {
+            self.has_failed_scan = true;
             return;
         };
 

@@ -239,7 +239,7 @@ impl Watch {
 
 impl Watcher {
     /// Sends events until the reader has gone or lags too much, or its token has expired and is not renewed in time.
-    /// A watch with prefixes also ends when all keys are invalidated at once.
+    /// A watch with prefixes also ends when all keys are invalidated at once, or if its scan fails for good.
     pub(super) async fn follow(mut self, caller: &mut HttpClient) {
         // Take the push messages from the session, which would otherwise write them between its replies.
         let mut messages = caller.session.replace_messages(mpsc::unbounded_channel().1);
@@ -299,7 +299,7 @@ impl Watcher {
         let has_keepalives = matches!(self.watch.framing, Framing::ServerSent { .. });
         let mut keepalive_at = Instant::now() + KEEPALIVE_INTERVAL;
 
-        while !self.unsent.is_too_large() {
+        while !self.unsent.must_start_over() {
             let time_left = self.time_left();
             if time_left == Some(Duration::ZERO) {
                 if self.expire().await.is_break() {
