@@ -6,13 +6,16 @@ use std::ops::Range;
 use super::key_spec::{Access, READS, REPLACES, UNLINKS};
 use crate::database::Database;
 use crate::generic::sort;
+use crate::number::parse_integer;
 use crate::protocol::{Args, is};
 use crate::script::state::ScriptSource;
 use crate::store::Store;
 use crate::types::stream::commands::reading::ReadOptions;
+use crate::types::string::commands::conditions::Comparison;
 use crate::types::zset::commands::geo;
 
-/// Returns true if an option is among the arguments from an index on.
+/// Returns true if an option is among the arguments from an index on. In a valid call, no other argument there may be
+/// spelled like it.
 fn has_option(args: Args<'_>, from: usize, option: &str) -> bool {
     args.iter().skip(from).any(|arg| is(arg, option))
 }
@@ -37,7 +40,16 @@ pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> 
 
 /// Returns true for `SET` with `GET`.
 pub(super) fn has_get(args: Args<'_>) -> bool {
-    has_option(args, 2, "get")
+    let mut rest = args.get(2..).unwrap_or_default();
+    loop {
+        rest = match rest {
+            [] => return false,
+            [option, ..] if is(option, "get") => return true,
+            // The compared value can be spelled like an option.
+            [option, _, after @ ..] if Comparison::parse(option).is_some() => after,
+            [_, after @ ..] => after,
+        };
+    }
 }
 
 /// Narrows the access of `SET`: without `GET`, it does not read the key.
@@ -58,7 +70,19 @@ pub(super) fn has_acked<const FROM: usize>(_: &Store, _: Database, args: Args<'_
 
 /// Returns true for `HSETEX` with `FNX`.
 pub(super) fn has_fnx(_: &Store, _: Database, args: Args<'_>) -> bool {
-    has_option(args, 1, "fnx")
+    let mut rest = args.get(1..).unwrap_or_default();
+    loop {
+        rest = match rest {
+            [] => return false,
+            [option, ..] if is(option, "fnx") => return true,
+            // Fields and values can be spelled like an option, and more options can follow them.
+            [option, count, list @ ..] if is(option, "fields") => parse_integer(count)
+                .and_then(|count| usize::try_from(count).ok())
+                .and_then(|count| list.get(count.saturating_mul(2)..))
+                .unwrap_or_default(),
+            [_, after @ ..] => after,
+        };
+    }
 }
 
 /// Narrows the access of `BITFIELD`: without `SET` and `INCRBY`, it only reads.

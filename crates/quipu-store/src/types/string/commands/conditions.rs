@@ -14,13 +14,13 @@ const DIGITS: usize = 16;
 
 /// One of the options `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     wants_equal: bool,
     by_digest: bool,
 }
 
 impl Comparison {
-    pub(super) fn parse(option: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(option: &[u8]) -> Option<Self> {
         let names = [
             ("ifeq", (true, false)),
             ("ifne", (false, false)),
