@@ -108,23 +108,22 @@ impl Shard {
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
         let of_others = global.excluded_total.get()
             - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
-        allocated(global.config.allocated).saturating_sub(self.excluded_memory(global) + of_others)
+        // These belong to the process, so they are not part of any range's share.
+        let common = (global.broker.feed_memory() + SharedBytes::memory_in_transit()) as u64;
+        allocated(global.config.allocated)
+            .saturating_sub(self.excluded_memory() + of_others + common)
     }
 
     /// Returns this range's memory that does not count against `maxmemory`, in bytes.
-    fn excluded_memory(&self, global: &Global) -> u64 {
+    fn excluded_memory(&self) -> u64 {
         let own = self.site.spare_memory() + self.site.uncommitted_bytes();
-        let common = global.broker.feed_memory() + SharedBytes::memory_in_transit();
-        (own + common) as u64 + self.link_memory() + self.wal_memory()
+        own as u64 + self.link_memory() + self.wal_memory()
     }
 
     /// Publishes this range's excluded memory to the other ranges. They share one limit, and must not evict keys for it.
     pub(super) fn share_excluded_memory(&mut self, global: &Global) {
         if global.config.ranges.is_some() {
-            // Each range counts the values in transit, which belong to the process.
-            let bytes = self
-                .excluded_memory(global)
-                .saturating_sub(SharedBytes::memory_in_transit() as u64);
+            let bytes = self.excluded_memory();
             self.eviction.share = Some(ExcludedShare::new(bytes, &global.excluded_total));
         }
     }
