@@ -166,3 +166,26 @@ fn another_hash_is_not_a_window() {
         assert_eq!(sites.call(0, &format!("TTL {key}")), Reply::Integer(-1));
     }
 }
+
+#[test]
+fn a_longer_window_extends_the_ttl_to_cover_its_newest_bucket() {
+    let mut sites = sites(FORMAT);
+    for (key, at) in [("same", NOW), ("older", NOW - 3_000_000)] {
+        sites.call(0, &format!("QUIPU.WINDOW ADD {key} 1 LAST 60"));
+        sites.call(0, &format!("QUIPU.WINDOW ADD {key} 1 AT {at} LAST 3600"));
+        assert_eq!(
+            sites.call(0, &format!("TTL {key}")),
+            Reply::Integer(3660),
+            "{key}"
+        );
+    }
+}
+
+#[test]
+fn add_and_count_agree_on_a_bucket_that_began_before_the_window() {
+    let mut sites = sites(FORMAT);
+    sites.call(0, "QUIPU.WINDOW ADD views 1");
+    let late = format!("QUIPU.WINDOW ADD views 5 AT {}", NOW - 3_599_999);
+    assert_eq!(sites.call(0, &late), Reply::Integer(1));
+    assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT views"), Reply::Integer(1));
+}
