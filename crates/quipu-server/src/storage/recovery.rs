@@ -312,6 +312,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_backup_that_was_never_served_can_be_repaired() {
+        let root = std::env::temp_dir().join(format!("quipu-unserved-{}", std::process::id()));
+        let [data, copy, repaired] = ["data", "copy", "repaired"].map(|name| root.join(name));
+        fs::create_dir_all(&data).unwrap();
+        assert!(repair(&data, &repaired, Some("paris"), false, |_| {}).is_err());
+
+        save_name(&data, "paris").unwrap();
+        fs::write(data.join(data_dir::file_name("log", 0)), "").unwrap();
+        backup(&data, &copy, |_| {}).unwrap();
+        repair(&copy, &repaired, None, false, |_| {}).unwrap();
+
+        assert_eq!(fs::read(repaired.join("site")).unwrap(), b"paris");
+        assert!(!copy.join("lock").exists());
+        fs::remove_dir_all(&root).unwrap();
+    }
+
+    #[test]
     fn directories_of_the_first_release_are_remembered() {
         let dir = std::env::temp_dir().join(format!("quipu-first-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
