@@ -177,6 +177,19 @@ fn unusable(path: &Path) -> impl FnOnce(io::Error) -> StartError {
     |error| StartError::Data(path.to_path_buf(), error)
 }
 
+fn not_a_data_directory(dir: &Path) -> StartError {
+    unusable(dir)(io::Error::other(
+        "this is not a data directory of `quipu serve`",
+    ))
+}
+
+/// Returns true if a file with this name shows that its directory is a data directory.
+fn is_data_file(name: &str) -> bool {
+    matches!(name, "lock" | "site" | "folder")
+        || name.starts_with("log-")
+        || name.starts_with("copy-")
+}
+
 fn check_empty(dir: &Path) -> io::Result<()> {
     if fs::read_dir(dir)?.next().is_some() {
         return Err(io::Error::other("the directory is not empty"));
@@ -197,7 +210,7 @@ fn lock(dir: &Path) -> Result<File, StartError> {
 /// each file. With `alone`, the site continues without the others of its cluster.
 ///
 /// # Errors
-/// [`StartError`] if the corrupt directory is in use or lacks the file `lock`, the new one is not empty, or a file
+/// [`StartError`] if the corrupt directory is in use or is not a data directory, the new one is not empty, or a file
 /// access fails.
 pub fn repair(
     corrupt: &Path,
@@ -206,14 +219,20 @@ pub fn repair(
     alone: bool,
     progress: impl FnMut(&str),
 ) -> Result<Repaired, StartError> {
-    fs::metadata(corrupt.join("lock")).map_err(unusable(corrupt))?;
-    let _lock = lock(corrupt)?;
+    let from = Directory(corrupt.to_path_buf());
+    let names = from.list().map_err(unusable(corrupt))?;
+    if !names.iter().any(|name| is_data_file(name)) {
+        return Err(not_a_data_directory(corrupt));
+    }
+
+    // A backup that was never served has no lock file. None is created, because the backup can be read-only.
+    let has_lock = corrupt.join("lock").exists();
+    let _lock = has_lock.then(|| lock(corrupt)).transpose()?;
 
     fs::create_dir_all(new)
         .and_then(|()| check_empty(new))
         .map_err(unusable(new))?;
 
-    let from = Directory(corrupt.to_path_buf());
     let name = site
         .map(str::to_owned)
         .or_else(|| read_name(&from).ok().flatten())
@@ -234,9 +253,7 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
     let files = |prefix| names.iter().filter(move |name| name.starts_with(prefix));
     let is_sharded = files("range-").next().is_some();
     if !is_sharded && !data.join("site").exists() {
-        return Err(unusable(data)(io::Error::other(
-            "this is not a data directory of `quipu serve`",
-        )));
+        return Err(not_a_data_directory(data));
     }
 
     let mut size = 0;
