@@ -346,6 +346,15 @@ mod tests {
     }
 
     #[test]
+    fn an_interrupted_first_start_does_not_open_the_metrics() {
+        let dir = std::env::temp_dir().join(format!("quipu-interrupted-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        save_name(&dir, "paris").unwrap();
+        assert!(!has_open_metrics(&dir));
+        fs::remove_dir_all(&dir).unwrap();
+    }
+
+    #[test]
     fn directories_of_the_first_release_are_remembered() {
         let dir = std::env::temp_dir().join(format!("quipu-first-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
