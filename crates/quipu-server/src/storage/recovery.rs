@@ -139,7 +139,8 @@ fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
 }
 
 /// Returns the directory ids whose shares of stocks the site may use. A directory that needs a new id gets `new`.
-/// Writes the manifest first if it is missing, because an id without a manifest counts as corruption.
+/// Writes the manifest first if it is missing, because an id without a manifest counts as corruption. Also writes it
+/// before the first id, because the manifest from [`save_name`] does not list the WAL.
 fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
@@ -147,7 +148,7 @@ fn identify(
     config: &Config,
 ) -> io::Result<Vec<u64>> {
     let files = writer.files();
-    if !data_dir::has_manifest(files)? {
+    if !data_dir::has_manifest(files)? || !files.0.join("identity").exists() {
         DataDirWriter::new(files.clone(), snapshot)
             .write_manifest(writer.segments(), writer.synced())?;
     }
@@ -292,9 +293,19 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
     copy().map_err(unusable(to))
 }
 
-/// Writes the site's name to its data directory.
+/// Writes the site's name to its data directory. A new directory first gets an empty manifest, because a crash must not
+/// leave a name without a manifest: [`has_open_metrics`] would take that for format 4.
 pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
-    write_name(&Directory(dir.to_path_buf()), name).map_err(unusable(&dir.join("site")))
+    let files = Directory(dir.to_path_buf());
+    let is_new = matches!(read_name(&files), Ok(None))
+        && !dir.join("identity").exists()
+        && !data_dir::has_manifest(&files).map_err(unusable(dir))?;
+    if is_new {
+        DataDirWriter::new(files.clone(), None)
+            .write_manifest(&[], 0)
+            .map_err(unusable(dir))?;
+    }
+    write_name(&files, name).map_err(unusable(&dir.join("site")))
 }
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns
