@@ -290,3 +290,23 @@ fn a_directory_without_its_site_name_requires_the_flag() {
     site.restart();
     site.client().expect(&[("GET k", "\"v\"")]);
 }
+
+#[test]
+fn a_site_name_that_is_not_utf8_is_reported_as_corrupt() {
+    let mut site = Site::start("paris", "");
+    site.client().expect(&[("SET k v", "+OK")]);
+    site.stop();
+
+    fs::write(site.dir.0.join("data/site"), b"pa\xffis").unwrap();
+    let error = startup_error(&site.dir, "--data data");
+    assert!(
+        error.contains(
+            "`site` is damaged or truncated at byte 2; give the name of the site with --site"
+        ),
+        "{error}"
+    );
+
+    // Starts with `--site paris`.
+    site.restart();
+    site.client().expect(&[("GET k", "\"v\"")]);
+}
