@@ -56,7 +56,7 @@ impl fmt::Display for StartError {
                 write!(f, "data directory `{}`: {error}", path.display())?;
                 match error {
                     OpenError::Unreadable(..) => Ok(()),
-                    OpenError::Missing(name) if name == "site" => {
+                    OpenError::Missing(name) | OpenError::Corrupt(name, _) if name == "site" => {
                         f.write_str("; give the name of the site with --site")
                     }
                     _ => write!(f, "; recover it with `quipu repair {}`", path.display()),

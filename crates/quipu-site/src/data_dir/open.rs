@@ -360,7 +360,7 @@ fn fill(file: &impl File, at: u64, into: &mut [u8]) -> io::Result<usize> {
 /// Returns the site's name, or `None` in a new directory.
 ///
 /// # Errors
-/// [`OpenError`] if the file with the name is missing or empty, but others are there.
+/// [`OpenError`] if the file with the name is not valid UTF-8, or if it is missing or empty but others are there.
 pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
     let failed = |error| OpenError::File("site".to_owned(), error);
     let name = match files.open("site").and_then(|file| read_all(&file)) {
@@ -372,7 +372,11 @@ pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
     if name.is_empty() && found != Manifest::default() {
         return Err(OpenError::Missing("site".to_owned()));
     }
-    Ok(String::from_utf8(name).ok().filter(|name| !name.is_empty()))
+
+    let name = String::from_utf8(name).map_err(|error| {
+        OpenError::Corrupt("site".to_owned(), error.utf8_error().valid_up_to() as u64)
+    })?;
+    Ok((!name.is_empty()).then_some(name))
 }
 
 /// Saves the site's name.
