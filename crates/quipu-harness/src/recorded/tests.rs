@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
 
 use super::*;
-use crate::check::Validity;
+use crate::check::{Incarnations, Validity};
 use crate::history::{Answer, Named, NemesisKind, Outcome, Plan, write_history};
 use crate::run::{simulate, world_seed};
 use crate::workload::check;
@@ -95,4 +95,34 @@ fn a_malformed_reply_is_reported_and_counts_when_strict() {
         (checked.verdict, &*checked.kinds),
         (Validity::Invalid, &["a reply has the wrong form"][..])
     );
+}
+
+#[test]
+fn only_an_answer_limits_when_an_indeterminate_operation_takes_effect() {
+    let options = Options {
+        workload: Workload::OrSet,
+        ..Options::default()
+    };
+    let cases = [
+        (":net-timeout", false),
+        (":timeout", false),
+        ("nil", false),
+        (r#"[:timeout "the store is slow"]"#, true),
+        (r#""Crash: who knows""#, true),
+        (r#""an answer of an unknown type `done`""#, true),
+    ];
+
+    for (error, is_limited) in cases {
+        // The operation ends after one second, before Quipu's own client would give up.
+        let text = format!(
+            "{{:type :invoke, :f :remove, :value 1, :time 0, :process 0}}\n\
+             {{:type :info, :f :remove, :value 1, :time 1000000000, :process 0, :error {error}}}\n"
+        );
+        let events = event::read(&text).unwrap().list;
+        let history = pairs::operations(&events, &options, |event| event.value.clone()).unwrap();
+        let last = Incarnations::new(&options, &[])
+            .last_effect(&history[0])
+            .unwrap();
+        assert_eq!(last < Time::from_nanos(u64::MAX), is_limited, "{error}");
+    }
 }
