@@ -13,8 +13,8 @@ use quipu_node::Time;
 use quipu_sim::Fault;
 
 use crate::history::{
-    Action, CLIENT_TIMEOUT, HistoryEvent, LatencyDistribution, Operation, Options, Outcome, events,
-    fault_window,
+    Action, Answer, CLIENT_TIMEOUT, HistoryEvent, LatencyDistribution, Operation, Options, Outcome,
+    events, fault_window,
 };
 
 /// The times at which each node was dead, restarted or paused, and at which the network was partitioned.
@@ -234,10 +234,13 @@ fn partitions(faults: &[(Time, Fault)]) -> Vec<Span> {
         .collect()
 }
 
-/// True if an answer came, although not a successful one. Without any answer, a client waits for its whole timeout.
+/// True if an answer came before the timeout, although not a successful one. A short wait alone does not prove that,
+/// because the client of a recorded history may have a shorter timeout. An interrupted operation counts as answered:
+/// the history ends with it, so nothing can observe a later effect.
 fn was_answered(op: &Operation) -> bool {
     let waited = op.completed.since(op.invoked);
-    !waited.is_zero() && waited < CLIENT_TIMEOUT
+    let has_given_up = op.answer == Answer::Missing && !op.is_interrupted();
+    !has_given_up && !waited.is_zero() && waited < CLIENT_TIMEOUT
 }
 
 /// Time that processes, pipes and the harness itself may add to the network's latency on a busy machine.

@@ -18,10 +18,10 @@ pub use bodies::Bodies;
 pub use challenge::{Challenge, ExtraRun};
 pub use error::{ReplyError, SetupError, SetupErrorKind};
 pub use mistake::{Mistake, MistakeKind, StderrTail};
-pub(crate) use operation::INTERRUPTED;
 pub use operation::{
     Answer, CLIENT_TIMEOUT, HistoryEvent, NEMESIS, Operation, Outcome, events, write_history,
 };
+pub(crate) use operation::{INTERRUPTED, UNKNOWN_TYPE};
 pub(crate) use options::named;
 pub use options::{
     Concurrency, Delivery, LatencyDistribution, Named, NemesisKind, OptionError, OptionErrorKind,

@@ -20,6 +20,9 @@ pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The text of [`Outcome::Info`] for an operation that was open when the run was stopped.
 pub(crate) const INTERRUPTED: &str = "interrupted";
 
+/// The start of the text of [`Outcome::Info`] for a reply whose type the workload does not know.
+pub(crate) const UNKNOWN_TYPE: &str = "an answer of an unknown type";
+
 /// The outcome of an operation, with Jepsen's names. `Fail` and `Info` hold the error text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {

@@ -7,7 +7,9 @@ use quipu_node::{ErrorKind, Time, Value};
 
 use super::error::{HistoryError, PairingError};
 use super::event::{Event, EventKind};
-use crate::history::{Action, Answer, INTERRUPTED, Operation, Options, Outcome, Workload};
+use crate::history::{
+    Action, Answer, INTERRUPTED, Operation, Options, Outcome, UNKNOWN_TYPE, Workload,
+};
 use crate::workload::{ClientView, rules};
 
 /// The operations of a history, in the order of their invocations. The workload in `options` determines the format
@@ -169,6 +171,9 @@ fn parse_completion(
 /// unknown name counts as no answer.
 fn classify_error(error: &Value) -> Answer {
     let name = match error {
+        // Jepsen's clients record their own timeout like this. A node's error of that name comes with a text.
+        Value::Text(text) if &**text == "timeout" => return Answer::Missing,
+        Value::Text(text) if text.starts_with(UNKNOWN_TYPE) => return Answer::Given,
         Value::Text(text) => text.split(':').next(),
         Value::List(parts) => parts.first().and_then(Value::as_text),
         _ => None,

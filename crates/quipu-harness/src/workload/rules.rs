@@ -8,7 +8,7 @@ use quipu_node::{Reply, Request};
 
 use super::{ClientView, Generator};
 use crate::check::{Finding, Incarnations, ReadCheck};
-use crate::history::{Action, Operation, Options, Outcome};
+use crate::history::{Action, Operation, Options, Outcome, UNKNOWN_TYPE};
 
 /// A workload: how its operations are drawn, how they become requests, and how its history is checked.
 pub(crate) trait Rules {
@@ -105,7 +105,7 @@ pub(crate) trait Rules {
                 self.error_outcome(action, kind.is_definite(), format!("{kind:?}: {text}"))
             }
             Reply::Custom { kind, .. } if !self.accepts_custom_reply(kind) => {
-                Outcome::Info(format!("an answer of an unknown type `{kind}`"))
+                Outcome::Info(format!("{UNKNOWN_TYPE} `{kind}`"))
             }
             reply => Outcome::Ok(reply.clone()),
         }
