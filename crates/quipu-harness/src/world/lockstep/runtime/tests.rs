@@ -195,6 +195,33 @@ fn the_error_for_an_unsupported_program_has_cause_and_hint() {
 }
 
 #[test]
+fn python_options_are_checked_up_to_the_program() {
+    let project = Project::new("options");
+    let python = project.executable("python3", b"\0");
+    let cases = [
+        ("-W ignore -I node.py", true),
+        ("-uX dev -E node.py", true),
+        ("-Wignore -S node.py", true),
+        ("--check-hash-based-pycs never -I node.py", true),
+        ("-W ignore node.py -I", false),
+        ("-Wignore::ImportWarning node.py -I", false),
+        ("-m node -I", false),
+        ("-mnode -I", false),
+    ];
+
+    for (line, is_rejected) in cases {
+        let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let error = project.prepare(&python, &arguments).err();
+        let error = error.map(|error| error.to_string()).unwrap_or_default();
+        assert_eq!(
+            error.contains("does not load"),
+            is_rejected,
+            "{line}: {error}"
+        );
+    }
+}
+
+#[test]
 fn programs_are_recognized_however_they_are_named() {
     let project = Project::new("named");
     let main =
