@@ -194,21 +194,38 @@ fn check_options(
     language: Language,
     args: &mut dyn Iterator<Item = &str>,
 ) -> Result<(), RuntimeError> {
-    let mut options = args.take_while(|arg| arg.starts_with('-'));
-    // Flags may be combined, as in `-uI`. The text after `W`, `X`, `c` or `m` is that option's value, not more flags.
-    let isolates = |option: &&str| {
-        let flags = option
-            .split(['W', 'X', 'c', 'm'])
-            .next()
-            .unwrap_or_default();
-        !option.starts_with("--") && flags.contains(['I', 'E', 'S'])
-    };
-    match options.find(isolates) {
+    match isolating_option(args) {
         Some(option) if language == Language::Python => {
             let cause = format!("with the option {option}, Python does not load Quipu's shim");
             Err(unsupported(program, &cause, "Remove the option"))
         }
         _ => Ok(()),
+    }
+}
+
+/// Returns the first of Python's own options that has the flag `I`, `E` or `S`. They end at the script, `-c` or `-m`.
+fn isolating_option<'a>(mut args: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    loop {
+        let option = args
+            .next()
+            .filter(|arg| arg.starts_with('-') && !matches!(*arg, "-" | "--"))?;
+        let has_separate_value = if option.starts_with("--") {
+            option == "--check-hash-based-pycs"
+        } else {
+            // Flags may be combined, as in `-uI`. The text after `W`, `X`, `c` or `m` is a value, not more flags.
+            let end = option.find(['W', 'X', 'c', 'm']).unwrap_or(option.len());
+            let (flags, rest) = option.split_at(end);
+            if flags.contains(['I', 'E', 'S']) {
+                return Some(option);
+            }
+            if rest.starts_with(['c', 'm']) {
+                return None;
+            }
+            matches!(rest, "W" | "X")
+        };
+        if has_separate_value {
+            args.next();
+        }
     }
 }
 
