@@ -240,6 +240,19 @@ fn a_server_that_does_not_start_ends_the_test_with_its_last_output() {
 }
 
 #[test]
+fn a_server_that_ends_while_another_starts_is_named_with_its_own_output() {
+    let command = "echo output of $QUIPU_SITE
+        if [ $QUIPU_SITE = n1 ]; then touch second; exec sleep 60; fi
+        python3 counter.py honest &
+        until [ -e second ]; do sleep 0.1; done";
+    let outcome = run_test(&TempDir::new(), "-w g-counter --node-count 2", command);
+    assert_eq!(outcome.code, Some(CRASH), "{outcome:?}");
+    for expected in ["n0 ended while n1 was starting", "output of n0"] {
+        assert!(outcome.stderr.contains(expected), "{outcome:?}");
+    }
+}
+
+#[test]
 fn an_unreachable_server_is_wrong_usage() {
     let outcome = TempDir::new().quipu("test --redis 127.0.0.1:1");
     assert_eq!(
