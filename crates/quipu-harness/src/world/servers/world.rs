@@ -64,7 +64,7 @@ pub enum ServerError {
     NotReady {
         /// The reason.
         reason: NotReadyReason,
-        /// Its last output.
+        /// The last output of the server that failed.
         stderr_tail: Option<StderrTail>,
     },
 }
@@ -75,6 +75,14 @@ pub enum NotReadyReason {
     /// The process of this node ended.
     #[error("n{0} ended while it was starting")]
     Ended(u16),
+    /// The process of a node that was already ready ended.
+    #[error("n{ended} ended while n{starting} was starting")]
+    OtherEnded {
+        /// The node that ended.
+        ended: u16,
+        /// The node that was starting.
+        starting: u16,
+    },
     /// The last probe failed.
     #[error("{0}")]
     Probe(ProbeError),
@@ -189,7 +197,7 @@ impl ServerWorld {
     }
 
     /// Probes a server. If this world starts the servers, starts it first, and retries while it is unreachable or
-    /// loading, until it ends or times out. A server that does not become ready is killed.
+    /// loading, until any server ends or it times out. A server that does not become ready is killed.
     fn make_ready(&mut self, node: u16, workload: Workload) -> Result<(), ServerError> {
         let index = usize::from(node);
         let try_probe = |world: &Self| {
@@ -209,14 +217,23 @@ impl ServerWorld {
             let Err(error) = try_probe(self) else {
                 return Ok(());
             };
-            let ended = matches!(self.child_events.recv_timeout(PROBE_INTERVAL), Ok(event) if is_exit(&event));
-            if ended || !error.is_transient() || self.clock.now().since(begin) > START_TIMEOUT {
-                let reason = if ended {
-                    NotReadyReason::Ended(node)
-                } else {
-                    NotReadyReason::Probe(error)
+            let event = self.child_events.recv_timeout(PROBE_INTERVAL).ok();
+            let ended = event.filter(is_exit).map(|event| event.node);
+            if ended.is_some()
+                || !error.is_transient()
+                || self.clock.now().since(begin) > START_TIMEOUT
+            {
+                let reason = match ended {
+                    Some(ended) if ended == node => NotReadyReason::Ended(node),
+                    Some(ended) => NotReadyReason::OtherEnded {
+                        ended,
+                        starting: node,
+                    },
+                    None => NotReadyReason::Probe(error),
                 };
-                let stderr_tail = kill_and_take_tail(node, &mut self.slots[index]);
+                let failed = ended.unwrap_or(node);
+                let stderr_tail = kill_and_take_tail(failed, &mut self.slots[usize::from(failed)]);
+                self.slots[index].kill();
                 return Err(ServerError::NotReady {
                     reason,
                     stderr_tail,
