@@ -189,3 +189,32 @@ impl Repeat {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_in_saved_arguments_refer_to_the_original_directory() {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/src");
+        let saved = SavedProgram {
+            directory: directory.to_owned(),
+            hash: String::new(),
+        };
+        let cases = [
+            ("lib.rs", format!("{directory}/lib.rs")),
+            (
+                "--config=./lib.rs",
+                format!("--config={directory}/./lib.rs"),
+            ),
+            ("--config=missing.json", "--config=missing.json".to_owned()),
+            ("--log.level=commands", "--log.level=commands".to_owned()),
+        ];
+
+        for (argument, expected) in cases {
+            let args = ["--virtual", "--bin", "node", "--", argument].map(str::to_owned);
+            let flags = ProgramFlags::from_saved(&args, &saved).unwrap();
+            assert_eq!(flags.args, [expected]);
+        }
+    }
+}
