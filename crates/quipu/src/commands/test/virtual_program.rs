@@ -59,13 +59,17 @@ impl ProgramFlags {
 
         let original = |path: &Path| Some(directory.join(path)).filter(|path| path.exists());
         flags.bin = flags.bin.map(|bin| original(&bin).unwrap_or(bin));
-        for argument in flags
-            .args
-            .iter_mut()
-            .filter(|argument| argument.contains(['.', '/']))
-        {
-            if let Some(path) = original(Path::new(argument)) {
-                *argument = path.display().to_string();
+        for argument in &mut flags.args {
+            // As when a node is launched, the path may be the part of an option after `=`.
+            let start = match argument.split_once('=') {
+                Some((option, _)) if option.starts_with('-') => option.len() + 1,
+                _ => 0,
+            };
+            let (option, value) = argument.split_at(start);
+            if value.contains(['.', '/'])
+                && let Some(path) = original(Path::new(value))
+            {
+                *argument = format!("{option}{}", path.display());
             }
         }
         Ok(flags)
