@@ -135,7 +135,6 @@ impl ProgressLine {
     }
 
     /// Shows a new message, unless the previous one is too recent.
-    #[expect(clippy::print_stderr, reason = "progress goes to stderr")]
     pub(crate) fn update(&mut self, message: impl FnOnce() -> String) {
         let interval = if self.is_terminal {
             Duration::from_millis(100)
@@ -151,7 +150,7 @@ impl ProgressLine {
             self.bar.set_message(message());
             self.bar.tick();
         } else {
-            eprintln!("{}", message());
+            eprint_line(message());
         }
     }
 
