@@ -1,4 +1,4 @@
-//! `quipu demo`: tests every workload with its built-in node, except those that only servers can run.
+//! `quipu demo`: tests every workload with its default node, except those that only servers can run.
 //! `quipu demo --sites`: three servers to play with.
 
 use std::sync::Arc;
@@ -16,9 +16,9 @@ use crate::interrupt;
 use crate::server::show_dashboard;
 use crate::terminal::{Paint, now, print_line};
 
-/// Test every built-in node, or try three replicas in the browser.
+/// Test each workload's default node, or try three replicas in the browser.
 ///
-/// Without flags, this tests each workload with its built-in node. Each test has three nodes, network partitions, and
+/// Without flags, this tests each workload with its default node. Each test has three nodes, network partitions, and
 /// 20 seconds of load in virtual time. No files are written.
 ///
 /// With `--sites`, it starts three sites (replicas that accept writes) on this machine and opens a dashboard. There you
