@@ -71,14 +71,7 @@ impl Postgres {
     /// [`KvError::Refused`] if `url` is not such a URL, or if no server answers there within the deadline. Nothing
     /// else was changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
-        let mut config: Config = url.parse().map_err(|error| {
-            KvError::Refused(format!("not a URL of PostgreSQL: {error}").into())
-        })?;
-        let timeout = format!(
-            "-c statement_timeout={}",
-            settings.deadline.as_millis().max(1)
-        );
-        config.options(timeout).connect_timeout(settings.deadline);
+        let config = parse_config(url, settings.deadline)?;
 
         let sessions = Sessions::new(settings.connections);
         let shared = Shared {
@@ -225,6 +218,20 @@ impl Session {
             create,
         })
     }
+}
+
+/// Parses a URL and adds the deadline. It follows the URL's own `options`, so it overrides a `statement_timeout` there.
+fn parse_config(url: &str, deadline: Duration) -> Result<Config, KvError> {
+    let mut config: Config = url
+        .parse()
+        .map_err(|error| KvError::Refused(format!("not a URL of PostgreSQL: {error}").into()))?;
+    let timeout = format!("-c statement_timeout={}", deadline.as_millis().max(1));
+    let options = match config.get_options() {
+        Some(own) => format!("{own} {timeout}"),
+        None => timeout,
+    };
+    config.options(options).connect_timeout(deadline);
+    Ok(config)
 }
 
 /// Creates the table. Several clients may do so at once; all but one learn that it exists already.
@@ -429,5 +436,26 @@ fn describe(error: &tokio_postgres::Error) -> String {
     match error.as_db_error() {
         Some(db) => format!("{} ({})", db.message(), db.code().code()),
         None => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_statement_timeout_is_added_to_the_options_of_the_url() {
+        let cases = [
+            ("", "-c statement_timeout=2000"),
+            (
+                "?options=-c%20search_path%3Dtest",
+                "-c search_path=test -c statement_timeout=2000",
+            ),
+        ];
+        for (query, expected) in cases {
+            let url = format!("postgres://user@localhost/db{query}");
+            let config = parse_config(&url, Duration::from_secs(2)).unwrap();
+            assert_eq!(config.get_options(), Some(expected));
+        }
     }
 }
