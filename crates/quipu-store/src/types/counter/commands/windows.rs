@@ -3,7 +3,7 @@
 //! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a
 //! counter. So the events of all sites add up, including those that arrive late. The command that starts a bucket
 //! removes the old ones, and extends the key's TTL. One more field holds the length of the window, unless that is
-//! the default of an hour.
+//! the default of an hour. A command that changes the length extends the TTL too.
 
 use std::ops::Range;
 
@@ -73,6 +73,11 @@ impl WindowOptions {
     const fn width(&self) -> u64 {
         self.length().div_ceil(BUCKETS)
     }
+
+    /// The time for which a bucket is kept after it begins, in milliseconds.
+    const fn lifetime(&self) -> u64 {
+        self.length() + self.width()
+    }
 }
 
 /// Validates the argument of `AT`, and returns it clamped to `now`. Fails if it is not in milliseconds, or too far
@@ -108,7 +113,8 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let now = store.now();
     let window = TimeWindow::read(store, key)?;
     let options = WindowOptions::parse(&args[2..], now, &window)?;
-    let sum = window.sum(now.saturating_sub(options.length()));
+    let since = now.saturating_sub(options.length());
+    let sum = window.sum(since);
 
     // An event that comes too late belongs to no window.
     if options.at + options.length() <= now {
@@ -117,7 +123,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
 
     let begin = options.at - options.at % options.width();
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
-    let sum = sum.checked_add(by).ok_or(ErrorReply::OVERFLOW)?;
+    let new_sum = sum.checked_add(by).ok_or(ErrorReply::OVERFLOW)?;
 
     store.open_for_write(key);
     increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
@@ -126,33 +132,37 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
         store.write_field(key, LENGTH_FIELD, options.seconds.to_string().as_bytes());
     }
     if is_new {
-        begin_bucket(store, key, &window, begin, &options);
+        remove_old_buckets(store, key, &window, &options);
+    }
+    if is_new || options.seconds != window.seconds {
+        // The bucket of a late event is not the newest one.
+        let begins = window.buckets.iter().map(|(known, _)| *known);
+        let newest = begins.fold(begin, u64::max).min(now);
+        extend_ttl(store, key, newest + options.lifetime());
     }
     store.raise(HASH, "hincrby", key);
-    reply(out, sum)
+
+    // Like `COUNT`, leave out a bucket that began before the window.
+    reply(out, if begin > since { new_sum } else { sum })
 }
 
-/// Removes the buckets that have left the window, and extends the key's TTL to cover the new bucket.
-fn begin_bucket(
-    store: &mut Store,
-    key: &[u8],
-    window: &TimeWindow,
-    begin: u64,
-    options: &WindowOptions,
-) {
-    let lifetime = options.length() + options.width();
+/// Removes the buckets that have left the window.
+fn remove_old_buckets(store: &mut Store, key: &[u8], window: &TimeWindow, options: &WindowOptions) {
     let now = store.now();
     for (begin, _) in window
         .buckets
         .iter()
-        .filter(|(begin, _)| begin + lifetime <= now)
+        .filter(|(begin, _)| begin + options.lifetime() <= now)
     {
         store.clear_field(key, begin.to_string().as_bytes());
     }
+}
 
+/// Sets the key's expiry to `until`, unless it has a later one.
+fn extend_ttl(store: &mut Store, key: &[u8], until: u64) {
     let expiry = store.get(key).map_or(NEVER, Content::expiry);
-    if expiry == NEVER || expiry < begin + lifetime {
-        store.set_expiry(key, begin + lifetime);
+    if expiry == NEVER || expiry < until {
+        store.set_expiry(key, until);
     }
 }
 
