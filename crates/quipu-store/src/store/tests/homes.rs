@@ -204,3 +204,24 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     paris.set_home(b"ids:", "", false);
     assert_eq!(paris.homes.all().len(), 2);
 }
+
+#[test]
+fn a_member_named_like_a_keyword_can_become_a_home() {
+    let mut paris = bootstrapped().0;
+    for name in ["none", "auto", "remove"] {
+        paris.write_reserved(name.as_bytes(), b"there");
+        paris.peers.set_linked(name, true);
+    }
+
+    for (site, expected) in [
+        ("none", "none"),
+        ("auto", "auto"),
+        ("remove", "remove"),
+        ("NONE", ""),
+    ] {
+        assert_eq!(say(&mut paris, &format!("QUIPU.HOME {site}: {site}")), ok());
+        let key = format!("{site}:1");
+        let (_, home) = paris.homes.home_of(key.as_bytes()).unwrap();
+        assert_eq!(home.site, expected);
+    }
+}
