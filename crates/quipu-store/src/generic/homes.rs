@@ -78,7 +78,7 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
         };
     }
 
-    let site = if is(site, "none") {
+    let site = if is(site, "none") && parse_member(store, site).is_err() {
         NodeName::new("")
     } else {
         parse_member(store, site)?

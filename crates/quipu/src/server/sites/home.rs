@@ -181,6 +181,13 @@ impl HomeCommand {
             )));
         }
 
+        // As in `QUIPU.HOME`, a member with the name of a keyword takes precedence.
+        let is_keyword = (site_is("none") || site_is("remove"))
+            && !self
+                .access
+                .call(&["QUIPU.MEMBERS"])
+                .is_ok_and(|members| members.contains(site));
+
         let was_elected = self.is_elected(prefix)?;
         let old_elections = if was_elected {
             fetch_elections(&self.access)?
@@ -195,7 +202,7 @@ impl HomeCommand {
                 "{site} is a witness, which has no data and cannot lead"
             )));
         }
-        if was_elected && !(self.fixed || self.force || site_is("none") || site_is("remove")) {
+        if was_elected && !(self.fixed || self.force || is_keyword) {
             report.extend(self.hand_over(prefix, site)?.iter().map(Election::text));
             return Ok(report);
         }
@@ -221,9 +228,9 @@ impl HomeCommand {
             ));
         }
 
-        report.push(if site_is("none") {
+        report.push(if is_keyword && site_is("none") {
             format!("{keys}: no home, so every site decides alone")
-        } else if site_is("remove") && prefix != "*" {
+        } else if is_keyword && site_is("remove") && prefix != "*" {
             format!("the home of {keys} is removed")
         } else if was_elected {
             format!("{site} is the fixed home{of_keys}, without failover")
