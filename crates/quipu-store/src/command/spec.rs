@@ -647,3 +647,25 @@ impl CommandSpec {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_with_many_arguments_is_not_quick() {
+        for name in [
+            "lpush",
+            "rpushx",
+            "xadd",
+            "xdel",
+            "xack",
+            "xclaim",
+            "bitfield_ro",
+        ] {
+            let command = CommandSpec::find(&[name]).unwrap();
+            assert!(command.is_quick_with(20), "{name}");
+            assert!(!command.is_quick_with(1000), "{name}");
+        }
+    }
+}
