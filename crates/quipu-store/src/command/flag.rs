@@ -55,7 +55,8 @@ pub const CONTAINER: Flags = 1 << 32;
 pub const SUBCOMMAND: Flags = 1 << 33;
 /// Can send something to other sites, although it is not a [`WRITE`]: a script's changes, or a message.
 pub const MAY_REPLICATE: Flags = 1 << 34;
-/// Takes constant time, apart from the length of a string. The slow log need not measure it.
+/// Takes constant time, apart from the length of a string and the number of arguments. The slow log need not measure
+/// a short call.
 pub const CONSTANT: Flags = 1 << 35;
 /// Does not count as a use of its keys, for eviction.
 pub const NO_TOUCH: Flags = 1 << 36;

@@ -16,6 +16,10 @@ use crate::store::Store;
 /// Maximum length of a fast call that adds data and still [counts as quick](CommandSpec::is_quick_with).
 const FEW_ARGS: usize = 8;
 
+/// Maximum length of any call that [counts as quick](CommandSpec::is_quick_with). For a longer one, reading the clock
+/// costs little in comparison.
+const MAX_QUICK_ARGS: usize = 64;
+
 /// A command. `COMMAND`, ACLs, routing and the manual's list are derived from it.
 #[derive(Clone, Copy)]
 pub struct CommandSpec {
@@ -377,19 +381,19 @@ impl CommandSpec {
         self.flags & flags != 0
     }
 
-    /// Returns true if every call takes only microseconds, and so need not be timed. The commands of a transaction
+    /// Returns true if a call takes only microseconds unless it has many arguments. The commands of a transaction
     /// are timed one by one.
     #[inline]
     pub const fn is_quick(&self) -> bool {
         self.has(flag::CONSTANT | flag::NO_QUEUE)
     }
 
-    /// Returns true if a call of length `args`, including the name, takes only microseconds.
+    /// Returns true if a call of length `args`, including the name, takes only microseconds, and so need not be timed.
     #[inline]
     pub const fn is_quick_with(&self, args: usize) -> bool {
         // For a pop, any extra argument is a count, which can make the call slow.
         let max_args = if self.grows { FEW_ARGS } else { 2 };
-        self.is_quick() || self.has(flag::FAST) && args <= max_args
+        args <= MAX_QUICK_ARGS && (self.is_quick() || self.has(flag::FAST) && args <= max_args)
     }
 
     /// Returns true if the command can need more memory, by itself or through a script.

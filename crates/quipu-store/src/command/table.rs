@@ -77,7 +77,7 @@ fn help(container: &str, out: &mut dyn Output) -> Result {
 
 /// A write that can need more memory.
 const GROW: Flags = WRITE | DENY_OOM;
-/// A command that Redis flags as fast, and that takes constant time.
+/// A command that Redis flags as fast, and that takes constant time for each argument.
 const QUICK: Flags = FAST | CONSTANT;
 /// The flags of all commands that run a script.
 const SCRIPT: Flags = NO_SCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS;
