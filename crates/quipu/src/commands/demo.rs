@@ -16,7 +16,7 @@ use crate::interrupt;
 use crate::server::show_dashboard;
 use crate::terminal::{Paint, now, print_line};
 
-/// Test each workload's default node, or try three replicas in the browser.
+/// Test each workload's default node, or try replicas in the browser.
 ///
 /// Without flags, this tests each workload with its default node. Each test has three nodes, network partitions, and
 /// 20 seconds of load in virtual time. No files are written.
