@@ -532,7 +532,7 @@ impl Inner {
     }
 }
 
-/// Converts a number of nodes. Each node takes more than 4 bytes of memory, so the number fits.
+/// Converts a number of nodes. Each leaf reserves room for `LEAF` spans, so 2^32 leaves would take terabytes.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "2^32 leaves do not fit in memory"

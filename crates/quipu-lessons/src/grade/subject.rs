@@ -116,6 +116,9 @@ impl Subject {
     }
 
     /// Runs a test with the world seed `seed`, and checks its history. With `trace`, the run records all messages.
+    ///
+    /// A program can fail with a correct history too: if it exceeds the limit on messages, or makes a mistake after
+    /// which Maelstrom would ignore it.
     pub(super) fn run(
         &self,
         options: &Options,

@@ -133,7 +133,8 @@ impl Pair {
         self.deliver(PARIS);
     }
 
-    /// Advances the time in steps of 100 ms, rounding down. Each step ticks both sites and delivers their messages.
+    /// Advances the time in steps of 100 ms, rounding down. Each step ticks both sites, and then calls `exchange`.
+    /// A message that a site sends during the tick itself is lost.
     fn run_for(&mut self, millis: u64) {
         for _ in 0..millis / 100 {
             self.now = Now {

@@ -452,8 +452,11 @@ impl Expiries {
         of_writes.map(Expiry::rank).max()
     }
 
-    /// Returns the mark that the incarnation `me` must set before it writes to an expired key. Returns `None` if
-    /// no expiry has passed, or if `me` has set a mark since. `is_visible` returns true if readers see a value.
+    /// Returns the mark that the incarnation `me` must set before it writes to an expired key. A key that has not
+    /// expired needs one too, if an expiry that is not effective has passed in the current interval.
+    ///
+    /// Returns `None` if neither is the case, or if `me` has set a mark since. `is_visible` returns true if readers
+    /// see a value.
     #[inline]
     pub(crate) fn new_mark(
         &self,
