@@ -424,7 +424,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
     ]
 }
 
-/// Commands that change strings, counters, sets, hashes, HyperLogLogs and expiries.
+/// Commands that change strings, counters, sets, hashes, `HyperLogLog` keys and expiries.
 const COMMANDS: &str = "SET s text|INCRBY n 5|INCRBYFLOAT d .5|SADD m a b c|SREM m a|HSET h f v g w|HINCRBY h n 3|HDEL h f|\
                         PFADD p x y|EXPIRE s 100|DEL n|INCR n|HINCRBYFLOAT h d 1e30|DEL p|PFADD p x|SETRANGE s 1200 x|APPEND s y|COPY h i|\
                         FLUSHALL|INCR n";
