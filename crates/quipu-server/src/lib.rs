@@ -170,6 +170,8 @@ pub fn serve(
 }
 
 /// The body of [`serve`]. It is not generic, so the server is compiled once, and not again by the caller.
+///
+/// Turns `fsync` off for a read replica.
 fn serve_boxed(
     mut config: Config,
     ready: Box<dyn FnOnce(&Ready) + '_>,
@@ -185,6 +187,9 @@ fn serve_boxed(
 }
 
 /// Checks the configuration, binds the listeners, opens the shards, spawns all tasks, and waits for the stop.
+///
+/// A lone server that other machines can reach gets a random secret if it has none, so that no site can join. It then
+/// refuses to start if its data lists other members. `max_clients` is lowered to fit the limit on open files.
 async fn run(
     mut config: Config,
     ready: Box<dyn FnOnce(&Ready) + '_>,

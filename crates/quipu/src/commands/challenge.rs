@@ -219,7 +219,8 @@ impl ChallengeCommand {
         NodeFlags::from_args(&args).map_err(Exit::crash)
     }
 
-    /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there.
+    /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there. With `--seeds`
+    /// in virtual time, the deciding seed then runs again to write its files, and may fail only then.
     ///
     /// Returns the attempt that decides the result, its outcome, and with `--seeds` the counts over all seeds.
     fn attempt_seeds<'a>(

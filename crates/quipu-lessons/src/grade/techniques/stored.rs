@@ -1,7 +1,8 @@
 //! Recognizes how a node keeps its counter in a key-value store, from its requests to the store during one scene.
 //!
 //! Each add has a delta of its own, a power of two times a large prime. A *sum* is a number that is made of such
-//! deltas, so it shows which adds it includes.
+//! deltas, so it shows which adds it includes. The *stage* plays the scenes: it holds the node under test and the
+//! task's options.
 
 use std::collections::{BTreeMap, BTreeSet};
 

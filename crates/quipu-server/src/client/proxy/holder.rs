@@ -36,8 +36,8 @@ struct ServedProxy {
     running: Cell<usize>,
 }
 
-/// Serves a proxy at `address` that has sent its greeting, until the connection ends. Closes it at once
-/// if this server is not sharded.
+/// Authenticates a proxy at `address` that has sent its greeting, `QUIPU.PROXY`, and serves it until the connection
+/// ends. Closes the connection at once if this server is not sharded.
 pub(in crate::client) async fn accept(
     server: ServerHandle,
     mut reader: ReadEnd,

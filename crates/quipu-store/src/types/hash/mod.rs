@@ -3,7 +3,7 @@
 //!
 //! A small hash is a block, and a large one a hash *table*. In a block, the encodings 0 and 1 are single written
 //! values, and the higher ones have increments or expiries; see `string/packed.rs`. A *sum* is the total of one
-//! incarnation's increments of a field.
+//! incarnation's increments of a field, or of the folded increments of several.
 //!
 //! - `schedule.rs`: the fields in the order of their expiries. A block becomes a table while it has expired fields.
 //! - `commands.rs`: `HSET` and its relatives. `commands/expiry.rs`: `HEXPIRE` and its relatives.
@@ -40,7 +40,7 @@ const MAX_LISTPACK_VALUE: usize = 64;
 /// The fields of a hash. A field without a value is kept while its increments are needed.
 pub(crate) type Fields = ScalarMap<FieldTable>;
 
-/// The fields of a hash that is too large for a block.
+/// The fields of a hash that a block cannot hold: it is too large, or has concurrent values or expired fields.
 #[derive(Clone)]
 pub(crate) struct FieldTable {
     table: Table<Scalar>,

@@ -102,7 +102,7 @@ fn serve(listener: TcpListener, port: u16, sites: Arc<Sites>) -> Result<(), Star
     serve_router(listener, router)
 }
 
-/// Rejects cross-origin requests.
+/// Rejects cross-origin requests, and adds the security headers to the responses to all others.
 async fn check_origin(State(port): State<u16>, request: Request, next: Next) -> Response {
     if is_same_origin(&request, port) {
         add_security_headers(next.run(request).await)
@@ -169,8 +169,8 @@ async fn events(
     Sse::new(events).keep_alive(KeepAlive::default())
 }
 
-/// Runs the Redis command in the request's body at a site. Answers 400 if the page may not send that command, and
-/// otherwise 204, even if the command fails.
+/// Runs the Redis command in the request's body at a site. Answers 404 for an unknown site, 400 if the page may not
+/// send that command, and otherwise 204, even if the command fails.
 async fn command(
     State(sites): State<Arc<Sites>>,
     Path(site): Path<usize>,
@@ -186,6 +186,7 @@ async fn command(
     }
 }
 
+/// Kills a site. If it was the home, also times the failover with a write at another site, and answers only after that.
 async fn kill(State(sites): State<Arc<Sites>>, Path(site): Path<usize>) -> StatusCode {
     if site >= SITES {
         return StatusCode::NOT_FOUND;
