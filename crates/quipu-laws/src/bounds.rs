@@ -53,7 +53,7 @@ impl fmt::Display for Bounds {
 pub struct Census {
     /// The bounds of the search.
     pub bounds: Bounds,
-    /// The number of operations that each edit could choose from.
+    /// The number of different operations that the search tried.
     pub alphabet: usize,
     /// The number of global states. A global state is the set of operations made so far, and the subset of them that
     /// each replica knows.

@@ -42,7 +42,7 @@
 //!   streams. [`KvClient`] is the typed client of `seq-kv`, `lin-kv`, `lww-kv` and `lin-tso`. Every call ends by its
 //!   deadline, and errors ([`KvError`]) say what the caller may do.
 //! - For harnesses: [`parse_line`], [`encode_request`], [`check_reply`], [`decode_kv_request`], [`encode_answer`]. They
-//!   are as strict as Maelstrom and give reasons.
+//!   are as strict as Maelstrom. `parse_line` and `check_reply` give the reason for a rejection.
 //! - For both: the table of error codes, [`ERROR_CODES`].
 //!
 //! # Requests
@@ -71,7 +71,8 @@
 //! - `message.rs`: a line as a harness sees it. `fields.rs`: a line as a node sees it. `request.rs`, `reply_shape.rs`,
 //!   `service.rs` and `logs.rs` have the fields of each message, `reply.rs` the strict check of replies. `value.rs`:
 //!   data as JSON. `codes.rs`: error codes.
-//! - `stdio/`: the runtime behind stdin and stdout. `session.rs` has all its logic, without I/O or a clock.
+//! - `stdio/`: the runtime behind stdin and stdout. `session.rs` runs the node, without I/O or a clock. `mod.rs` drives
+//!   it in real time, `lock_step.rs` in virtual time. `records.rs`: the file of durable records.
 
 mod codes;
 mod fields;

@@ -145,7 +145,7 @@ fn a_counter_may_show_an_indeterminate_add_or_not_but_nothing_else() {
 }
 
 #[test]
-fn a_counter_is_inconclusive_if_indeterminate_adds_reach_a_quarter_of_the_acknowledged_sum() {
+fn a_counter_is_inconclusive_if_five_or_more_indeterminate_adds_reach_a_quarter_of_the_acked_sum() {
     let verdict_with = |indeterminate: &[i64], answer, shown| {
         let mut history: Vec<_> = indeterminate
             .iter()

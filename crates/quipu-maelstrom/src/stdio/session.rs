@@ -207,8 +207,8 @@ struct Running {
     /// All nodes by name, including this one.
     peers: BTreeMap<Arc<str>, NodeId>,
     rpcs: PendingRpcs,
-    /// The message number of RPC 0. It is random for each start, so that a late answer to an earlier process cannot
-    /// match an RPC of this process.
+    /// The message number of RPC 0. It is drawn from the seed, so that a late answer to an earlier process does not
+    /// match an RPC of this process. It repeats if a seed is reused.
     rpc_base: i64,
     timers: BTreeMap<(Time, u64), Timer>,
     /// The number of timers set so far. It orders timers that are due at the same time.

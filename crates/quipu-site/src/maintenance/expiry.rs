@@ -13,11 +13,13 @@ use crate::replica::{Cx, Replica, members};
 use crate::replication::{Peer, Peers};
 use crate::shared_log::{KEEPALIVES, SharedLog};
 
-/// Maximum number of expired keys removed at a time. They are already hidden, so clients do not notice the delay.
+/// Maximum number of expired keys removed in one pass. `expire` makes a second pass if members are absent. The keys
+/// are already hidden, so clients do not notice the delay.
 const MAX_EXPIRED: usize = 1000;
 
-/// Removes a batch of expired keys whose TTL no member can extend. Returns true if there may be more. Does nothing at a
-/// read replica, or while the clock is unverified.
+/// Removes a batch of expired keys whose TTL no member can extend. Also frees expired fields and old write metadata.
+/// Returns true if there may be more. Does nothing at a read replica, or while the clock is unverified: after a start
+/// or a long pause, it waits for another site's time (see `clock/mod.rs`).
 pub(crate) fn expire(
     store: &mut Store,
     replica: &Replica,
@@ -84,6 +86,7 @@ struct Absence {
 }
 
 impl Absence {
+    /// Finds the absent members. The first call sets the time since which never-linked members count as absent.
     fn new(store: &Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
         let now = store.now();
         let started = peers.begin_absences(now);

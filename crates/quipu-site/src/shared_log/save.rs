@@ -1,7 +1,7 @@
 //! Saving a snapshot beside the shared log, and removing the messages that an older one covers.
 //!
 //! A [`Mark`] is the position and the checksum of a message in the shared log. The *flush count* of the store grows
-//! with each flush of all keys and each merge, both of which move keys to other cells.
+//! with each flush of all keys and each merge of a snapshot, both of which move keys to other cells.
 
 use quipu_crdt::{ReplicaId, VersionVector, wire};
 use quipu_store::Cursor;
@@ -35,8 +35,8 @@ pub(super) struct Saver {
     bytes_since_snapshot: u64,
     /// The size of the latest snapshot that this site has made.
     size: u64,
-    /// The position of an earlier snapshot, and the time at which it was found. The log is trimmed up to that position
-    /// once the snapshot is old enough to be on the engine's disk.
+    /// The position of an earlier snapshot, and the time at which it was found. When this site completes a snapshot,
+    /// `end` trims the log up to that position if the earlier one is old enough to be on the engine's disk.
     covered: Option<(u64, MonotonicTime)>,
 }
 
@@ -121,7 +121,7 @@ impl Saver {
 
     /// Writes the next part, after the engine has stored the previous one. Returns the snapshot's position and version
     /// once it is complete. `read` is the last message read, from which the snapshot restarts if the store was replaced
-    /// or flushed.
+    /// or flushed. First seals the open frame and appends it to the WAL.
     pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
         cx.commit();
         let saving = self.saving.as_mut()?;
@@ -174,6 +174,7 @@ impl Saver {
         None
     }
 
+    /// Seals the open frame and appends it to the WAL, then begins a snapshot that covers the messages up to `mark`.
     fn begin(&mut self, mark: Mark, cx: &mut Cx<'_>) {
         cx.commit();
         let source = (cx.store.id(), cx.store.flushes());

@@ -75,6 +75,7 @@ impl Escrow {
 
 impl World {
     /// Adds, transfers or buys units at a site, or disconnects a buyer. Then runs one command on [`RETRIED`].
+    /// Does nothing at a loading site.
     pub(crate) fn use_stock(&mut self, at: usize) {
         if self.site(at).is_loading() {
             return;
@@ -114,7 +115,7 @@ impl World {
     }
 
     /// Runs one command on [`RETRIED`]: adds units, transfers them, or tries the current order. Each order is tried
-    /// four times with the same idempotency id, at any site.
+    /// up to four times with the same idempotency id, at any site.
     fn retry_order(&mut self, at: usize) {
         let action = match self.rng.u8(..8) {
             0 | 1 => {

@@ -73,7 +73,7 @@ impl std::ops::Deref for Lease {
     fn deref(&self) -> &Interpreter {
         self.inner
             .as_ref()
-            .expect("an engine has its interpreter until it is dropped")
+            .expect("a lease has its interpreter until it is dropped")
     }
 }
 
@@ -81,7 +81,7 @@ impl std::ops::DerefMut for Lease {
     fn deref_mut(&mut self) -> &mut Interpreter {
         self.inner
             .as_mut()
-            .expect("an engine has its interpreter until it is dropped")
+            .expect("a lease has its interpreter until it is dropped")
     }
 }
 
@@ -130,7 +130,7 @@ impl Lease {
     }
 
     /// Prepares a call of a function in the library with this hash and text. `args` has the keys and the other
-    /// arguments. If the library is not loaded, it will run first, and the result has the registry that it needs.
+    /// arguments. If the library is not loaded, it will run first, and the result has a `Registry` for its functions.
     ///
     /// If the loaded libraries exceed their memory limit, first unloads the largest ones, which resets their variables.
     pub(super) fn begin_function(
@@ -222,7 +222,7 @@ impl Interpreter {
         self.library.is_some()
     }
 
-    /// Dedicates a new interpreter to a library. Returns the library's program, and the registry that it needs.
+    /// Dedicates a new interpreter to a library. Returns the library's program, and a `Registry` for its functions.
     fn open_library(
         &mut self,
         key: Option<LibraryKey>,

@@ -119,7 +119,7 @@ impl Events {
 }
 
 #[test]
-fn every_type_has_paths_of_its_own() {
+fn common_types_have_paths_of_their_own() {
     let site = Site::start("paris", "--http 0");
     for (line, body, status, reply) in [
         ("GET /v1/counters/likes:42", "", 200, json!({ "value": 0 })),
@@ -279,7 +279,7 @@ fn a_repeated_request_counts_once() {
 }
 
 #[test]
-fn any_command_works_over_http() {
+fn commands_work_over_http_but_subscribe_is_refused() {
     let site = Site::start("paris", "--http 0");
     for (body, reply) in [
         (r#"["INCR", "x"]"#, json!({ "result": 1 })),
@@ -597,7 +597,7 @@ fn only_pages_of_allowed_origins_can_use_the_server() {
 }
 
 #[test]
-fn a_password_is_needed_except_for_probes_and_the_openapi_document() {
+fn a_password_is_needed_except_for_probes_the_openapi_document_and_the_metrics_port() {
     let site = Site::start("paris", "--http 0 --metrics 0 --requirepass sesame");
     for (line, head, status) in [
         ("GET /health", "", 200),
