@@ -135,8 +135,8 @@ impl Pair<'_> {
         }
     }
 
-    /// Refines a hunk by comparing characters, if it is short and two thirds of it are unchanged. Fewer matches are
-    /// likely a coincidence.
+    /// Trims a hunk's common prefix and suffix. Refines the rest by comparing characters, if it is short and two thirds
+    /// of it are unchanged. Fewer matches are likely a coincidence.
     fn compare_characters(self, passage: &Hunk) -> Vec<Hunk> {
         let passage = self.trimmed(passage);
         let size = passage.old.len() + passage.new.len();

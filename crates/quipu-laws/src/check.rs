@@ -25,8 +25,8 @@ pub struct Settings {
     pub replicas: u8,
     /// The frequency of each kind of step.
     pub weights: Weights,
-    /// If true, the algebraic laws are checked on single states, pairs and triples of the reached states. This is most
-    /// of the work. If false, only each step and the final exchange are checked.
+    /// If true, the algebraic laws are checked on the reached states, and on a sample of their pairs and triples. This
+    /// is most of the work. If false, only each step and the final exchange are checked.
     pub laws_on_states: bool,
     /// If true, a node keeps its replica id when it restarts with an empty or an older state. Most types break then:
     /// they require a new incarnation after data loss.

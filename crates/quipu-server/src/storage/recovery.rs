@@ -48,6 +48,8 @@ pub(crate) struct Recovered {
 ///
 /// Also writes to it: saves the site's name, and truncates a torn tail of the WAL. A directory whose WAL has lost
 /// synced bytes gets a new id, and the site thereby loses its vote until a leader adds it again.
+///
+/// An existing directory usually opens on a full disk too. The site then serves reads, and refuses writes.
 pub(crate) fn recover(
     config: &Config,
     dir: &Path,
@@ -208,7 +210,8 @@ fn lock(dir: &Path) -> Result<File, StartError> {
 }
 
 /// Writes what is valid in a corrupt data directory into a new one, and calls `progress` with the name of
-/// each file. With `alone`, the site continues without the others of its cluster.
+/// each file. `site` replaces the stored name of the site. With `alone`, the site continues without the others of its
+/// cluster.
 ///
 /// # Errors
 /// [`StartError`] if the corrupt directory is in use or is not a data directory, the new one is not empty, or a file
@@ -309,7 +312,8 @@ pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
 }
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns
-/// the directory's previous name, if it differs. A new name is saved in the directory, except with `--rename`.
+/// the directory's previous name, if it differs. A new name is saved in the directory, unless it replaces another one
+/// with `--rename`. A configured name also overwrites a stored one that cannot be read.
 fn resolve_site_name(
     config: &Config,
     directory: &Directory,

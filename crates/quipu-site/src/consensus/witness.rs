@@ -9,7 +9,7 @@ use quipu_store::{Position, Voter};
 use super::log::RaftLog;
 use super::voters::is_majority;
 
-/// Returns the witness among the voters, if the full sites that keep up with the leader are not a majority.
+/// Returns the witness among the voters, if the voters with data that keep up with the leader are not a majority.
 pub(super) fn needed(voters: &[Voter], keeps_up: impl Fn(&Voter) -> bool) -> Option<Voter> {
     let witness = *voters.iter().find(|voter| voter.is_witness)?;
     let is_needed = !is_majority(voters, |voter| !voter.is_witness && keeps_up(voter));

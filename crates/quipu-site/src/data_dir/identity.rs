@@ -25,9 +25,9 @@ struct Identity {
     former: Vec<u64>,
 }
 
-/// Returns the directory ids whose shares of bounded counters the site may use. A directory without an id gets the id
-/// `new`, and is [marked as behind](mark_behind). With `has_moved`, it takes over the ids of the directories from
-/// which it was copied, because those are retired.
+/// Returns the directory ids whose shares of bounded counters the site may use. A copy, or a directory without an id,
+/// gets the id `new` and is [marked as behind](mark_behind). With `has_moved`, a copy instead takes over the ids of the
+/// directories from which it was copied, because those are retired.
 ///
 /// Rewrites the id file. A failure of that write is ignored if the directory has an id and is not a copy.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {

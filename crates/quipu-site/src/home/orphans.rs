@@ -57,8 +57,8 @@ impl Orphans {
         true
     }
 
-    /// Puts back the popped elements in the orphans' new results, and forgets the orphans that can no longer get a
-    /// result.
+    /// Puts back the popped elements and a stock's units in the orphans' new results, and forgets the orphans that can
+    /// no longer get a result. Does nothing while the site is loading.
     pub(super) fn put_back_results(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if self.requests.is_empty() || cx.replica.is_loading() {
             return;

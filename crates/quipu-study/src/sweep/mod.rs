@@ -115,8 +115,8 @@ const ALL: [fn(&mut Sweep<'_>) -> Section; 11] = [
     space::section,
 ];
 
-/// Runs all sweeps on `jobs` threads, whose number does not change the results. With `quick`, each sweep has fewer
-/// settings and shorter runs.
+/// Runs all sweeps on `jobs` threads, whose number does not change the results. With `quick`, most sweeps have fewer
+/// settings or shorter runs.
 ///
 /// `progress` is called before each run, with the number of runs so far and a label. `Break` interrupts the study.
 pub fn run_all(
@@ -191,7 +191,7 @@ impl Sweep<'_> {
         if self.quick { full / 4 } else { full }
     }
 
-    /// Runs one plan. The report's check of the cost model does not include this run.
+    /// Simulates a mechanism under a load. The report's check of the cost model does not include this run.
     pub(crate) fn sample(
         &mut self,
         mechanism: Mechanism,
@@ -230,8 +230,8 @@ impl Sweep<'_> {
         sample
     }
 
-    /// Runs one plan of adds, and records a [`Check`] of its predicted goodput under the description `setting`. If
-    /// timeouts may explain a large error, it also makes a longer run without them.
+    /// Simulates a load of adds, and records a [`Check`] of its predicted goodput under the description `setting`. If
+    /// timeouts may explain a large error, it also makes a run without them.
     pub(crate) fn sample_and_check(
         &mut self,
         mechanism: Mechanism,
@@ -246,7 +246,8 @@ impl Sweep<'_> {
         let sample = self.sample(mechanism, setup, load, false);
 
         // The law ignores timeouts. If it predicts too little, repeat the run without them to see whether they are the
-        // reason. That run is ten times as long, so that the backlog at the hottest counter can build up.
+        // reason. That run has ten times the time limit, so that the backlog at the hottest counter can build up. Its
+        // limit of operations is the same.
         let may_be_timeouts = mechanism == Mechanism::Optimistic && sample.error < -TOLERANCE;
         let error_without_timeouts = may_be_timeouts.then(|| {
             let setup = Setup {

@@ -1,8 +1,8 @@
 //! The comparison of a received frame with the writes of this site that its author had not seen. Only the writes of
 //! the current incarnation count.
 //!
-//! `SET` and `INCR` record no claims, because they must stay fast. Their races are found from the dots of their
-//! values in the keyspace.
+//! `INCR` and a `SET` without options record no claims, because they must stay fast. Their races are found from the
+//! dots of their values in the keyspace.
 //!
 //! A *check* is the unit of the detector's budget: about one comparison of a change or of a member.
 
