@@ -1,4 +1,4 @@
-//! Decodes the value of one key from any of its RDB encodings.
+//! Decodes the value of one key from the RDB encodings of Redis 6.2 and later, and of Valkey.
 
 use std::borrow::Cow;
 

@@ -1,7 +1,8 @@
 //! The programs and libraries that the checks need, and where they are.
 //!
 //! Existing tools are left alone. [`ensure`] lists the missing ones, asks for confirmation, and installs them. Tools
-//! that need no system-wide installation go into `target/tools`, `~/.cache/quipu` or cargo's own directory.
+//! that need no system-wide installation go into `target/tools`, `~/.cache`, a project's `node_modules` or cargo's own
+//! directory.
 
 mod install;
 pub(crate) mod toolchain;

@@ -14,7 +14,7 @@ fn write(text: &mut Text, who: ReplicaId, lines: u64, at: fn(usize, u64) -> usiz
     }
 }
 
-/// Checks that a join scans a linear number of text runs (spans of characters), in both directions.
+/// Checks that a join scans a linear number of runs (consecutive insertions of one replica), in both directions.
 fn assert_joining_is_cheap(position: &str, at: fn(usize, u64) -> usize) {
     assert_growth(
         &format!("text: join n lines each, {position}"),

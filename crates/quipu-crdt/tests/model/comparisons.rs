@@ -64,7 +64,8 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
     };
     assert_equal_only_to_counterpart(&contexts(false), &contexts(true));
 
-    // The dot store is a list up to 32 values, and pages beyond. Both are reached by growing and by shrinking.
+    // A `DotFun` changes its representation when it grows beyond 32 values, and changes back when it shrinks to 8.
+    // Equal stores of 31 or 32 values are therefore compared across the two representations.
     let counts = [0, 1, 2, 3, 31, 32, 33, 34, 100];
     let grown = |count| set(count).store().clone();
     let shrunk = |count| {

@@ -28,7 +28,8 @@ pub struct Reading {
 }
 
 /// Finds the message at which a run goes wrong, and makes the first cause in `checked` point to it. A cause that
-/// already explains a message stays as it is. `run` is the complete, traced run of `failing`.
+/// already explains a message stays as it is, and nothing is marked unless the workload's check or a check of the reads
+/// has failed. `run` is the complete, traced run of `failing`.
 ///
 /// Returns the value of the receiver after each delivery, where it can be probed. Does nothing for a run of more than
 /// 128 operations.

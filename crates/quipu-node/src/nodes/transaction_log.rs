@@ -18,7 +18,7 @@ use crate::{Cx, ErrorKind, Event, MicroKind, MicroOperation, Node, Reply, Reques
 ///
 /// The log grows with each transaction and is never shortened.
 ///
-/// *With late checks*, the node refuses a transaction if another node has just written one of its keys, but checks this
+/// *With late checks*, the node refuses a transaction that writes a key which another node has just written, but only
 /// after it has added the transaction to the log. Others then read the writes of a transaction that failed: *G1a*.
 #[derive(Debug)]
 pub struct TransactionLog {

@@ -95,7 +95,8 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     })
 }
 
-/// Fails if the arguments are invalid, or if the session's state does not allow the command.
+/// Fails if the arguments are invalid, if a key has the prefix that the server reserves, or if the session's state does
+/// not allow the command.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 fn check_call(session: &Session, call: Routed<'_>) -> Result<(), Rejection> {
@@ -153,8 +154,9 @@ fn is_for_witness(command: &CommandSpec) -> bool {
         .any(|name| command.name.split('|').next() == Some(name))
 }
 
-/// Returns true if a command must wait: for eviction to free memory, for the clock to be verified, for the disk to
-/// catch up, or for the end of `CLIENT PAUSE`. In the case of the disk, it also requests a commit.
+/// Returns true if a command must wait: for eviction to free memory, for a peer's time after a start or a long pause,
+/// for the disk to catch up, or for the end of `CLIENT PAUSE`. In the case of the disk, it also requests a *commit*,
+/// which appends the latest changes to the WAL.
 #[cold]
 fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &CommandSpec) -> bool {
     let uses_time = command.is_store() || command.writes || command.has(flag::NEEDS_CLOCK);
@@ -176,7 +178,8 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
         && (is_write || global.pause.is_for_all() && !command.has(flag::ALLOW_PAUSED))
 }
 
-/// Returns true if a command must [wait](wait_for_room) because it can publish and the queues are full.
+/// Returns true if a command must [wait](wait_for_room) because it can publish and the queues are full, or another
+/// site is overloaded.
 #[cold]
 fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
     let Routed { command, args, .. } = call;

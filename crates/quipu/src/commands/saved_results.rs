@@ -19,7 +19,7 @@ pub(super) fn is_real_time_run(dir: &Path) -> bool {
     dir.join(RESULTS).is_file() && !dir.join(saved::FILE_NAME).exists()
 }
 
-/// Prints the results. Returns the exit code of the verdict.
+/// Prints the results. Returns the exit code of the verdict, or `CRASH` if a node exited by itself during the run.
 pub(super) fn show(dir: &Path, as_json: bool) -> Result<u8, Exit> {
     let path = dir.join(RESULTS);
     let unreadable =

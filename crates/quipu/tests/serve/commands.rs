@@ -94,7 +94,7 @@ impl Tree {
 /// Returns the reply to `COMMAND` by the name of the command or subcommand, normalized for a comparison.
 ///
 /// Tips and the notes of key specifications are removed, because Quipu has none. So are arities that have changed since
-/// Redis 7.0. Nested subcommands are replaced by their names.
+/// Redis 7.0. Nested subcommands are replaced by their sorted names, without the newer and the unsupported ones.
 fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
     let mut all = BTreeMap::new();
     let mut rest = Tree::from_call(client, "COMMAND").parts;

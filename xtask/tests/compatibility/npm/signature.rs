@@ -115,7 +115,8 @@ pub(super) fn method_lines(class: &str, method: &ImplItemFn, aliases: &Aliases) 
     function_lines(&class, &method.attrs, &method.sig, aliases)
 }
 
-/// Returns the API lines of a function: its argument types, its required arguments, and its return type.
+/// Returns the API lines of a function: its argument types, its required arguments, and its return type. A getter
+/// has only a line for its type, and a constructor has none for its return type.
 ///
 /// `prefix` is empty for a free function, and `Class.` or `static Class.` for a method.
 pub(super) fn function_lines(

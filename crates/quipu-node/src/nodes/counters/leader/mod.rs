@@ -27,7 +27,7 @@ pub enum Conversation {
     Add,
     /// Read, compute, compare-and-swap. After a rejection, back off and start again.
     Swap,
-    /// Lock and read, compute, write and unlock.
+    /// Lock and read, compute, then *commit*: write and unlock in one message.
     Lock,
     /// Read, compute, write. Loses updates.
     Write,
