@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use crate::row::{Role, Unit};
 use crate::run::{Measured, Plan};
 
-/// Returns the document: the plan, then the rows as in the table, in nanoseconds, bytes or percent.
+/// Returns the document: the number and length of samples, then each benchmark's results, in nanoseconds, bytes or
+/// percent.
 pub fn document(plan: &Plan, rows: &[Measured]) -> Value {
     json!({
         "rounds": plan.rounds,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_laws::{Operations, Past, Record, Replica};
 
-/// An edit of a text. Positions are taken modulo the number of characters, or that number plus 1 for an insertion.
+/// An operation on a text. Positions are taken modulo the number of characters, or that number plus 1 for an insertion.
 #[derive(Clone, Debug)]
 pub(crate) enum Edit {
     /// Insert the replica's next character at this position.
@@ -18,12 +18,12 @@ pub(crate) enum Edit {
 
 use Edit::{Insert, Remove};
 
-/// Returns the edits of an exhaustive search.
+/// Returns the operations of an exhaustive search.
 pub(crate) fn alphabet() -> Vec<Edit> {
     vec![Insert(0), Insert(1), Remove(0)]
 }
 
-/// Returns the additional edits of random executions.
+/// Returns the additional operations of random executions.
 pub(crate) fn extra_operations() -> Vec<Edit> {
     vec![
         Insert(2),

@@ -8,7 +8,7 @@ use quipu_laws::{Delivery, Past, Replica, Subject};
 
 use crate::characters::{self, Edit};
 
-/// An edit of a set.
+/// An operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SetEdit {
     Add(u8),

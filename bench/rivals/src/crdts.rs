@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdts::{CmRDT, CvRDT, MVReg, map, orswot};
 use quipu_laws::{Delivery, Past, Replica, Subject};
 
-/// An edit of a set.
+/// An operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SetEdit {
     Add(u8),
@@ -88,7 +88,7 @@ impl<const MERGES: bool> Subject for Orswot<MERGES> {
     }
 }
 
-/// An edit of a map.
+/// An operation on a map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MapEdit {
     Put(u8, u8),

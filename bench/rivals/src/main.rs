@@ -92,7 +92,7 @@ fn cases() -> Vec<Case> {
     ]
 }
 
-/// Returns weights for edits and partitions only. Each case adds the kind of exchange that its type documents.
+/// Returns weights for local operations and partitions only. Each case adds the exchange that its type documents.
 fn edits() -> Weights {
     Weights {
         edit: 8,

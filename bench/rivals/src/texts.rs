@@ -1,6 +1,6 @@
 //! Adapters for two text types: `y-octo` replicates by updates, and `abyo-crdt` by operations or by merging states.
 //!
-//! A view is the set of characters, so the specification ignores their order. Replicas must still agree on the order.
+//! The specification checks only the set of characters, not their order. Replicas must still agree on the order.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The rows for the G-Counter and the PN-Counter.
+//! The benchmarks of the G-Counter and the PN-Counter. Each is a *row* of the table of results.
 //!
 //! A join has two *sides*, 0 and 1. In most rows both know the same replicas, and each has the higher count for half of
 //! them.
@@ -33,7 +33,7 @@ pub(crate) const NOTES_PN: &str =
 
 /// Number of replicas of a large counter.
 const MANY: usize = 1_000;
-/// The number of increments in a batch.
+/// The number of increments between two readings of the clock.
 const CALLS: usize = 1_000;
 
 pub(crate) fn rows() -> Vec<Row> {

@@ -1,4 +1,4 @@
-//! The tasks that are measured.
+//! The benchmarks. Each is a *row* of a table of results.
 
 mod counters;
 mod floors;

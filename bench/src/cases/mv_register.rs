@@ -116,7 +116,7 @@ fn write() -> Row {
         .target(Target::Fastest)
 }
 
-/// Measures the join of two registers with `siblings` values each. A batch has `inputs` joins.
+/// Measures the join of two registers with `siblings` values each. It times `inputs` joins together.
 fn join(work: &str, siblings: usize, inputs: usize) -> Row {
     let batch = Batch::of_inputs(inputs);
     Row::new(MV_REGISTER, work, Unit::Time)

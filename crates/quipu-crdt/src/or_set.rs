@@ -61,7 +61,8 @@ use index::{Index, hash_of};
 #[derive(Clone)]
 pub struct OrSet<T> {
     elements: DotFun<T>,
-    /// An index from elements to their dots. It exists if and only if `elements` is stored in pages, not as a list.
+    /// An index from elements to their dots. It exists if and only if `elements` has the representation of `DotFun` for
+    /// many values, not the short list.
     index: Option<Box<Index>>,
 }
 
@@ -228,7 +229,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         }
     }
 
-    /// Builds the index if the elements are stored in pages, and drops it if they are a list.
+    /// Builds the index if the elements have the representation for many values, and drops it if they are a list.
     #[inline(never)]
     fn rebuild_index(&mut self) {
         let elements = &self.elements;

@@ -1,6 +1,6 @@
 //! Pairs and triples of dot stores are dot stores: see [`OrMap`](crate::OrMap) for their use.
 //!
-//! One writer numbers the changes of all parts, so a dot is alive in at most one part.
+//! One `Writer` numbers the changes of all parts, so a dot is alive in at most one part.
 
 use crate::{CausalContext, Dot, DotStore, Lattice};
 

@@ -300,8 +300,8 @@ mod wire {
     }
 
     impl<'de> Deserialize<'de> for ResettableCounter {
-        /// Rejects counters that no replica writes: empty rows, steps of 0, and runs that overlap, descend or
-        /// should be one.
+        /// Rejects counters that no replica writes: a replica without runs, steps of 0, and runs that overlap,
+        /// descend or should be one.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             deserializer.deserialize_map(RowsVisitor)
         }

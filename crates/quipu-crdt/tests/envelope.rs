@@ -1,4 +1,5 @@
-//! The envelope of `wire`: the format version and the kinds in front of a state, and the errors of decoding.
+//! The envelope of `wire`: the format version and the type tags (*kinds*) in front of a state, and the errors of
+//! decoding.
 
 use quipu_crdt::wire::{DecodeError, Kind, decode, decode_at_most, encode};
 use quipu_crdt::{

@@ -54,7 +54,7 @@ pub(crate) trait Library: 'static {
         Self::save(document)
     }
 
-    /// Creates a live document from the result of [`Self::encode_history`].
+    /// Creates an editable document from the result of [`Self::encode_history`].
     fn replay(bytes: &[u8]) -> Result<Self::Document, Error> {
         Self::load(bytes)
     }

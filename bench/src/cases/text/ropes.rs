@@ -36,7 +36,7 @@ pub(crate) fn crop(session: &Rc<Session>) -> Result<Sampler, Error> {
     )
 }
 
-/// Returns a sampler that applies all edits of a recorded editing session to a new rope, and checks the final text.
+/// Returns a `Sampler`, which times all edits of a recorded editing session on a new rope, and checks the final text.
 fn edit_sampler<R: 'static>(
     session: &Rc<Session>,
     new: fn() -> R,

@@ -264,7 +264,7 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, E
     })
 }
 
-/// Decodes bytes into a live document, and reads its text.
+/// Decodes bytes into an editable document, and reads its text.
 fn decode_and_read<L: Library>(
     session: Rc<Session>,
     bytes: Vec<u8>,

@@ -15,7 +15,7 @@ pub enum RightsError {
     Insufficient(InsufficientRights),
     /// A transfer from a replica to itself.
     ToItself,
-    /// The two replicas of an inheritance are not different incarnations of one node. Their order is not checked.
+    /// The two replicas passed to `inherit` are not different incarnations of one node. Their order is not checked.
     #[doc(alias = "NotAnEarlierIncarnation")]
     NotAnEarlierLife {
         /// The replica whose rights were requested.

@@ -42,7 +42,7 @@ impl<'de> Deserialize<'de> for Row {
 }
 
 impl<'de> Deserialize<'de> for BoundedCounter {
-    /// Rejects counters that no replica writes: an empty row, two rows of one replica, a gift to oneself,
+    /// Rejects counters that no replica writes: an empty row, two rows of one replica, a transfer to oneself,
     /// and, in binary formats, rows out of order. Accepts a row that has used more rights than it got,
     /// because joins produce it if a replica sold twice: see [`BoundedCounter::oversold`].
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

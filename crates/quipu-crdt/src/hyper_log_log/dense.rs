@@ -1,5 +1,8 @@
 //! All registers, 6 bits each.
 //!
+//! The *rank* of a hash is the position of the first 1 after the bits that select its register. A register holds the
+//! largest rank of its hashes.
+//!
 //! 32 registers make a block of three words. The first word holds the lower 4 bits of registers 0 to 15, and the second
 //! word the lower 4 bits of registers 16 to 31. The third word holds the upper 2 bits: its nibble i has register i in
 //! the lower half and register 16 + i in the upper half. So no part of a register straddles a word, a block is exactly

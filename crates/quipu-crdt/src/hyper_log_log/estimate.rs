@@ -26,7 +26,7 @@ pub(super) struct Harmonic<const PRECISION: u8> {
 }
 
 impl<const PRECISION: u8> Harmonic<PRECISION> {
-    /// The highest value of a register. It is the rank of a hash whose bits after the register index are all zero.
+    /// The highest value of a register. It comes from a hash whose bits after the register index are all zero.
     pub(super) const FULL: u8 = 64 - PRECISION + 1;
 
     const COUNT: u32 = 1 << PRECISION;

@@ -1,5 +1,5 @@
 //! A hash table with linear probing, for the sparse representation (the *list*, see `sparse.rs`). An *entry* is the
-//! index and the rank of a register that is above zero.
+//! index and the value (*rank*) of a register that is above zero.
 //!
 //! Register indexes are already hashes, so an entry's *home* slot is its register index scaled to the size of the
 //! table. The load factor is at most one half, so operations take O(1), or O(entries) if an attacker chose the hashes.

@@ -1,5 +1,5 @@
 //! The encoding of sketches: the parameters, then the registers in the representation that they have in
-//! memory.
+//! memory. The *rank* of a register is its value.
 //!
 //! Human-readable formats get `{"precision": 11, "key": 0, "registers": {"listed": [[3, 1], [70, 2]]}}`,
 //! pairs of register and rank; or `{"all": [0, 2, ...]}`, every register. In binary formats, an entry of the

@@ -6,6 +6,8 @@
 //! traversal: *left children, the character, right children*. Left children are in id order. Right children are ordered
 //! by right origin, farthest first, and then by id.
 //!
+//! A *gap* is a position between two characters.
+//!
 //! *Cost.* Runs are scanned one by one, but only runs that were inserted concurrently at the same position. A left
 //! child searches for its position from the right. Otherwise, everybody who writes at the top of a text would have to
 //! scan, line by line, everything that others have written there.

@@ -1,5 +1,5 @@
 //! Invariants of a text's data structure, the *document*. After any change, its parts are checked against each other:
-//! the tree of spans, the index by id, the cursor and the pending changes.
+//! the tree of spans, the index by id, the position of the last edit and the pending changes.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

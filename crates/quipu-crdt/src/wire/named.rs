@@ -27,7 +27,7 @@ use super::{DecodeError, Encoded, Kind, VERSION};
 ///
 /// # Format
 /// ```text
-/// 1, 19        the version of the encoding, and the kind
+/// 1, 19        the version of the encoding, and the type tag
 /// count        the number of parts; all numbers are LEB128
 /// then         for each part, ascending by name: length, name in UTF-8, length, the part's own encoding
 /// ```
@@ -40,7 +40,7 @@ impl Named {
     /// Splits bytes into their parts. The parts themselves are checked by [`Named::get`].
     ///
     /// # Errors
-    /// [`DecodeError`] if the bytes have another version or kind, or are malformed.
+    /// [`DecodeError`] if the bytes have another version or type, or are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let body = match *bytes {
             [found, ..] if found != VERSION => return Err(DecodeError::Version { found }),

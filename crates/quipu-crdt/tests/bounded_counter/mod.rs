@@ -231,7 +231,7 @@ fn invalid_states_are_rejected() {
         sorted
     );
 
-    // Version and kind, then two rows: name, incarnation, created, consumed, transfers.
+    // Format version and type tag, then two rows: name, incarnation, created, consumed, transfers.
     let bytes = wire::encode(&state);
     let a_row = *b"\x01a\x01\x01\x00\x01\x01b\x01\x01";
     let b_row = *b"\x01b\x01\x00\x01\x00";

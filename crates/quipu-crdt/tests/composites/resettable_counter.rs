@@ -35,7 +35,7 @@ fn it_counts_and_a_reset_removes_what_was_seen() {
     );
 }
 
-/// A reset that has seen any subset of the steps removes exactly these, whatever runs they are part of.
+/// A reset that has seen any subset of the steps removes exactly these, however equal steps are grouped in memory.
 #[test]
 fn a_reset_is_exact_for_every_part_of_the_steps() {
     let alice = replica("alice");

@@ -33,8 +33,8 @@ fn memory_follows_the_live_elements() {
             "{thin} bytes for four of {count}, {few} for four"
         );
     }
-    // Nine elements are too many to return to the small representation. The set had 157 pages of 64 dots, and a large
-    // hash table.
+    // Nine elements are too many to return to the small representation. The set had 157 pages (ranges of 64 dots that
+    // are stored together), and a large hash table.
     let nine = retained_bytes(|| thinned(157 * 64, 157 * 64 / 9 + 1));
     assert!(nine < 4_000, "{nine} bytes for nine elements");
     let all_at_once = retained_bytes(|| thinned(5_000, 1).joined(&thinned(5_000, 500)));

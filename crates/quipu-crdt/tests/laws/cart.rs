@@ -1,6 +1,6 @@
 //! The shopping cart: quantities and notes by product, and the open orders.
 //!
-//! A command is *in force* until a later command undoes it.
+//! A command is *in force* until a later command undoes it. A *past* is the set of commands that a replica knows.
 
 use std::collections::BTreeMap;
 

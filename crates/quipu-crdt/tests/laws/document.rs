@@ -36,7 +36,7 @@ pub(crate) struct Location {
 
 type View = BTreeMap<String, Location>;
 
-/// The expected view. A location holds the operations that no known assignment or removal of it or of its parent had
+/// The expected value. A location holds the operations that no known assignment or removal of it or of its parent had
 /// seen. A container exists as long as its assignment or anything in it remains.
 fn view(past: Past<'_, Command>) -> View {
     let mut view = View::new();

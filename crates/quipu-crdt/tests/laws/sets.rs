@@ -154,7 +154,7 @@ tests!(map_of_rw_sets: Causal<OrMap<String, RwSet<String>>>);
 tests!(map_of_maps: Causal<OrMap<String, OrMap<String, OrSet<String>>>>; compare);
 tests!(map_of_pairs: Causal<OrMap<String, (OrSet<String>, ResettableCounter)>>);
 
-/// `OrSet` exercises the core that all causal types share, so the long search uses larger bounds for it.
+/// `OrSet` exercises the core that all causal types share, so the long exhaustive search uses larger bounds for it.
 #[test]
 fn longer_executions_of_a_set_with_a_restart() {
     let bounds = Bounds {

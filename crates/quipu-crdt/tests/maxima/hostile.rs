@@ -88,7 +88,7 @@ fn an_unreachable_sketch_is_rejected() {
         json!({ "precision": 4, "key": 7 }),
     ]);
 
-    // The same in binary: a gap past the end, a rank of 0, a list too long, too few bytes.
+    // The same in binary: a register past the end, a listed register of 0, a list too long, too few bytes.
     for bytes in [
         &[4, 7, 0, 1, 0x81, 8][..],
         &[4, 7, 0, 1, 64],

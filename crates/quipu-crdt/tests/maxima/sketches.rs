@@ -174,7 +174,7 @@ fn the_representation_is_a_function_of_the_registers() {
     at::<18>(1024);
 }
 
-/// Tests both sides of the sizes at which a list becomes a table and the table grows.
+/// Tests both sides of the sizes at which the sparse representation becomes a hash table and the table grows.
 #[test]
 fn the_order_of_adding_leaves_no_trace() {
     let hasher = foldhash::fast::FixedState::default();

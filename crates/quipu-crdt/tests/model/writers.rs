@@ -1,4 +1,4 @@
-//! The dots that a writer records, for dots that are created and removed in any order.
+//! The dots that a `Writer` records, for dots that are created and removed in any order.
 
 use quipu_crdt::{Causal, CausalContext, Dot, DotStore, Lattice, OrSet, ReplicaId, Writer};
 

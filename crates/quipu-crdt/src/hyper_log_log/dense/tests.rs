@@ -23,7 +23,7 @@ fn unpacked(all: &Dense<PRECISION>) -> Vec<u8> {
     (0..LANES).map(|index| all.get(index)).collect()
 }
 
-/// Tests each pair of ranks in one register, among neighbours that change with it.
+/// Tests each pair of values in one register, among neighbours that change with it.
 #[test]
 fn a_register_is_raised_and_joined_independently_of_its_neighbours() {
     for one in 0..=MAX_RANK {
@@ -54,7 +54,7 @@ fn a_register_is_raised_and_joined_independently_of_its_neighbours() {
     }
 }
 
-/// Raises two registers that share a nibble to the same rank. `includes` and `join` must notice both.
+/// Raises two registers that share a nibble to the same value. `includes` and `join` must notice both.
 #[test]
 fn both_halves_of_a_block_are_compared() {
     for lane in 0..16 {

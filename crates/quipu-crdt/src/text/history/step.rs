@@ -356,7 +356,7 @@ fn restore(
     Ok((runs, Renames(renames)))
 }
 
-/// The characters of a range, span by span, each part with the gap after it. Ends at a character that has no
+/// The characters of a range, span by span, each part with the position after it. Ends at a character that has no
 /// position in this text.
 fn parts_with_gaps(
     sequence: &Sequence,

@@ -22,7 +22,7 @@ const LEFT: u8 = 4;
 const LEFT_OWN: u8 = 8;
 /// The right origin is stored by id. Without this flag or `RIGHT_NEXT`, it is the end of the document.
 const RIGHT: u8 = 16;
-/// The run's text was dropped. Only its number of characters is stored.
+/// The run is deleted, and its text was dropped. Only its number of characters is stored.
 const DROPPED: u8 = 32;
 /// The change has deletions.
 const DELETED: u8 = 64;

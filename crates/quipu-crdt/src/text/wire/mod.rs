@@ -8,7 +8,8 @@
 //!   position.
 //! - The *saved* encoding has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.
 //!
-//! The *short* encoding is the delta encoding without version, kind and length. Only [`Text::encode_short`] writes it.
+//! The *short* encoding is the delta encoding without the format version, the type tag and the length. Only
+//! [`Text::encode_short`] writes it.
 //!
 //! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which
 //! may have been dropped).

@@ -123,7 +123,7 @@ impl Text {
     }
 }
 
-/// Strips the version, kind and length from `bytes`. Returns `None` unless the rest is a saved encoding.
+/// Strips the format version, type tag and length from `bytes`. Returns `None` unless the rest is a saved encoding.
 fn saved_encoding(bytes: &[u8]) -> Option<&[u8]> {
     let mut input = Input::new(bytes.strip_prefix(&[VERSION, Kind::Text as u8])?);
     let size = input.number_usize().ok()?;

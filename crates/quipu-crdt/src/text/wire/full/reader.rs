@@ -282,7 +282,7 @@ struct Contents<'a> {
 }
 
 impl Contents<'_> {
-    /// Builds the tree. Also returns the leaf in which each piece begins.
+    /// Builds the B-tree of spans. Also returns the leaf in which each piece begins.
     fn fill(
         mut self,
         pieces: &[Piece],

@@ -3,7 +3,8 @@
 //! A *piece* is a part of a run whose characters are adjacent in the text. Pieces are written in the order of the text,
 //! and refer to earlier ones on a stack. The parent module describes the format.
 //!
-//! The *edge* is the origin that stands for the start or the end of the text.
+//! The *edge* is the origin that stands for the start or the end of the text. *Leaves* are those of the text's B-tree
+//! of spans.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
