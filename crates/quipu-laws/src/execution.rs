@@ -3,8 +3,9 @@
 //! A *script* is a list of [`Step`]s. A replica *knows* the operations that it made or received; they are its *visible*
 //! operations. *Bottom* is the empty state, the least element of the lattice.
 //!
-//! A *tag* is the number by which a script refers to the delta of an edit. The *specification* computes the expected
-//! value from the known operations. The *oracle* is a reference implementation whose state the type carries along.
+//! A *tag* is the number by which a script refers to the delta of an operation. The *specification* computes the
+//! expected value from the known operations. The *oracle* is a reference implementation whose state the type carries
+//! along.
 
 use std::collections::BTreeMap;
 
@@ -49,11 +50,11 @@ pub(crate) struct Tally {
 /// One run of a script.
 pub(crate) struct Execution {
     new_state: NewState,
-    /// The empty state of an extra replica that never edits. The checks join other states into it.
+    /// The empty state of an extra replica that makes no operations. The checks join other states into it.
     bottom: State,
     history: History<Operation>,
     hosts: Vec<Host>,
-    /// The deltas so far, by the tag of their edit.
+    /// The deltas so far, by the tag of their operation.
     messages: BTreeMap<u32, Message>,
     /// One state for each distinct set of known operations, including the states formed by single deltas. If replicas
     /// share ids, all states are kept.
@@ -110,7 +111,7 @@ impl Execution {
     }
 
     /// Runs one step and checks its result. Does nothing if the step does not apply, for example across a partition.
-    /// Edits are skipped once the history is full.
+    /// Operations are skipped once the history is full.
     pub(crate) fn step(&mut self, step: &Step) -> Result<(), Broken> {
         match step {
             Step::Edit { .. } if self.history.is_full() => Ok(()),
@@ -506,7 +507,7 @@ impl Execution {
         )
     }
 
-    /// Lets every replica pull from every other, twice, and checks that they have converged.
+    /// Lets every replica join the whole state of every other, twice, and checks that they have converged.
     fn exchange_states(&mut self) -> Result<(), Broken> {
         let count = self.hosts.len();
         for _ in 0..2 {

@@ -176,7 +176,8 @@ impl<O> History<O> {
     }
 }
 
-/// The part of a history that one replica, the *observer*, knows. A specification computes a view from it.
+/// The part of a history that one replica, the *observer*, knows. A specification computes the observer's expected
+/// value from it.
 #[derive(Debug)]
 pub struct Past<'a, O> {
     history: &'a History<O>,

@@ -11,11 +11,11 @@ pub enum Law {
     Oracle,
     /// Replicas that know the same operations have equal states, however they learned them.
     EqualKnowledge,
-    /// The state after an edit equals the previous state joined with the edit's delta.
+    /// The state after an operation equals the previous state joined with the operation's delta.
     DeltaIsTheChange,
-    /// An edit that returns no delta has changed nothing.
+    /// An operation that returns no delta has changed nothing.
     NoDeltaNoChange,
-    /// An edit or a join only adds knowledge: joining the earlier state again changes nothing.
+    /// An operation or a join only adds knowledge: joining the earlier state again changes nothing.
     Inflationary,
     /// `a ⊔ b = b ⊔ a`.
     Commutative,

@@ -132,7 +132,7 @@ impl Reached<'_> {
     /// `b`, and that `b` includes it. Does nothing if the type has no `includes`.
     fn check_difference_size(&self, delta: &State, lacks_nothing: bool) -> Result<(), Broken> {
         let Self { a, b, bottom, .. } = *self;
-        // A type without `includes` may compare only its views, which do not show whether a delta is empty.
+        // A type without `includes` may compare only its visible values, which do not show whether a delta is empty.
         if b.includes(delta).is_none() {
             return Ok(());
         }

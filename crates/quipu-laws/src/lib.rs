@@ -1,10 +1,10 @@
 //! Laws and specifications of replicated data types, checked on executions.
 //!
 //! A type that converges on a wrong value obeys every algebraic law, and laws checked only on independently built
-//! replicas miss most faults. This crate therefore runs **executions**: replicas edit, pull from one another, receive
-//! deltas late, twice, out of order or never, are partitioned, encoded and decoded, and restarted. After every step
-//! each replica must show the value that a **specification** computes from the operations it knows, and all states must
-//! obey the [`Law`]s.
+//! replicas miss most faults. This crate therefore runs **executions**: replicas apply operations, join one another's
+//! states, receive deltas late, twice, out of order or never, are partitioned, encoded and decoded, and restarted.
+//! After every step each replica must show the value that a **specification** computes from the operations it knows,
+//! and all states must obey the [`Law`]s.
 //!
 //! A type becomes a [`Subject`] in a few lines. It need not belong to this project. This example is a set that only
 //! grows:

@@ -2,7 +2,7 @@
 //!
 //! A replica's state, or *local* state, is identified by the replica and its *knowledge*: the operations that it knows.
 //! An operation is identified by the local state in which it was made and its entry in the alphabet. States with the
-//! same identity must be equal; this law is checked on every new path to an identity. Each join, edit and delivery
+//! same identity must be equal; this law is checked on every new path to an identity. Each join, operation and delivery
 //! between two identities therefore runs only once. The search is breadth-first in the number of deliveries.
 //!
 //! The *alphabet* is the list of operations to try, from [`Subject::alphabet`]. To *pull* is to join the whole state of
@@ -127,7 +127,7 @@ struct Search {
     /// The sets of operations that global states refer to by index.
     operation_sets: Vec<Knowledge>,
     operation_set_ids: BTreeMap<Knowledge, u32>,
-    /// Results of earlier joins, edits and deliveries.
+    /// Results of earlier joins, operations and deliveries.
     joins: BTreeMap<(LocalId, LocalId), LocalId>,
     edits: BTreeMap<(LocalId, usize), OperationIndex>,
     deliveries: BTreeMap<(LocalId, OperationIndex), LocalId>,
@@ -230,7 +230,7 @@ impl Search {
         Ok(())
     }
 
-    /// Adds the successors of a state by an edit or a restart to the current level.
+    /// Adds the successors of a state by an operation or a restart to the current level.
     fn enqueue_edits_and_restarts(
         &mut self,
         index: u32,
@@ -648,7 +648,7 @@ impl Search {
         }
     }
 
-    /// Converts an action to a step of a script. The index of an operation serves as the tag of its delta.
+    /// Converts an action to a step of a script. The index of an operation identifies its delta in the script.
     fn step_for(&self, action: Action) -> Step {
         let node = |node: usize| u8::try_from(node).expect("few");
         match action {

@@ -5,7 +5,8 @@ use std::fmt;
 use crate::Random;
 use crate::erased::{Operation, State};
 
-/// One step of a script. A delta is identified by the tag of its edit, so a script stays valid when steps are removed.
+/// One step of a script. A delta is identified by a number of its operation, the *tag*, so a script stays valid when
+/// steps are removed.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     /// A node changes its own state; its delta is called `tag`.
@@ -218,7 +219,7 @@ pub(crate) fn draw_script(
         .collect()
 }
 
-/// Draws one step. `tags` counts the edits so far.
+/// Draws one step. `tags` counts the operations so far.
 fn draw(
     state: &State,
     random: &mut Random,
@@ -266,7 +267,7 @@ fn draw(
 }
 
 /// Draws one of the `tags` tags so far. Half of the time it is among the newest three, because old deltas rarely change
-/// anything. Returns 0, which no delta has, if there was no edit yet.
+/// anything. Returns 0, which no delta has, if there was no operation yet.
 fn draw_tag(random: &mut Random, tags: u32) -> u32 {
     let newest = tags.min(if random.one_in(2) { 3 } else { u32::MAX });
     let age = u32::try_from(random.below(newest.max(1) as usize)).expect("below a u32");

@@ -70,7 +70,7 @@ pub enum Delivery {
     Causal,
     /// Only after everything that their operation had seen, and at most once.
     CausalOnce,
-    /// Never: only whole states are exchanged, and the delta of an edit only shows that it had an effect.
+    /// Never: only whole states are exchanged, and the delta of an operation only shows that it had an effect.
     Never,
 }
 
@@ -83,7 +83,7 @@ pub enum Delivery {
 pub trait Subject: Clone + 'static {
     /// The operations of a client.
     type Operation: Clone + Debug + 'static;
-    /// The result of an edit, for other replicas.
+    /// The result of an operation, for other replicas.
     type Delta: Clone + 'static;
     /// The value that a client sees.
     type View: PartialEq + Debug;

@@ -3,7 +3,7 @@
 //! A node solves a task if it passes test runs with random requests and faults, and then meets the task's requirements
 //! in *scenes*, which are scripted runs. Both see only messages, so the [`Subject`] may be a node in the simulator or a
 //! program in any language. [`grade`] does everything in order. The course's web page instead calls its parts,
-//! [`many`], [`shortest_failure`] and [`assess`], in several workers.
+//! [`many`], [`shortest_failure`] and [`assess`], in several web workers.
 //!
 //! | file | content |
 //! |---|---|
@@ -83,7 +83,8 @@ pub struct Assessment {
 }
 
 /// Grades a node: `runs` test runs with consecutive seeds, then the task's scenes. A run that fails, other than by
-/// being late, ends the test runs; of the scenes, only the merge laws and the trials follow, without progress reports.
+/// converging too slowly, ends the test runs; of the scenes, only the merge laws and the trials follow, without
+/// progress reports.
 ///
 /// `watch` receives the progress. A `Break` before a test run or before the first scene interrupts the grading; between
 /// scenes it is ignored.
@@ -122,7 +123,7 @@ fn decide(
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
     grade: &mut Grade,
 ) -> Result<Verdict, SubjectError> {
-    // The options of the first run that failed only because it missed the deadline.
+    // The options of the first run that failed only because the nodes converged after the quiet time.
     let mut first_late_run = None;
     for done in 0..runs {
         let progress = Progress {

@@ -1,4 +1,4 @@
-//! Grades programs in lock step. The tests in `web/tests` cover each requirement in the simulator.
+//! Grades programs in virtual time. The tests in `web/tests` cover each requirement in the simulator.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

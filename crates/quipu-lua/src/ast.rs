@@ -93,7 +93,8 @@ impl Local {
         })
     }
 
-    /// Returns true if closures must share the variable through a cell. Other variables are captured by copy.
+    /// Returns true if closures must share the variable through a box on the heap (a *cell*). Other variables are
+    /// captured by copy.
     pub(crate) fn needs_cell(&self) -> bool {
         self.is_captured.get() && self.is_assigned.get()
     }

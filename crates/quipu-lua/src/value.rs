@@ -40,7 +40,7 @@ pub enum Value {
     Function(Rc<Closure>),
     /// A coroutine.
     Thread(Rc<Coroutine>),
-    /// The cell through which closures share a captured variable. Programs never see it as a value.
+    /// A *cell*: the box through which closures share a captured variable. Programs never see it as a value.
     #[doc(hidden)]
     Variable(Rc<Variable>),
 }

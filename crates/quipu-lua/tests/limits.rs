@@ -18,7 +18,7 @@ impl Host for NoHost {
     }
 }
 
-/// Runs a program in the smallest possible slices. Returns its results or its error as text, or "paused" once it
+/// Runs a program with pauses as often as possible. Returns its results or its error as text, or "paused" once it
 /// exceeds `steps`.
 fn run(machine: &mut Machine, program: &str, steps: u64) -> String {
     let program = match machine.compile(program.as_bytes(), "test") {
@@ -467,7 +467,7 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     }
 }
 
-/// Replaces random tokens of the store's recorded test scripts. No result may cause a panic.
+/// Replaces random tokens of the recorded test scripts of `quipu-store`. No result may cause a panic.
 #[test]
 fn corrupt_programs_do_not_panic() {
     let recorded = include_str!("../../quipu-store/tests/scripts/recorded.txt");

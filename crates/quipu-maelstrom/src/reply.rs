@@ -119,7 +119,7 @@ pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedRep
         });
     }
 
-    // Every key must be documented or reserved.
+    // Every key must be documented, or be `type`, `msg_id` or `in_reply_to`.
     let fields = shape.fields();
     for (key, value) in body {
         if !is_reserved(key) && fields.iter().all(|(name, _)| *name != &**key) {

@@ -22,7 +22,7 @@ pub fn encode_kv_request(
     write_body(request.kind(), ("msg_id", msg_id), kv_fields(request), out)
 }
 
-/// The fields of an RPC, without the reserved ones.
+/// The fields of an RPC, without `type`, `msg_id` and `in_reply_to`.
 pub(crate) fn kv_fields(request: &KvRequest) -> Vec<(&'static str, Value)> {
     match request {
         KvRequest::Read { key } => vec![("key", key.clone())],

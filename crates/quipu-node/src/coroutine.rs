@@ -1,4 +1,4 @@
-//! Coroutines: sequences of RPCs, written as `async fn`s that run inside a node's step.
+//! Coroutines: sequences of RPCs, written as `async fn`s that run inside `Node::step`, a node's event handler.
 //!
 //! A coroutine takes its inputs by value and a [`Line`] for its RPCs, and returns a value. The node keeps the
 //! coroutine, passes each answer to it, and polls it in the same synchronous step with a no-op waker. The node needs no

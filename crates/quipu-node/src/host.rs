@@ -12,7 +12,7 @@ pub type NodeHost = Seat;
 /// The standard name of [`OpenQuestions`].
 pub type PendingRpcs = OpenQuestions;
 
-/// A node host: a node with the data that its runtime keeps between steps (identity, randomness, number of RPCs).
+/// A node host: a node with the data that its runtime keeps between events (identity, randomness, number of RPCs).
 ///
 /// Both runtimes (the simulator and stdin/stdout) run nodes through this type, so a node behaves the same in both.
 #[doc(alias = "NodeHost")]

@@ -421,7 +421,7 @@ fn a_search_that_gives_up_keeps_the_counterexample_that_it_has_found() {
     };
     assert!(found.is_shortest);
 
-    // The states run out at the start of the second seed.
+    // The search reaches its limit of states at the start of the second seed.
     let (verdict, _) = search_seeds(&[1, 2], stats.states + 1);
     let expected = Counterexample {
         is_shortest: false,

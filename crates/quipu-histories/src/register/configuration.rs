@@ -1,7 +1,7 @@
 //! A configuration of the search: the register's value, and the operations that have taken effect.
 //!
-//! An open operation that will complete occupies one of 128 *slots*. Indeterminate operations with the same action are
-//! interchangeable, and form a *pool*.
+//! An operation that has been invoked and will complete occupies one of 128 *slots*. Indeterminate operations with the
+//! same action are interchangeable, and form a *pool*.
 
 /// The register's value in a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(super) struct Configuration {
     pub(super) required: u128,
     /// For each pool, the number of its operations that have taken effect. Pools without any are left out.
     pub(super) used: Vec<(usize, u32)>,
-    /// The index of this configuration's last entry in the trace, if the search records one.
+    /// The index of this configuration's last entry in the `Trace` of linearized operations, if the search records one.
     pub(super) last: usize,
 }
 

@@ -28,7 +28,7 @@ pub(super) enum Kind {
 pub(super) struct Walk {
     /// The bits of the kinds.
     pub(super) kinds: u8,
-    /// True if the path must not contain two anti-dependencies (*misses*) in a row.
+    /// True for an *alternating* path: one that must not contain two anti-dependencies (*misses*) in a row.
     pub(super) is_alternating: bool,
 }
 

@@ -23,7 +23,7 @@ pub(crate) enum Mistake {
     RemoveClaimsAll,
     /// After losing its state, a node keeps its old replica id.
     SameIdAfterLoss,
-    /// The difference is computed without removals.
+    /// The delta of the changes that another replica lacks leaves out removals.
     DeltaWithoutRemovals,
     /// The encoding drops removed dots from the causal context.
     EncodesOnlyLiveDots,

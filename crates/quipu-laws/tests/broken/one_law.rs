@@ -52,14 +52,14 @@ impl<const LAW: usize> Breaks<LAW> {
             .unwrap_or(0)
     }
 
-    /// Keeps the first known mark, which differs between observers.
+    /// Keeps the first known value of `mark`, which differs between observers.
     fn keep_first_mark(&mut self, other: u8) {
         if self.mark == NO_MARK {
             self.mark = other;
         }
     }
 
-    /// Keeps the winner of two marks, as in rock-paper-scissors. This is commutative, but not associative.
+    /// Keeps the winner of two values of `mark`, as in rock-paper-scissors. This is commutative, but not associative.
     fn keep_stronger_mark(&mut self, other: u8) {
         if self.mark == NO_MARK || (other != NO_MARK && other == (self.mark + 1) % 3) {
             self.mark = other;
@@ -216,7 +216,7 @@ fn assert_found<const LAW: usize>(weights: Weights) {
     assert_eq!(failure.law, LAWS[LAW], "{failure}");
 }
 
-/// Only edits, so that replicas know nothing of one another until the laws join them.
+/// Only local operations, so that replicas know nothing of one another until the laws join them.
 fn only_edits() -> Weights {
     Weights {
         edit: 1,
@@ -286,7 +286,7 @@ fn a_failure_shows_a_short_execution() {
         lines[1].starts_with("  it shows 2, its history says 3"),
         "{story}"
     );
-    // Three operations must meet somewhere; three edits of one replica are the shortest way.
+    // Three operations must meet somewhere; three of one replica are the shortest way.
     assert!(
         lines[2].starts_with("after these steps (3, shrunk from "),
         "{story}"

@@ -1,4 +1,4 @@
-//! The node under test: a state machine in the simulator, or a program in lock step.
+//! The node under test: a state machine in the simulator, or a program in virtual time.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -80,7 +80,7 @@ impl Subject {
         }
     }
 
-    /// A program in lock step.
+    /// A program in virtual time.
     #[cfg(not(target_family = "wasm"))]
     pub fn program(program: Program) -> Self {
         Self {

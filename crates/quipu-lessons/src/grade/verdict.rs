@@ -28,7 +28,7 @@ pub struct Grade {
 pub enum Verdict {
     /// The node solves the task.
     Solved {
-        /// The techniques that it was observed to use.
+        /// The techniques, such as gossip or compare-and-swap, that it was observed to use.
         techniques: Vec<&'static str>,
     },
     /// The test runs pass, but the node misses these requirements.

@@ -1,4 +1,4 @@
-//! The texts and starters of the Gossip Glomers challenges.
+//! The texts and the starting code of the Gossip Glomers challenges.
 //!
 //! The parts of a challenge share a directory, such as `challenges/broadcast` for 3a to 3e.
 

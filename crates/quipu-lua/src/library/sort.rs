@@ -19,7 +19,7 @@ impl Sorter {
         }
     }
 
-    /// Sorts until the meter is out of fuel. Returns true if the list is sorted.
+    /// Sorts until the fuel is used up. Returns true if the list is sorted.
     pub(super) fn run(&mut self, list: &mut [Value], meter: &Meter) -> bool {
         while self.end > 1 && !meter.is_out_of_fuel() {
             if self.begin > 0 {

@@ -60,7 +60,7 @@ pub struct Serving {
     /// experiments without restarts.
     pub seed: Option<u64>,
     /// The directory for the node's records, stored in `NAME.records`. Each record is on the disk before any later
-    /// effect is written, and the node receives it at its next start. By default, records are lost with the process.
+    /// message is written, and the node receives it at its next start. By default, records are lost with the process.
     pub records_in: Option<PathBuf>,
 }
 

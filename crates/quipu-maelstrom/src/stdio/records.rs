@@ -3,8 +3,8 @@
 //! The file consists of a version line and *frames*. Each frame contains all records that were synced together: the
 //! length of the body (4 bytes), a checksum of body and length (8 bytes), and then each record with its length, all
 //! little-endian. A frame is written only once the previous frame is on the disk. So an invalid frame at the end is a
-//! torn write. It is dropped, which is safe because no effect that waited for it has happened. An invalid frame before
-//! an intact frame is corruption, and is reported as an error.
+//! torn write. It is dropped, which is safe because no output that waited for it has been written. An invalid frame
+//! before an intact frame is corruption, and is reported as an error.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};

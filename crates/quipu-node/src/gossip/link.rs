@@ -18,7 +18,7 @@ const MAX_RANGES: usize = 64;
 /// Invariant: the incarnation `boot` of the peer has everything in this node's log up to `acked`, and the ranges in
 /// `acked_ranges`.
 ///
-/// A peer with a new boot number may have lost its state, so the link forgets everything about it. Messages meant for
+/// A peer with a new boot number may have lost its state, so the `Link` forgets everything about it. Messages meant for
 /// the earlier incarnation may still arrive, and the new incarnation acknowledges them. But those messages omit the
 /// changes that came from the earlier incarnation, which the new incarnation may lack. So receipts for positions from
 /// before the restart was noticed are ignored, and the peer must first acknowledge a full state.
@@ -42,8 +42,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Records the peer's boot number, and returns true if the peer has restarted. After a restart, the link is reset,
-    /// and `advance` supplies its `restart_position`.
+    /// Records the peer's boot number, and returns true if the peer has restarted. After a restart, the `Link` is
+    /// reset, and `advance` supplies its `restart_position`.
     pub(super) fn observe_boot(&mut self, boot: u64, advance: impl FnOnce() -> u64) -> bool {
         let restarted = self.boot.is_some_and(|known| known != boot);
         if restarted {

@@ -1,7 +1,7 @@
 //! Gossip: spreads a joinable state to all nodes despite loss, duplication, reordering, partitions and restarts.
 //!
-//! One engine serves every [`quipu_crdt::Lattice`] that implements `Replicated`. The nodes `gossip`, `g-set` and
-//! `broadcast` are thin wrappers around it. It combines two mechanisms:
+//! One implementation serves every [`quipu_crdt::Lattice`] that implements `Replicated`. The nodes `gossip`, `g-set`
+//! and `broadcast` are thin wrappers around it. It combines two mechanisms:
 //!
 //! 1. **Acknowledged push.** A node sends a change to its neighbours in the [`Overlay`] at once. If it has just sent a
 //!    push, it waits for [`GossipSettings::flush`] and sends everything that came in meanwhile. It forwards only
@@ -54,7 +54,7 @@ use log::DeltaLog;
 /// The number of consecutive rounds that may be postponed while deltas keep arriving.
 const MAX_POSTPONED_ROUNDS: u32 = 4;
 
-/// A replicated state, and the engine that spreads it.
+/// A replicated state, and the protocol that spreads it.
 ///
 /// A node passes its start, its peers' messages and its timers to this type, and changes the state with
 /// [`Gossip::update`]. It calls [`Gossip::settle`] once, at the end of every step. Only `settle` sends messages, except

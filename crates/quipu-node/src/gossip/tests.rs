@@ -1,7 +1,8 @@
 //! Tests of the individual mechanisms of gossip. `tests/integration/peers` tests whole clusters.
 //!
-//! `Gossip::settle` ends a step of the node: it sends what is due, and sets the timers. The `failures` of a link count
-//! the retries or digests since the peer last answered. A peer with failures is *silent*.
+//! `Gossip::settle` ends a step of the node: it sends what is due, and sets the timers. The `failures` of a `Link`, the
+//! state of the exchange with one peer, count the retries or digests since the peer last answered. A peer with failures
+//! is *silent*.
 
 use std::sync::Arc;
 

@@ -34,8 +34,8 @@ fn nodes_get_their_verdicts() {
     );
 }
 
-/// A correct cart. Each `add_item` and each `set_quantity` is an entry. Of concurrently set quantities, the largest
-/// counts.
+/// A correct cart. Each `add_item` and each `set_quantity` is an entry of the `Store`. Of concurrently set quantities,
+/// the largest counts.
 fn cart(store: &mut Store, request: &Request) -> Reply {
     match request {
         Request::AddItem { product, quantity } => change_reply(

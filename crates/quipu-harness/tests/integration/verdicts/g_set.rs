@@ -78,7 +78,7 @@ fn send_by_tens((unsent, log): &mut (Vec<Value>, Vec<Value>), cx: &mut Cx<'_>, e
     replicate(log, cx, event, nobody, list);
 }
 
-/// The elements of the log without duplicates.
+/// The distinct elements of `log`, the node's list of added elements.
 fn distinct(log: &[Value]) -> Reply {
     let mut elements = log.to_vec();
     elements.sort_unstable();
