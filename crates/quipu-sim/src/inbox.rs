@@ -22,13 +22,13 @@ pub(crate) struct Inbox<P> {
     /// The arrival time of the message that was read last. Later ones may not overtake it.
     pub(crate) last_arrival: Time,
     /// The number of messages at the front of `arriving` that would have arrived by now if the destination were not
-    /// held.
+    /// paused.
     pub(crate) overdue: usize,
     /// True while deliveries are suspended, because the node is paused.
     pub(crate) is_held: bool,
     /// True while the node is dead.
     pub(crate) is_down: bool,
-    /// The number of calls of [`Inbox::drop_all`]. Actions that were scheduled for an earlier generation are ignored.
+    /// The number of calls of [`Inbox::drop_all`]. The network ignores events that it scheduled before the last call.
     pub(crate) generation: u32,
 }
 
@@ -59,7 +59,7 @@ impl<P> Inbox<P> {
             .collect()
     }
 
-    /// Removes and returns all messages. Starts a new generation, which cancels the actions that were scheduled for
+    /// Removes and returns all messages. Increments `generation`, which cancels the events that were scheduled for
     /// them.
     pub(crate) fn drop_all(&mut self) -> Vec<Envelope<P>> {
         self.generation += 1;

@@ -46,7 +46,7 @@ pub struct NetworkConfig {
 }
 
 impl Default for NetworkConfig {
-    /// No latency, no losses, and hops of 1 ms: a local read takes about 2 ms, as it does in a real run.
+    /// No latency, no losses, and 1 ms of processing time: a local read takes about 2 ms, as it does in a real run.
     fn default() -> Self {
         let hop = Duration::from_millis(1);
         Self {

@@ -1,4 +1,6 @@
 //! The two tasks of a link: one writes batches of messages, and the other one reads messages.
+//!
+//! A *batch* here is the bytes of one write to the connection. A link has one queue for each traffic *class*.
 
 use std::io;
 use std::rc::Rc;

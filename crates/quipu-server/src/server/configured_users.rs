@@ -46,14 +46,15 @@ impl Pending {
         }
     }
 
-    /// Returns the configured users if they are in effect until the range is ready, or `None` if the stored ones are.
+    /// Returns the configured users if they are in effect until the range can store them, or `None` if the stored ones
+    /// are.
     pub(super) fn provisional_users(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
         (site.is_loading() || self.must_replace_stored(site)).then_some(&self.source.users)
     }
 }
 
 impl Server {
-    /// Reads the configured users for a range that has just been opened, and applies them once the range is ready.
+    /// Reads the configured users for a range that has just been opened, and applies them once it can store them.
     /// Until then, [`Pending::provisional_users`] decides which users are in effect.
     pub(crate) fn load_configured_users(&mut self, range: u16) -> Result<(), UserError> {
         let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
@@ -123,7 +124,8 @@ impl Server {
             return;
         }
 
-        // A client that logged in under the provisional users may have used rules that the cluster does not have.
+        // A client that logged in as a configured user before this point may have used rules that the cluster does not
+        // have.
         let users = self.acl.users();
         let is_outdated = |client: &&Rc<Client>| {
             let name = client.user();

@@ -69,7 +69,7 @@ pub(crate) struct Server {
     /// Notified to begin a clean stop, as by `SHUTDOWN`.
     pub(crate) stop: Rc<Notify>,
     evicting: EvictingRange,
-    /// The shards' metadata versions after the latest [`Server::merge_shared`].
+    /// The versions of the shards' reserved keys after the latest [`Server::merge_shared`].
     merged: Merged,
     /// The configured users of each range that has not applied them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
@@ -216,8 +216,8 @@ impl Server {
     }
 
     /// Does the periodic work of [migrations](crate::migration::state). Keeps TTLs held in all shards while a client is
-    /// replaying commands, and otherwise releases a batch of them. Logs the state of the followed Redis, and makes its
-    /// replication fail if this server's ranges have changed.
+    /// replaying commands, and otherwise releases a batch of them. Logs the state of the Redis master that this server
+    /// replicates, and makes that replication fail if this server's ranges have changed.
     fn tick_migration(&mut self) {
         let Global {
             migration,

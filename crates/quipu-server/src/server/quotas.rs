@@ -1,4 +1,6 @@
 //! The request rates and open event streams of HTTP clients that have a token.
+//!
+//! An *account* is the owner of a quota: a client, a key, or a presence entry.
 
 use std::collections::BTreeMap;
 

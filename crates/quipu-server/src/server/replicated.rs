@@ -18,7 +18,7 @@ pub(crate) type Merged = Vec<(MetadataVersion, u8)>;
 
 impl Server {
     /// Copies the latest users and functions to all shards, if those of any shard have changed. Skips a shard that is
-    /// loading, a read replica or being released. Does nothing without sharding, or while a script is paused.
+    /// loading, a read replica or moving to another server. Does nothing without sharding, or while a script is paused.
     ///
     /// After copying, reloads the users. That disconnects clients that have lost their user or a subscribed channel.
     pub(crate) fn merge_shared(&mut self) {

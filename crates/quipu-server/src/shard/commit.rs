@@ -112,8 +112,8 @@ impl Shard {
     }
 
     /// Sends the held replies whose changes are durable. While a change of escrow rights is unsynced, only synced data
-    /// counts as durable, whatever `--fsync` says. If the WAL is stuck, or `--fsync log` has no confirmed offset, a
-    /// reply waits only for its client's own changes.
+    /// counts as durable, whatever `--fsync` says. If the WAL cannot be written, or `--fsync log` does not know how
+    /// much of it the shared log has, a reply waits only for its client's own changes.
     fn release_replies(&mut self, config: &Config) {
         if self.held_replies.is_empty() {
             return;

@@ -32,7 +32,7 @@ const AWAITS_VOTERS: &str =
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
     resume once a third site or a witness has joined, and `quipu home SITE --fixed` keeps a fixed home";
 
-/// The lag of the Raft group's clock from which it is reported, in milliseconds.
+/// The clock lag of the elected home from which it is reported, in milliseconds.
 const LAG_THRESHOLD: u64 = 500;
 
 const CLOCK_LAGS: &str = "the clock of the elected home is behind, so reads see its TTLs end early: it catches \

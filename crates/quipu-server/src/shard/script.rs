@@ -45,7 +45,7 @@ impl From<KillError> for ErrorReply {
     }
 }
 
-/// Returns the clock and the memory gauge against which the budgets of scripts are measured.
+/// Returns the clock and the measure of allocated memory with which the limits of scripts are checked.
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
     Gauges {

@@ -22,7 +22,7 @@ use crate::shard::Shard;
 /// The name under which the state of the shared log is logged, as that of a link.
 pub(crate) const SHARED_LOG: &str = "log";
 
-/// Returns one count of the lookups, summed over all shards.
+/// Returns one counter of the keyspace statistics, summed over all shards.
 fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
     shards.sum(|shard| count(shard.site.keyspace_stats().lookups))
 }
@@ -55,8 +55,8 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
     all
 }
 
-/// Returns whether all shards follow the shared log, and the number of WAL bytes that the log lacks. Returns `None`
-/// without a shared log.
+/// Returns whether all shards reach the shared log and have missed none of its messages, and the number of WAL bytes
+/// that the log lacks. Returns `None` without a shared log.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     server.global.config.shared_log.as_ref()?;
     Some((
@@ -73,7 +73,7 @@ pub(crate) struct SharedLogDown {
     link_state: String,
 }
 
-/// Returns the error if a shard does not follow its shared log.
+/// Returns the error if a shard cannot reach its shared log, or has missed some of its messages.
 pub(crate) fn shared_log_error(server: &Server) -> Option<SharedLogDown> {
     server.global.config.shared_log.as_ref()?;
     let shard = server

@@ -103,7 +103,7 @@ struct DiskState {
     sent: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
-    /// The memory of the writer in bytes.
+    /// The memory of the `WalWriter` in bytes.
     memory: AtomicU64,
     status: Mutex<DiskStatus>,
     /// True from [`Disk::request_sync_once`] until the thread begins that sync.
@@ -131,7 +131,7 @@ struct DiskStatus {
 }
 
 impl DiskState {
-    /// Calls a function with the writer, and publishes the writer's progress.
+    /// Calls a function with the `WalWriter`, and publishes its progress.
     fn with_writer<T>(&self, operation: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
         let synced = writer.synced();

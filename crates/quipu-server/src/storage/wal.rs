@@ -31,7 +31,7 @@ pub(crate) struct FileWal {
     awaited: WalOffset,
     /// The latest frames, which peers read without a file access. A frame stays at least until it is synced.
     recent: VecDeque<CachedFrame>,
-    /// The memory of the recent frames, without their shared values.
+    /// The memory of the recent frames, without the large values that they share with the store.
     recent_bytes: usize,
     /// The end position of each recent frame that shares large values with the store, and the length of those values.
     shared: VecDeque<(WalOffset, usize)>,

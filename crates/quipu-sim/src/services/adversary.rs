@@ -2,10 +2,10 @@
 //!
 //! The store keeps the total order of all operations and inserts each new one as early as possible: after the
 //! caller's own last operation, and only where it contradicts no earlier answer. This has three effects:
-//! - A request that changes nothing (a read, a write of the current value, a refused or identical swap) runs directly
+//! - A request that changes nothing (a read, a write of the current value, a refused or identity swap) runs directly
 //!   after the caller's last operation, on the oldest state that the caller may still see.
 //! - A change also runs directly after the caller's last operation if nobody can see it there: no later operation uses
-//!   its key, or the next such operation is a plain write. The caller then stays on its old state, even if the value is
+//!   its key, or the next such operation is a blind write. The caller then stays on its old state, even if the value is
 //!   fresh. Any other change runs directly after the last operation on its key, by any caller.
 //! - **Liveness:** if a swap would succeed in the past but fails on the newest state, it fails, and the caller moves to
 //!   the newest state. The caller also moves there if a swap's key does not exist yet in the past, or if an old state

@@ -66,7 +66,7 @@ fn restart(sim: &mut Sim) {
     sim.inject(&Fault::Restart(vec![0]));
 }
 
-/// The number of entries in n0's diary.
+/// The number of entries that the `Diary` node n0 has.
 fn entries(sim: &mut Sim) -> Reply {
     sim.request(99, 0, 1, Request::Read);
     sim.run_until(sim.now() + Duration::from_secs(1))
@@ -82,7 +82,7 @@ fn effects_after_a_persist_wait_until_it_is_durable() {
     sim.request(1, 0, 1, Request::Read);
     let first = sim.run_until(ms(100)).unwrap();
     assert_eq!((first.client, sim.now()), (0, ms(10)));
-    // The read was pushed later than the persist, so it waited as well.
+    // The reply to the read was emitted after the persist, so it waited as well.
     let second = sim.run_until(ms(100)).unwrap();
     assert_eq!((second.client, sim.now()), (1, ms(10)));
 }

@@ -3,8 +3,8 @@
 //! A new site cannot tell a first start from the loss of its disk, so it must ask the others:
 //!
 //! - **Only the site at the lowest address creates the cluster.** It recognizes that address by reaching itself there.
-//!   Addresses are compared as text. Sites with another list could choose another founder, so their answers do not
-//!   count.
+//!   Addresses are compared as text. Sites with another list could choose another site to create it, so their answers
+//!   do not count.
 //! - **Every address must answer** as a distinct site that has no cluster and is not joining one. A majority
 //!   would not do: the absent site could be the only one that still has the data.
 //! - **Every site must answer twice as the same incarnation,** the second time after all first answers.

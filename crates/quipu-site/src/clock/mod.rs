@@ -128,7 +128,7 @@ impl Clock {
         before == Some(0) && members > 0 && self.is_unverified()
     }
 
-    /// Returns the periodic decision, or `None` before the start. Freezes the time of a new site that has no links yet.
+    /// Returns the periodic `Due`, or `None` before the start. Freezes the time of a new site that has no links yet.
     pub(crate) fn tick(&mut self, is_new: bool) -> Option<Due> {
         let rule = self.rule.as_ref()?;
         if is_new && self.exchanges.is_empty() {
@@ -192,7 +192,8 @@ impl Clock {
             exchange.due = MonotonicTime::ZERO;
         }
 
-        // An echo can be too late, because monotonic clocks run at slightly different rates.
+        // `echo`, the lower bound on this site's monotonic clock, can be too high, because monotonic clocks run at
+        // slightly different rates.
         let echo = Some(echo.min(rule.monotonic)).filter(|echo| *echo > MonotonicTime::ZERO);
         let is_fresh =
             echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.monotonic));

@@ -116,7 +116,7 @@ impl Vote {
     }
 
     /// Records a reading of the host's clocks, and begins to ignore the wall clock if it has jumped. Returns true if it
-    /// has moved noticeably, so that a decision is due.
+    /// has moved noticeably, so that the time must be chosen again.
     #[inline]
     pub(super) fn read(&mut self, now: Now) -> bool {
         let slew = i128::from((now.monotonic.0 / SLEW).saturating_sub(self.monotonic.0 / SLEW));

@@ -216,8 +216,9 @@ impl Raft {
         }
     }
 
-    /// Steps down if this site can no longer lead. Otherwise probes the followers, and informs the witness. It also
-    /// abandons an overdue transfer of the leadership, and begins one if this site may not vote.
+    /// Steps down if this site can no longer lead. Otherwise asks lagging followers whether they have lost entries, and
+    /// informs the witness. It also abandons an overdue transfer of the leadership, and begins one if this site may not
+    /// vote.
     pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
         let now = self.uptime.now();
         let history_age = self.timeouts(IN_SYNC_WITHIN);

@@ -15,7 +15,8 @@ use crate::protocol::{Append, AppendedEntry};
 /// The total size of unapplied entries at which a leader stops taking proposals.
 pub(super) const MAX_UNAPPLIED_BYTES: usize = 64 << 20;
 
-/// The total size of held entries at which a follower drops further ones.
+/// The total size of *held* entries, which a follower has received but cannot accept yet, at which it drops further
+/// ones.
 pub(super) const MAX_HELD_BYTES: usize = MAX_UNAPPLIED_BYTES;
 
 /// The size at which a message takes no more entries.

@@ -37,7 +37,7 @@ pub(super) struct Leader {
     successor: Option<(NodeName, Position)>,
     /// The entry after whose commit the group's clock jumps forward to this site's clock. No task runs until then.
     catching_up: Option<Position>,
-    /// The monotonic time before which the leader does not try to catch up.
+    /// The monotonic time before which the leader does not try to make the group's clock jump forward.
     next_catch_up: MonotonicTime,
 }
 

@@ -34,7 +34,7 @@ pub struct SentRequest {
 pub enum Cleanup {
     /// [Cancel](Site::cancel_request) the request, which has no outcome yet.
     Cancel(SentRequest),
-    /// [Put back](Site::put_back) the elements in the recorded replies to a task.
+    /// [Put back](Site::put_back) the popped elements in the encoded replies to a task.
     PutBack(Arc<Task>, Vec<u8>),
 }
 
@@ -44,7 +44,7 @@ pub struct BatchResult {
     pub range: u16,
     /// The commands.
     pub task: Arc<Task>,
-    /// The recorded replies, or the error for each command.
+    /// The replies, encoded as a `Recording`, or the error for each command.
     pub replies: Result<Vec<u8>, ForwardError>,
     slots: Vec<Slot>,
 }
@@ -230,7 +230,7 @@ impl Batches {
         }
     }
 
-    /// Appends a slot to the last batch.
+    /// Appends a `Slot` to the last batch.
     pub(super) fn reserve(&mut self, slot: Slot) {
         self.add_bytes(size_of::<Slot>());
         self.last_slots().items.push(slot);

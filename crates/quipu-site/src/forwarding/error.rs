@@ -13,7 +13,7 @@ use crate::protocol::Task;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForwardError {
     /// The home with this name cannot be reached. The name is empty if the key has lost its home since the command was
-    /// planned.
+    /// routed.
     Unreachable(String),
     /// Too many bytes of requests are open at this site.
     NoRoom,

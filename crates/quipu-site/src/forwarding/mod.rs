@@ -549,7 +549,7 @@ impl Forwarder {
         has_same_prefix && (self.has_room(cx.database) || site.is_reachable(&home.site))
     }
 
-    /// Reserves the slot for the reply to what was just pushed.
+    /// Reserves the position in the output for the reply to what was just pushed.
     fn reserve(&mut self, slot: Slot) {
         assert!(
             self.is_pipelining(),

@@ -66,7 +66,7 @@ impl Connection {
             .look_ahead(&self.host, &self.cx, command, &args)
     }
 
-    /// Plans a command and opens a batch for it.
+    /// Asks the forwarder where a command runs, and opens a batch for it.
     fn open(&mut self, line: &str) -> Result<Option<SentRequest>, ForwardError> {
         let Plan::Forward(destination) = self.plan(line) else {
             panic!("{line} is not forwarded");

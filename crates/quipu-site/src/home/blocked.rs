@@ -113,7 +113,7 @@ impl Blocked {
         Some(client)
     }
 
-    /// Resolves each client's keys again after `SWAPDB`, and marks them as ready. The clients keep their tickets.
+    /// Resolves each client's keys again after `SWAPDB`, and marks them as changed. The clients keep their tickets.
     pub(super) fn follow_databases(&mut self, escrow: &mut Escrow, store: &mut Store) {
         for ticket in self.clients.keys().copied().collect::<Vec<_>>() {
             let Some(mut client) = self.take(ticket, store) else {
@@ -137,7 +137,7 @@ impl Blocked {
         self.stalled.insert(name.to_vec());
     }
 
-    /// Marks the stalled keys as ready again.
+    /// Marks the keys that `stall` has recorded as changed, so that their clients are served.
     pub(super) fn resume(&mut self, store: &mut Store) {
         for name in std::mem::take(&mut self.stalled) {
             store.watches.mark_ready(&name);

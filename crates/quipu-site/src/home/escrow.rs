@@ -45,7 +45,8 @@ pub(crate) struct Demand {
 
 /// The clients that wait here for a stock.
 pub(crate) struct Buyers {
-    /// The [ticket](super::blocked::Blocked) of each buyer and the units that it wants, by ascending ticket.
+    /// The [ticket](super::blocked::Blocked) of each buyer, which is its position in the order of arrival, and the
+    /// units that it wants, by ascending ticket.
     pub(super) all: Vec<(u64, i64)>,
     /// The latest ticket of any blocked client.
     pub(super) newest: u64,

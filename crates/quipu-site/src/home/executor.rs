@@ -50,7 +50,7 @@ const MAX_GROWTH: u64 = 256 << 20;
 /// The error for a script that calls a command which the [`Guard`] hides.
 pub const HIDDEN_COMMAND: &str = "ERR Unknown Redis command called from script";
 
-/// The host's permission checks, and its gauges for the time and memory of scripts.
+/// The host's permission checks, and its means to measure the time and memory of scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Checks that a user may run a command, which can be one of a script.
     /// `is_blocking` is true for the command of a client that waits for an element.
@@ -65,7 +65,7 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns true if scripts cannot call the command with this name, whatever their user.
     fn hides(&self, name: &[u8]) -> bool;
 
-    /// Returns the host's gauges for the time and memory budgets of scripts.
+    /// Returns the host's means to measure the time and memory that scripts use.
     fn gauges(&self) -> Gauges;
 }
 
@@ -300,8 +300,8 @@ struct TaskCaller<'a> {
     is_in_script: bool,
     /// True once a command that writes has run.
     has_written: bool,
-    /// The allocated bytes beyond which growing commands fail, not counting a draft's copies. The first such command
-    /// sets it.
+    /// The allocated bytes beyond which commands that need more memory fail, not counting a draft's copies. The first
+    /// such command sets it.
     ceiling: Option<i128>,
     /// The reads of scripts on keys that they do not declare, if the task asks for them for client-side caching.
     reads: Option<ReadList>,

@@ -83,8 +83,8 @@ impl Inbox {
         }
     }
 
-    /// Sets the digests of a queued request's [previews](super::previews), which arrive after the request. Ignores them
-    /// if there are more digests than commands.
+    /// Sets the digests of a queued request's [previews](super::previews), the asking site's own replies to its reads.
+    /// They arrive after the request. Ignores them if there are more digests than commands.
     pub(super) fn add_previews(&mut self, serial: u64, previews: PreviewDigests) {
         // This limits their memory by that of the task.
         let fits = |request: &&mut ReceivedRequest| previews.len() <= request.task.commands.len();

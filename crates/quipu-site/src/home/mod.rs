@@ -132,8 +132,8 @@ pub(crate) struct Homes {
     /// Recent WAL positions, from which the check of a watched key can begin its search.
     positions: Positions,
     limits: Limits,
-    /// The store's incarnation and its revision of the home map when requests and blocked clients were last assigned
-    /// to homes.
+    /// The store's incarnation and the revision of its map from key prefixes to homes, when requests and blocked
+    /// clients were last assigned to homes.
     assigned_revision: Option<(ReplicaId, u64)>,
     /// True if this site is about to stop, and runs no further requests of other sites.
     is_closed: bool,
@@ -508,8 +508,9 @@ impl Homes {
         }
     }
 
-    /// Executes the received requests whose version this site has, if it may decide, and commits the results. Congested
-    /// sites wait. Once `MAX_TURN` has passed, each remaining site gets at most one request run.
+    /// Executes the received requests whose version this site has, if it may decide, and commits the results.
+    /// *Congested* sites, which have too many unconfirmed results, wait. Once `MAX_TURN` has passed, each remaining
+    /// site gets at most one request run.
     fn serve_inboxes(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         let end = self.executor.clock().map(|now| now + MAX_TURN);
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {

@@ -49,7 +49,7 @@ pub(crate) struct Readiness {
     first_tick: Option<MonotonicTime>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
-    /// Whether the site was loading, and whether its shared log was open, at the latest [`Self::update`].
+    /// Whether the site was loading, and whether it was connected to its shared log, at the latest [`Self::update`].
     checked: (bool, bool),
     /// The sites that this site was waiting for at the latest [`Self::update`].
     ahead: Vec<NodeName>,
@@ -254,8 +254,8 @@ impl Readiness {
             return;
         }
 
-        // React at once to a forced move, a loaded snapshot or the opening of the shared log, without waiting for a
-        // tick.
+        // React at once to a forced move, a loaded snapshot or a new connection to the shared log, without waiting for
+        // a tick.
         if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open)
         {
             self.update(&members::others(store), store, sources, now);

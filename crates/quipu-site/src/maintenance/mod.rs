@@ -20,7 +20,7 @@ use crate::shared_log::SharedLog;
 pub(crate) use membership::Membership;
 pub(crate) use values::ValueRequests;
 
-/// Tells the runtime to drop the WAL before `limit`, except for the part that a peer may still need.
+/// Tells the host to drop the WAL before `limit`, except for the part that a peer may still need.
 pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
     let mut on_links = others.to_vec();
     if cx.replica.uses_shared_log() {
@@ -37,7 +37,7 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
 /// determines whether a `FLUSHALL` can be one change, and collects the recently read keys for the peers.
 ///
 /// It can make changes: it folds increments and edits, and replicates the whole of a state in which sites may differ
-/// because clients have shared a writer id.
+/// because several clients have written to it under the same replica id.
 pub(crate) fn collect_garbage(
     others: &[NodeName],
     peers: &mut Peers,

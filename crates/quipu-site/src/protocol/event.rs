@@ -8,14 +8,14 @@ use quipu_store::{FrameError, Rope};
 use super::offset::WalOffset;
 use super::topic::TopicKind;
 
-/// An event that the runtime passes to [`Site::step`](crate::Site::step).
+/// An event that the host passes to [`Site::step`](crate::Site::step).
 #[derive(Clone, Copy, Debug)]
 pub enum Input<'a> {
     /// A tenth of a second has passed.
     Tick,
     /// A message has arrived from a linked site.
     Received(NodeName, &'a [u8]),
-    /// Flow control: the link to a site can take about this many bytes. The runtime sends this every 100 ms, and soon
+    /// Flow control: the link to a site can take about this many bytes. The host sends this every 100 ms, and soon
     /// after a commit.
     Writable(NodeName, usize),
     /// The WAL was synced, or the site [needs a poll](crate::Site::needs_poll). It resumes the work of an elected home,
@@ -33,7 +33,7 @@ pub enum Input<'a> {
     SharedLog(EngineReply<'a>),
 }
 
-/// A request of a site to its runtime.
+/// A request of a site to its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Send a message to a linked site. Messages of one [class](crate::Class) arrive in order until the link ends. A
@@ -160,7 +160,7 @@ pub enum SnapshotStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineRequest {
     /// Begin a *session*: one connection to the engine, which lasts until [`EngineReply::Failed`] or the next `Begin`.
-    /// The runtime no longer answers earlier requests.
+    /// The host no longer answers earlier requests.
     Begin,
     /// Append a message, on condition that this site's previous message has this position. 0 means that the shared
     /// log has no message of this site.
@@ -199,7 +199,7 @@ pub enum EngineReply<'a> {
     Saved,
     /// The session has ended. A request without an answer may have had its effect.
     Failed,
-    /// Flow control: the engine can take the site's next frames. The runtime sends this soon after a commit.
+    /// Flow control: the engine can take the site's next frames. The host sends this soon after a commit.
     Writable,
     /// The engine no longer has the message at this position. It may lack earlier ones too.
     Removed(u64),

@@ -20,7 +20,7 @@ pub enum RaftMessage<'a> {
     Reject {
         /// The term of the rejected message.
         term: Term,
-        /// The round of the rejected message.
+        /// The `round` field of the rejected `Append`.
         round: u64,
         /// The end of the sender's log.
         last: Position,

@@ -129,8 +129,8 @@ pub(crate) fn arg_slices(args: &[ByteBuf]) -> Vec<&[u8]> {
     args.iter().map(|arg| &arg[..]).collect()
 }
 
-/// Returns true if a command begins a deduplicated batch: its result decides whether the rest of the transaction
-/// runs, because the batch may have run before.
+/// Returns true if a command begins a batch of an outbox, as `QUIPU.FROM` does: its result decides whether the rest of
+/// the transaction runs, because the batch may have run before.
 pub fn begins_batch(args: &[&[u8]]) -> bool {
     CommandSpec::find(args).is_some_and(|command| command.begins_batch(&args[1..]))
 }
