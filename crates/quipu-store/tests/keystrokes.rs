@@ -80,7 +80,7 @@ impl Book {
         }
     }
 
-    /// Creates a book whose text has this many characters, plus one typed key.
+    /// Creates a `Book` whose text has this many characters, plus one typed key.
     fn with(characters: usize) -> Self {
         let mut book = Self::empty();
         let paste = book.insert(characters);

@@ -19,7 +19,7 @@ static ALONE: Mutex<()> = Mutex::new(());
 const KEYS: usize = 16_000;
 
 /// Returns a store that has already allocated the race detector's cache, whose size is fixed. It keeps no
-/// recent frames, so measurements leave those out.
+/// frames for a concurrent `FLUSHALL`, so measurements leave those out.
 fn empty_store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.upgrade_format(FORMAT);

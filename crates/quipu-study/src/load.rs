@@ -15,13 +15,13 @@ pub struct Load {
     pub zipf: f64,
     /// The share of reads, from 0 to 1.
     pub reads: f64,
-    /// The change that each add makes: 1 or, with an open pace, -1.
+    /// The change that each add makes: 1 or, in an open loop, -1.
     pub change: i64,
     /// The pace of the users.
     pub pace: Pace,
-    /// True if users go to a random node for each operation. Needs an open pace.
+    /// True if users go to a random node for each operation. Needs an open loop.
     pub roaming: bool,
-    /// The initial value of counter 0, which is added in equal parts at all nodes that have users. Needs an open pace.
+    /// The initial value of counter 0, which is added in equal parts at all nodes that have users. Needs an open loop.
     pub stock: i64,
     /// The time after which users start no more operations.
     pub duration: Duration,

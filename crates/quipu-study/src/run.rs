@@ -1,4 +1,4 @@
-//! One run: the load as a plan of the harness, the nodes of one mechanism, and the resulting history.
+//! One run: the load as input for the harness, the nodes of one mechanism, and the resulting history.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -276,7 +276,7 @@ impl<'a> Users<'a> {
                 (user % self.nodes).into()
             };
             let key = zipf.draw(rng);
-            // A delta of zero is a read.
+            // An amount of zero stands for a read.
             let delta = if rng.chance(load.reads) {
                 0
             } else {

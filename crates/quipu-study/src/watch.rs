@@ -43,7 +43,7 @@ pub struct Tally {
     pub observations: Vec<(Time, NodeId, i64)>,
 }
 
-/// The tally, shared by the nodes of one run and the caller.
+/// The `Tally`, shared by the nodes of one run and the caller.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedTally(Arc<Mutex<Tally>>);
 

@@ -1,4 +1,4 @@
-//! The server's commands that also run in scripts, or at a home. The server's table has these same entries.
+//! The server's commands that also run in scripts, or at a home. The server's command table has these same entries.
 
 use super::{Caller, Script};
 use crate::command::flag::{
@@ -63,7 +63,7 @@ pub(super) const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis co
 
 type ScriptHandler = fn(&mut dyn Caller, Args<'_>, &mut dyn Output) -> Result;
 
-/// The commands that scripts can call without the store's table or the host.
+/// The commands that scripts can call without the store's command table or the host.
 pub(super) static IN_SCRIPTS: [(Spec, ScriptHandler); 4] = [
     (PING, ping),
     (ECHO, |_, args, out| reply(out, args[0])),

@@ -1,7 +1,7 @@
 //! Removing keys when memory is full.
 //!
 //! An eviction is a `DEL` by this site: it removes, at all sites, what this site had seen. A site cannot
-//! drop a key only for itself, because sites with the same changes have the same content. A full site
+//! drop a key only for itself, because sites with the same changes have the same content. A site whose memory is full
 //! therefore evicts for the others as well. It respects their use of keys in three ways. Sites report to each
 //! other which keys are read. A key counts as used when a change of another site arrives. A write that this
 //! site had not seen survives the eviction.

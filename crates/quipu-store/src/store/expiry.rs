@@ -31,7 +31,8 @@ pub(super) struct ExpirySweep {
 impl ExpirySweep {
     /// Returns at most `max` keys whose expiry or cleanup time is after `since` and up to `until`, and that `is_due`
     /// accepts with that time. If `since` is above 0, the search stops at the first rejected key of each index, and
-    /// the next call with the same `since` resumes there. The cleanup time is that of [`Object::cleanup_time`].
+    /// the next call with the same `since` resumes there. After its [cleanup time](Object::cleanup_time), a key may no
+    /// longer need its marks or its hidden values.
     pub(super) fn find(
         &mut self,
         keys: &Keyspace,

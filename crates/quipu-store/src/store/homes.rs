@@ -199,7 +199,7 @@ impl HomeMap {
         self.forced.is_some()
     }
 
-    /// Takes the origin of the forced moves to this site since the last call. [`Forced::Here`] wins if there were
+    /// Takes the site at which moves to this site were forced since the last call. [`Forced::Here`] wins if there were
     /// several.
     pub const fn take_forced(&mut self) -> Option<Forced> {
         self.forced.take()

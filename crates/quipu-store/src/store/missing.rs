@@ -100,7 +100,7 @@ mod tests {
             "the memory of the longest change is not kept"
         );
 
-        // The frames after the head repeat changes that the chunk has. The first patch's base is gone.
+        // The frames after the snapshot's head repeat changes that the chunk has. The first patch's base is gone.
         let mut oslo = Store::restore(id("oslo", 1), 7, &head).unwrap();
         oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0)
             .unwrap();

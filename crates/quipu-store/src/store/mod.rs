@@ -3,7 +3,8 @@
 //! Local changes collect in the *open frame*. *Sealing* ends that frame and queues it for the *host*, the program that
 //! drives the store and does all I/O.
 //!
-//! [`Store`] composes parts, each with its own state and methods. These files have the methods that need several parts:
+//! [`Store`] consists of components, each with its own state and methods. These files have the methods that need
+//! several of them:
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries.
@@ -11,7 +12,7 @@
 //! - `raft_group.rs`: the Raft group of an elected home.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
 //!
-//! The parts:
+//! The components:
 //!
 //! - `outbox.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
@@ -24,7 +25,7 @@
 //! - `batch_errors.rs`: the errors of a batch of commands from an HTTP client.
 //! - `save.rs`: an RDB file in progress.
 //!
-//! Three more parts are in the directories of their features: `draft/state/`, `script/state/` and
+//! Three more components are in the directories of their features: `draft/state/`, `script/state/` and
 //! `replay/state.rs`.
 
 mod answers;
@@ -317,7 +318,7 @@ impl Store {
         self.events.follow_leader(&source.events);
     }
 
-    /// Replaces the history by a copy of `source`'s history, so that both use the same incarnation indexes.
+    /// Replaces the `History` by a copy of that of `source`, so that both use the same incarnation indexes.
     /// The caller must replace the keys too, because their dots have the old indexes.
     pub(crate) fn copy_history(&mut self, source: &mut Self) {
         self.me = source.history.index_of(self.id());
@@ -372,8 +373,8 @@ impl Store {
         }
     }
 
-    /// Raises the format to that of a frame that a draft inherits. Unlike [`Self::upgrade_format`], this seals
-    /// nothing.
+    /// Raises the format to that of a frame that is reapplied to a rebuilt draft. Unlike [`Self::upgrade_format`], this
+    /// seals nothing.
     pub(crate) fn inherit_format(&mut self, format: u8) {
         self.format = self.format.max(format);
     }

@@ -1,11 +1,12 @@
 //! Replication: local changes become frames, and the frames of other sites become changes.
 //!
-//! An ordinary change of a key goes through these parts in order: the feed of a draft, a running save, the records of a
-//! replay, the keyspace, and the clients that watch or track the key. Silent changes and retained expiries skip some.
+//! An ordinary change of a key goes through these stages in order: the feed of a draft, a running save, the records of
+//! a replay, the keyspace, and the clients that watch or track the key. Some changes skip stages.
 //!
-//! A *save* writes a snapshot. A *replay* runs the commands of a Redis during a migration. Local increments are
+//! A *save* writes an RDB file. A *replay* runs the commands of a Redis during a migration. Local increments are
 //! *pending* until they get their change numbers, usually when the frame is sealed. The *recent* frames are kept to be
-//! reapplied after a concurrent *flush*, which is a `FLUSHALL` as one change.
+//! reapplied after a concurrent *flush*, which is a `FLUSHALL` as one change. A *retained* expiry is one that a frame
+//! repeats for a key that it writes to.
 
 use std::ops::Range;
 

@@ -110,8 +110,8 @@ pub(crate) fn update<T>(
     at: Target<'_>,
     write: impl FnOnce(&mut Store) -> T,
 ) -> T {
-    // Updates need no record if writes are totally ordered, as in a draft or in the stream of a followed
-    // Redis.
+    // Updates need no record if writes are totally ordered, as in a draft or while a migration replays the commands
+    // of a Redis.
     let is_ordered = store.history.is_alone() || store.draft.is_on() || store.replay.is_running();
     if is_ordered {
         return write(store);

@@ -173,7 +173,7 @@ pub(crate) enum Change<'a> {
         since: u64,
         until: u64,
     },
-    /// Sets or retains the expiry of a hash field. Only in format 6.
+    /// Sets the expiry of a hash field, or repeats the one that the author saw. Only in format 6.
     UntimedExpiry {
         key: &'a Bytes,
         field: &'a Bytes,

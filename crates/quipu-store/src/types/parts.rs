@@ -102,7 +102,7 @@ impl Parts {
         older
     }
 
-    /// Adds content that was split off.
+    /// Adds content that `split_off` has removed.
     pub(crate) fn join(&mut self, other: Self, seed: u64) {
         for part in other.0 {
             match self.0.binary_search_by_key(&part.kind(), AnyPart::kind) {

@@ -159,7 +159,7 @@ impl Times {
         self.fsync - (1.0 - libm::exp(-per_ms * self.fsync)) / per_ms
     }
 
-    /// The time from the user to the node, to the home, and back to the user, without the delivery at the home.
+    /// The time from the user to the node, to the home, and back to the user, without the hop at the home.
     fn request_path(&self, rate: f64) -> f64 {
         self.hop_to_node(rate) + 2.0 * self.one_way + self.hop_of_answer(rate) + self.hop
     }

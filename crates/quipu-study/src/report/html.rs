@@ -1,6 +1,6 @@
 //! The report as a single page without scripts, fonts or other files.
 //!
-//! The conclusions come first. Each section of measurements is folded, and so is each of its tables. A table that
+//! The conclusions come first. Each section of measurements is collapsed, and so is each of its tables. A table that
 //! is not `shown` has only its caption and a link to its CSV file.
 
 use std::fmt::Write as _;

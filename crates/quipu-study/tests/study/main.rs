@@ -1,4 +1,4 @@
-//! Tests of the study: mechanisms, laws, advice and report.
+//! Tests of the study: mechanisms, cost formulas, advice and report.
 
 mod advice;
 mod laws;

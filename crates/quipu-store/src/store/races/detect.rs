@@ -32,7 +32,7 @@ use crate::types::string::{Digit, Rule};
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Members, SortedSet, Target};
 
-/// The refill rate of each lane's token bucket, in checks per millisecond, and its capacity.
+/// The refill rate of the token bucket of each `Lane`, in checks per millisecond, and its capacity.
 const CHECKS_PER_MS: u64 = 8;
 const MAX_CHECKS: u64 = 8192;
 

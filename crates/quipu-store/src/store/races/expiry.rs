@@ -61,8 +61,8 @@ impl LateExpiry<'_> {
         marks.any(|mark| is_prolonged(mark.until) && mark.since < self.expiry.until)
     }
 
-    /// Returns true if this site's sum has increments from before and after the expiry. A sum cannot be split, so the
-    /// expired increments stay, too.
+    /// Returns true if this site has incremented a counter both before and after the expiry. Only the sum is stored, so
+    /// the expired increments stay, too.
     fn splits_sum(&self, scalar: &Scalar) -> bool {
         scalar.increments_of(self.me).is_some_and(|sum| {
             let [first, last] =
@@ -72,7 +72,7 @@ impl LateExpiry<'_> {
     }
 
     /// Returns true if the expiry hides an unseen value that may have been written after it. `written` is the time of
-    /// the value, which may be up to [`INTERVAL`] too early, because the history rounds times down.
+    /// the value, which may be up to [`INTERVAL`] too early, because `History` rounds times down.
     const fn may_hide(&self, dot: Dot, written: u64) -> bool {
         self.is_unseen(dot) && written < self.expiry.until && self.expiry.until < written + INTERVAL
     }

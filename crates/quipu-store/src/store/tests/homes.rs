@@ -48,7 +48,7 @@ fn each_holder_of_a_lock_has_a_higher_token_than_those_before() {
     numbers.push(next(&mut tokyo));
     frames.extend(tokyo.take_frames());
 
-    // The number of a holder is the same at the next home.
+    // The fencing token of a holder is the same at the next home.
     let mut paris = start("paris", 4, &frames, 0);
     paris.set_home(b"", "paris", true);
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Returns true if the trace can have removed a sum under a key. A merge then may not know how much.
+/// Returns true if the trace can have removed increments under a key. A merge then may not know how much.
 fn may_remove_a_sum(trace: &[String], key: &str) -> bool {
     let concerns = |line: &&String| {
         [key, "FLUSHALL", "expired"]

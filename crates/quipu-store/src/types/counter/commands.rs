@@ -126,8 +126,8 @@ pub(crate) fn decimal_sum(
     }
 }
 
-/// Prepares an increment of a counter or a field, and returns the `total` for its change: this incarnation's sum
-/// plus `by`. May first write a change that folds the sums of the site's earlier incarnations.
+/// Prepares an increment of a counter or a field, and returns the `total` for its change: the sum of this incarnation's
+/// increments plus `by`. May first write a change that folds the sums of the site's earlier incarnations.
 pub(crate) fn prepare_increment(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
     store.fold_sums(at);
     let own = store

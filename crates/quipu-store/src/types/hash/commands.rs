@@ -77,8 +77,8 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
 /// Returns the fields among `pairs` that the hash does not have yet, or `None` if one [`Change::WriteFields`] cannot
 /// write all pairs.
 ///
-/// That change lists no increments. It therefore needs a key without hidden content, and fields that are missing or
-/// hold a single value without a TTL.
+/// That change cannot remove increments of other incarnations. It therefore needs a key without hidden content, and
+/// fields that are missing or hold a single value without a TTL.
 fn new_plain_fields<'a>(
     store: &Store,
     key: &[u8],

@@ -170,7 +170,7 @@ impl Fields {
         }
     }
 
-    /// Returns the entry of a field to which an incarnation's next increment adds.
+    /// Returns the sum in a field to which an incarnation's next increment adds.
     pub(crate) fn increments_of(
         &self,
         field: &[u8],

@@ -55,7 +55,8 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     };
 
     // Using Redis's hash function lets an HLL be copied to Redis and back without counting elements twice. An HLL
-    // with elements from before format 5 keeps the library's hash, as does every HLL while the store has such a format.
+    // with elements from before format 5 keeps the hash of `quipu-crdt`, as does every HLL while the store has such a
+    // format.
     let is_legacy =
         store.format() < TIMED || shares.is_some_and(|hll| hll.has_legacy_hash(&store.history));
     let mut registers = Hll::default();

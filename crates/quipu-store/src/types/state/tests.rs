@@ -1,6 +1,6 @@
 //! The commands of states, their rules between sites, and corrupt input.
 //!
-//! Sites can differ after clients have shared a writer id. In a *settlement*, a site then replicates its whole state.
+//! Sites can differ after clients have shared a replica id. In a *settlement*, a site then replicates its whole state.
 
 use fastrand::Rng;
 use quipu_crdt::text::Offset;

@@ -1,7 +1,7 @@
 //! The writes of states: joins, settlements, copies and restored dumps.
 //!
 //! A *settlement* replicates a site's whole state to end a *dispute*: different contents under one id, after two
-//! clients have written with the same writer ID.
+//! clients have written with the same replica id.
 
 use quipu_crdt::dynamic::{AnyError, AnyState};
 use quipu_crdt::wire::DecodeError;
@@ -62,7 +62,7 @@ pub(super) fn join_state(
     Ok(true)
 }
 
-/// Resolves a few of the states in which sites may differ, because clients have shared a writer ID. For each, this
+/// Resolves a few of the states in which sites may differ, because clients have shared a replica id. For each, this
 /// site replicates its whole state. A site that accepts writes must call this regularly.
 pub fn settle_disputes(store: &mut Store) {
     if store.format() < SETTLEMENTS {

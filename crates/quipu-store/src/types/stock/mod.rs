@@ -185,7 +185,7 @@ impl Directories {
 }
 
 impl Stock {
-    /// Returns the number of units that remain at all sites together, without the lost ones.
+    /// Returns the number of units that remain at all sites together, without the unsellable ones.
     pub fn left(&self) -> i64 {
         self.others
             .values()

@@ -129,7 +129,8 @@ pub(crate) fn record_sale(store: &mut Store, name: &[u8], id: Digest, count: i64
         return;
     }
 
-    // A refund goes to the oldest sum that spans the sale. Extending that sum now keeps the refund in one share.
+    // Each share stores this incarnation's consecutive increments as one sum. A refund goes to the oldest sum that
+    // spans the sale. Extending that sum now keeps the refund in one share.
     let valid = read_stock_fields(store, name).unwrap_or_default().valid;
     let sums = valid.iter().map(StockShare::name).filter_map(|field| {
         let at = Target::field(name, field.as_bytes());

@@ -88,7 +88,7 @@ impl Authors {
         }
     }
 
-    /// Records entries from a snapshot or from a part that was split off, and drops the index.
+    /// Records entries from a snapshot or from content that an expiry had hidden, and drops the index.
     pub(super) fn restore(&mut self, entries: &[Element<'_, Added>]) {
         self.drop_index();
         for entry in entries {

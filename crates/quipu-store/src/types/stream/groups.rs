@@ -433,7 +433,7 @@ impl Stream {
         }
     }
 
-    /// Returns the arrival up to which everything is delivered to a group. Looks at no more than
+    /// Returns the position in the arrival order up to which everything is delivered to a group. Looks at no more than
     /// `steps` entries.
     fn delivered_until(&self, group: &Group, steps: usize) -> Arrival {
         let start = self.start_of(group);
@@ -577,7 +577,7 @@ impl Stream {
                         .is_some_and(|progress| group.advance(progress, history));
                 });
 
-                // The history already has this site's own change when it is applied. Its command has just scanned
+                // `History` already has this site's own change when it is applied. Its command has just scanned
                 // the same entries, so the scan needs no limit.
                 let is_own = history.known(author.dot.incarnation()) >= author.dot.number();
                 let steps = if is_own {

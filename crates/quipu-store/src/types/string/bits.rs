@@ -420,7 +420,7 @@ impl Scalar {
             _ => change.removes_key(),
         };
 
-        // If the bits are ahead of the history, this is a replay onto a snapshot that already has the change.
+        // If the bits are ahead of the store's version, this is a replay onto a snapshot that already has the change.
         let is_new = bits
             .latest
             .iter()

@@ -43,7 +43,7 @@ struct LoggedEdit {
     undo: Undo,
 }
 
-/// The changes that are folded into the base of a log's text.
+/// The changes that are folded into the value on which the logged edits build.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct FoldedEdits {
     /// The latest folded change of each incarnation, including writes and bits. These are not the marks of
@@ -282,7 +282,7 @@ impl EditLog {
         }
     }
 
-    /// Recomputes `latest` and `bytes` from the edits and the marks.
+    /// Recomputes `latest` and `bytes` from the logged edits and the latest folded changes.
     fn recount(&mut self) {
         let mut latest = self.marks().to_vec();
         for logged in self.logged() {

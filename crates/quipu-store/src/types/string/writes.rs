@@ -37,7 +37,7 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let is_plain = store.keys.is_missing_or_plain(key);
     let has_expired = !is_plain && store.last_passed_expiry(key) > 0;
 
-    // The rank carries the home's epoch during a coordinated command, and is 0 otherwise.
+    // The high bits of the write's time: the home's epoch during a coordinated command, and 0 otherwise.
     let rank = store.prepare_rank(key);
     // The expiry of a decided value must carry the epoch too. Otherwise the expiry of a later plain write
     // would overrule it.

@@ -174,7 +174,7 @@ impl SortedSet {
         matches!(self, Self::Small(_)) || self.has_increments()
     }
 
-    /// Returns true if a member may have several sums.
+    /// Returns true if a member may have several sums of increments, as when several incarnations have added to it.
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
         match self {
             Self::Small(block) => packed::sums_in(block, member) > 1,

@@ -243,7 +243,7 @@ impl ScoreTable {
         }
     }
 
-    /// Applies an increment on the fast path: the member is new or has only the author's sum, and the total is a
+    /// Applies an increment on the fast path: the member is new or has only the author's increments, and the total is a
     /// small integer. Otherwise returns `None` and changes nothing.
     pub(super) fn increment(
         &mut self,
@@ -258,7 +258,8 @@ impl ScoreTable {
         let cell = self.table.find(member);
         let first = match cell.and_then(|cell| self.table.value_at(cell)) {
             None if total == by => dot.number(),
-            // The guard fails if the author has begun a new sum, or if the change is replayed after a restart.
+            // The guard fails if the author has begun to count from 0 again, or if the change is replayed after a
+            // restart.
             Some(ScoreEntry::Increments(sum))
                 if sum.incarnation() == dot.incarnation()
                     && sum.last() < dot

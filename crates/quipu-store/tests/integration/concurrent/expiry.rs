@@ -167,7 +167,7 @@ fn a_write_to_a_key_that_another_site_recreated_after_its_expiry_is_kept() {
         (stream, "XSETID k 9-9", "XINFO STREAM k", "9-9"),
         (stream, "XGROUP CREATE k g 0", "XPENDING k g - + 9", "{}"),
     ] {
-        // The writer's clock is before the expiry, or after it in the same interval.
+        // The writer's clock is before the expiry, or after it in the same 200 ms, to which write times are rounded.
         for clock in [500, 1100] {
             let mut sites = Sites::of(FORMAT);
             sites.call(0, old);

@@ -20,9 +20,9 @@ fn synced_sites(commands: &str) -> Sites {
     Sites::after_partition(FORMAT, commands, (0, ""), (1, ""), 0)
 }
 
-/// Lets the first site remove its expired fields and keys, as if some members had been absent from `since` on. With 0,
-/// no member is absent. The sites then exchange their changes. Returns the number of fields or of keys, whichever is
-/// larger.
+/// Lets the first site remove its expired fields and keys, as if some members had been unreachable from `since` on.
+/// With 0, all are reachable. The sites then exchange their changes. Returns the number of fields or of keys,
+/// whichever is larger.
 fn remove_expired(sites: &mut Sites, since: u64) -> usize {
     let version = sites.stores[0].version();
     let now = sites.stores[0].now();

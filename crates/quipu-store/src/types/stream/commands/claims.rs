@@ -156,7 +156,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         }
     }
 
-    // A Redis that this site follows sends its `XREADGROUP` deliveries as `XCLAIM` with `LASTID`.
+    // A Redis that this site replicates sends its `XREADGROUP` deliveries as `XCLAIM` with `LASTID`.
     let progress = (options.last > group.last).then(|| {
         let new: Vec<_> = stream
             .undelivered(group)
