@@ -67,7 +67,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     digest.digest().bytes()
 }
 
-/// Returns a digest of a recorded reply.
+/// Returns a digest of a reply that is encoded as a `Recording`.
 pub fn digest_of_reply(recorded: &[u8]) -> [u8; 20] {
     sha1_smol::Sha1::from(recorded).digest().bytes()
 }

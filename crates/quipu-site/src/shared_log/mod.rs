@@ -247,7 +247,7 @@ impl SharedLog {
     /// If the site reaches the fence without all changes of the newest snapshot, the session ends instead, and the
     /// next one loads that snapshot.
     pub(crate) fn open_if_caught_up(&mut self, cx: &mut Cx<'_>) {
-        // A read-only site has no message of its own to wait for.
+        // A read replica has no message of its own to wait for.
         let read =
             self.read.position.max(self.loss.until()) + u64::from(cx.replica.is_read_replica());
         if self.stage < Stage::Reading || read < self.fence {

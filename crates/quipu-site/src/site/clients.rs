@@ -265,7 +265,7 @@ impl Site {
 
 /// Blocking commands, such as `BLPOP`. Each blocked client is an open request.
 impl Site {
-    /// Runs a blocking command, such as `BLPOP`, if it can finish here and now, and returns its recorded reply. If it
+    /// Runs a blocking command, such as `BLPOP`, if it can finish here and now, and returns its encoded reply. If it
     /// would have to wait and there is no room for a request, the reply is the error `Task::NO_ROOM`.
     ///
     /// # Errors
@@ -375,7 +375,7 @@ impl Site {
     }
 
     /// Returns true if a channel or pattern is configured as `strong`, but this site treats it as an ordinary one.
-    /// Sharded stores and read replicas do that, because they have no single home for channels.
+    /// The site of a range and a read replica do that, because they have no single home for channels.
     #[inline]
     pub fn ignores_strong_mode(&self, kind: TopicKind, name: &[u8]) -> bool {
         (self.store.is_range() || self.is_read_replica())

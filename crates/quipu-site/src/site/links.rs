@@ -81,7 +81,7 @@ impl Site {
     }
 
     /// Records which kinds of messages are still queued on a link. The next [`Writable`](crate::Input::Writable) adds
-    /// none of these kinds. A runtime with a single queue per link need not call this.
+    /// none of these kinds. A host with a single queue per link need not call this.
     pub fn set_backlog(&mut self, name: NodeName, backlog: Backlog) {
         self.peers.update(name, |peer| peer.set_backlog(backlog));
     }

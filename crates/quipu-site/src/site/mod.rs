@@ -50,7 +50,7 @@ pub use transactions::WatchedKey;
 
 /// One site of a replicated store.
 ///
-/// The runtime [executes](Site::execute) the commands of clients, calls [`Site::commit`] after each batch of
+/// The host [executes](Site::execute) the commands of clients, calls [`Site::commit`] after each batch of
 /// them, and [`Site::step`] with all other events. It carries out the effects in their order.
 pub struct Site {
     pub(crate) store: Store,
@@ -230,7 +230,7 @@ impl Site {
         self.request_sync(io.wal);
     }
 
-    /// Returns true if the runtime should step [`Input::Poll`] after a commit: the leader has work.
+    /// Returns true if the host should step [`Input::Poll`] after a commit: the leader has work.
     #[inline]
     pub fn needs_poll(&self) -> bool {
         self.election.needs_poll(&self.homes, &self.store)
@@ -365,7 +365,7 @@ impl Site {
         self.hello(0, Vec::new()).bootstrap != 0
     }
 
-    /// Returns true if the site only reads the shared log. Its runtime must refuse all client writes.
+    /// Returns true if the site only reads the shared log. Its host must refuse all client writes.
     #[inline]
     pub const fn is_read_replica(&self) -> bool {
         self.replica.is_read_replica()
@@ -381,7 +381,7 @@ impl Site {
         self.snapshots.is_requested()
     }
 
-    /// Returns true from the start of a snapshot until the runtime has reported its [end](Input::SnapshotSaved).
+    /// Returns true from the start of a snapshot until the host has reported its [end](Input::SnapshotSaved).
     pub fn is_snapshot_in_progress(&self) -> bool {
         self.snapshots.is_in_progress()
     }
@@ -595,7 +595,7 @@ impl Site {
         }
     }
 
-    /// Sets the store's time for the next commands. A runtime with real clocks calls this before the first
+    /// Sets the store's time for the next commands. A host with real clocks calls this before the first
     /// step, and before each batch of commands. Until the first call, the site takes the wall clock as it is.
     #[inline]
     pub fn set_time(&mut self, now: Now) {
@@ -608,7 +608,7 @@ impl Site {
     }
 
     /// Sets the time for the next commands as it is, without comparing it with the clocks of other sites. A
-    /// runtime with real clocks calls [`Site::set_time`] instead.
+    /// host with real clocks calls [`Site::set_time`] instead.
     pub fn set_trusted_time(&mut self, time: WallTime) {
         self.store.set_time(time.0);
     }
@@ -619,7 +619,7 @@ impl Site {
         self.store.now()
     }
 
-    /// Records whether the runtime has a connection to another site, even one in its handshake. While it has, an
+    /// Records whether the host has a connection to another site, even one in its handshake. While it has, an
     /// [unverified](Site::is_clock_unverified) clock waits longer for a peer's reading, because a handshake can take
     /// seconds.
     pub const fn set_link_expected(&mut self, is_connected: bool) {
@@ -632,7 +632,7 @@ impl Site {
     }
 
     /// Returns true while the site's time is *unverified*: after a start or a long pause, it stands still until a
-    /// linked site has sent its own, or the wait times out. The runtime must hold back client commands meanwhile.
+    /// linked site has sent its own, or the wait times out. The host must hold back client commands meanwhile.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.replica.clock().is_unverified()

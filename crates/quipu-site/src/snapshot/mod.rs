@@ -60,7 +60,7 @@ impl Snapshots {
         // The WAL may grow as large as the snapshot, so that large data sets are saved rarely.
         let is_long =
             cx.wal.end().since(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
-        // After a flush the data set is small, and a snapshot frees disk space.
+        // After a `FLUSHALL` the data set is small, and a snapshot frees disk space.
         let is_needed =
             self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
         let can_begin = !self.is_in_progress() && cx.now.monotonic >= self.next_begin;
@@ -75,13 +75,13 @@ impl Snapshots {
     }
 
     /// Emits the next chunk of the unfinished snapshot, of about `size` bytes, and its end after the last chunk.
-    /// If the store was flushed since the snapshot began, it begins a new snapshot instead.
+    /// If the store has applied a `FLUSHALL` since the snapshot began, it begins a new snapshot instead.
     pub(crate) fn save_chunk(&mut self, size: usize, peers: &mut Peers, cx: &mut Cx<'_>) {
         let Some((position, from)) = self.unfinished else {
             return;
         };
         cx.commit();
-        // A flush has made the chunks so far obsolete.
+        // A `FLUSHALL` has made the chunks so far obsolete.
         if self.flushes != cx.store.flushes() {
             return self.begin(peers, cx);
         }
@@ -273,7 +273,7 @@ mod tests {
         assert!(paris.is_loading());
     }
 
-    /// After a flush the keys are elsewhere, so the rest of the snapshot would not be the missing part.
+    /// After a `FLUSHALL` the keys are elsewhere, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_begins_again_after_a_flush() {
         let mut paris = Host::new("paris");

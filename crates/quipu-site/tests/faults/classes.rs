@@ -49,7 +49,7 @@ pub(crate) enum Clients {
     Strong,
     /// Connections with several open requests.
     Pipelines,
-    /// Like `Pipelines`, with local commands mixed in. Commands that cannot run yet wait in the input.
+    /// Like `Pipelines`, with local commands mixed in. Commands that cannot run yet wait in the input buffer.
     MixedPipelines,
 }
 

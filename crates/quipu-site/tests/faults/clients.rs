@@ -220,7 +220,7 @@ impl World {
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let is_done = matches!(change, Change::Add(_)) || reply != Reply::Integer(0);
-        // Sites of a legacy release cannot change single bits.
+        // Sites of an old release cannot change single bits.
         if is_done && !matches!(reply, Reply::Error(_)) {
             self.record(site, key, change, seen);
         }
@@ -257,7 +257,7 @@ impl World {
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
-        // Sites of a legacy release have no sorted sets. `ZADD` of an existing member replies 0, but still writes.
+        // Sites of an old release have no sorted sets. `ZADD` of an existing member replies 0, but still writes.
         let is_write = matches!(change, Change::Write(..));
         if !matches!(reply, Reply::Error(_)) && (is_write || reply != Reply::Integer(0)) {
             self.record(site, key, change, seen);
@@ -355,7 +355,7 @@ impl World {
         let removed = removed
             .filter_map(|value| self.history.position_of(&key, *value))
             .collect();
-        // Nothing happens to a missing element, or at a site of a legacy release.
+        // Nothing happens to a missing element, or at a site of an old release.
         if before != after {
             self.record(site, key, change.unwrap_or(Change::Take(removed)), seen);
         }

@@ -15,7 +15,7 @@ const MAX_SKEW: i64 = 500;
 /// The largest allowed difference between the time that a site uses and the true time, in milliseconds.
 const MAX_ERROR: u64 = 3000;
 
-/// Time between two rounds, in milliseconds.
+/// Time between two *rounds*, in each of which every site does its periodic work, in milliseconds.
 const ROUND: u64 = 250;
 
 /// Errors of a wrong clock, in milliseconds.

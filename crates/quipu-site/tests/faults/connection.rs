@@ -58,8 +58,8 @@ impl Connection {
         matches!(self.plan(site, line), Plan::Wait(_))
     }
 
-    /// Plans a command, and adds it to the open batch if it is forwarded. `later` has the commands after it in the
-    /// input.
+    /// Decides where a command runs, and adds it to the open batch if it is forwarded. `later` has the commands
+    /// that the client has sent after it.
     pub(crate) fn submit(
         &mut self,
         site: &mut Site,

@@ -559,7 +559,7 @@ impl World {
         (all, lists)
     }
 
-    /// Advances the time, runs a round at each site, and delivers all messages.
+    /// Advances the time, lets each site do its periodic work, and delivers all messages.
     pub(crate) fn advance_time(&mut self, millis: u64) {
         self.now += millis;
         self.running().into_iter().for_each(|at| self.run_round(at));

@@ -217,12 +217,12 @@ impl World {
     /// Ends the session of a site whose process has ended.
     pub(crate) fn leave_shared_log(&mut self, at: usize) {
         self.shared_log.end_session(at);
-        // All links have ended, but read-only sites send requests without a link.
+        // All links have ended, but read replicas send requests without a link.
         self.network.retain(|(_, to, _)| *to != at);
     }
 
-    /// Lets the engine answer a random request. If the class loses messages, the request or its answer may be lost, and
-    /// the site gets a failure. Returns false if there is no request that the engine can answer.
+    /// Lets the engine answer a random request. If the fault class loses messages, the request or its answer may be
+    /// lost, and the site gets a failure. Returns false if there is no request that the engine can answer.
     ///
     /// The site gets neither an answer nor a failure for `Trim`, or for a request of an ended session.
     pub(crate) fn serve_shared_log(&mut self) -> bool {
@@ -368,7 +368,7 @@ impl World {
         self.start(at);
     }
 
-    /// Returns the running site with this name if `at` is a read-only site, which sends requests without a link.
+    /// Returns the running site with this name if `at` is a read replica, which sends requests without a link.
     pub(crate) fn asked_by_reader(&self, at: usize, name: NodeName) -> Option<usize> {
         if !self.machines[at].is_read_only {
             return None;
@@ -379,7 +379,7 @@ impl World {
         (0..self.machines.len()).find(is_asked)
     }
 
-    /// Checks that no site has a read-only site as a peer or a member, or has changes from it.
+    /// Checks that no site has a read replica as a peer or a member, or has changes from it.
     pub(crate) fn check_readers(&mut self) -> Result<(), String> {
         let readers: Vec<usize> = (0..self.machines.len())
             .filter(|at| self.machines[*at].is_read_only)

@@ -26,11 +26,11 @@ use crate::strong::Logs;
 /// Size of the chunks of a snapshot, small enough for changes between them.
 const CHUNK: usize = 100;
 
-/// Bytes of recent frames kept for replay after a flush. Older frames are read from the WAL. Scenarios that remove a
-/// member do not use this limit, because the WAL is not kept for a removed site.
+/// Bytes of recent frames kept for replay after a flush. Older frames are read from the WAL. Fault classes that remove
+/// a member do not use this limit, because the WAL is not kept for a removed site.
 const RECENT_FRAME_BYTES: usize = 1000;
 
-/// The retention of idempotency ids in scenarios in which no directory can lose them.
+/// The retention of idempotency ids in fault classes in which no directory can lose them.
 const ID_RETENTION_MS: u64 = 100;
 
 /// The last format in which sites with peers write patches.
@@ -112,7 +112,7 @@ impl Machine {
 }
 
 impl World {
-    /// Bootstraps a converged cluster for a class, before any fault.
+    /// Bootstraps a converged cluster for a fault class, before any fault.
     pub(crate) fn new(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Self {
         let mut world = Self {
             class,
@@ -581,7 +581,7 @@ impl World {
         self.step(at, Input::Unlinked(name));
     }
 
-    /// Lets a site do its periodic work, and signals that its links and its disk are writable.
+    /// Runs one *round*: lets a site do its periodic work, and signals that its links and its disk are writable.
     pub(crate) fn run_round(&mut self, at: usize) {
         self.commit(at);
         self.set_time(at);
@@ -612,7 +612,8 @@ impl World {
     /// Heals the network, starts all stopped sites, and runs until all sites are idle and have the same version. Fails
     /// if that takes too many rounds.
     ///
-    /// Message loss stays off afterwards. In a class that loses directories, a site may be restarted with an empty one.
+    /// Message loss stays off afterwards. In a fault class that loses directories, a site may be restarted with an
+    /// empty one.
     pub(crate) fn converge(&mut self) -> Result<(), String> {
         self.cuts.clear();
         self.delays.values_mut().for_each(|delay| delay.until = 0);

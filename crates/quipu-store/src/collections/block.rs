@@ -245,7 +245,7 @@ impl<V: Packed> Block<V> {
         })
     }
 
-    /// Changes the value under `name`, starting from the default if there is none. A vacant result removes the
+    /// Changes the value under `name`, starting from the default if there is none. An empty result removes the
     /// entry. If the result does not fit, leaves the block as it was and returns the result as the error.
     pub(crate) fn change(&mut self, name: &[u8], change: impl FnOnce(&mut V)) -> Result<(), V>
     where
@@ -260,7 +260,7 @@ impl<V: Packed> Block<V> {
         if fits { Ok(()) } else { Err(value) }
     }
 
-    /// Changes all values, and removes those that become vacant. `change` may only remove parts of a value, which
+    /// Changes all values, and removes those that become empty. `change` may only remove parts of a value, which
     /// keeps it encodable.
     pub(crate) fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut V)) {
         for (name, mut value) in std::mem::take(self).iter() {
@@ -325,7 +325,7 @@ impl<V: Packed> Block<V> {
         true
     }
 
-    /// Replaces the bytes at `span` with an entry; an empty span inserts, and a vacant value only removes. Returns
+    /// Replaces the bytes at `span` with an entry; an empty span inserts, and an empty value only removes. Returns
     /// false and changes nothing if the value has no encoding, or the block would become too large.
     pub(crate) fn put(&mut self, span: Range<usize>, name: &[u8], value: &V) -> bool {
         if value.is_vacant() {
@@ -335,7 +335,7 @@ impl<V: Packed> Block<V> {
         self.put_within(span, name, value, MAX_PACKED_BYTES)
     }
 
-    /// Puts a value that is not vacant, unless the block would exceed `max` bytes.
+    /// Puts a value that is not empty, unless the block would exceed `max` bytes.
     fn put_within(&mut self, span: Range<usize>, name: &[u8], value: &V, max: usize) -> bool {
         let origin = if self.is_empty() {
             value.origin()

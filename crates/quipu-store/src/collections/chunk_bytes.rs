@@ -1,4 +1,4 @@
-//! The memory of one chunk of a large list or stream.
+//! The memory of one *chunk* of a large list or stream: consecutive elements, encoded in one allocation.
 
 use std::ops::Deref;
 

@@ -20,7 +20,8 @@ use super::slab::Slab;
 /// the chunk length balances the cost of that full decode against the cost of decoding from the bookmark.
 const STRIDE: usize = MAX_PACKED_ENTRIES.isqrt();
 
-/// The number of chunks in a block. Changing a [shared](ChunkList::share) list copies one block.
+/// The number of chunks that the slab allocates together. Changing a [shared](ChunkList::share) list copies one such
+/// allocation.
 const BLOCK: usize = 32;
 
 /// A sequence of non-empty chunks. A `chunk` argument is an index in their order, and a `cell` is the slot in which

@@ -372,7 +372,7 @@ impl<S: SimplePosition> Sequence<S> {
         let mut elements = Elements::at(self.chunk(chunk), start);
         let mut is_done = false;
 
-        // Collect the edits. Consecutive removals become one.
+        // Collect the replacements. Consecutive removals become one.
         while !is_done && let Some(element) = elements.next() {
             let order = until.map_or(Ordering::Less, |until| element.compare(until));
             is_done = order.is_ge();
@@ -390,7 +390,7 @@ impl<S: SimplePosition> Sequence<S> {
             start = end;
         }
 
-        // Apply back to front: an edit leaves only the cursors before it valid.
+        // Apply back to front: a replacement leaves only the cursors before it valid.
         for (old, new) in edits.iter().rev() {
             self.replace_in_place(chunk, old, new.as_slice());
         }

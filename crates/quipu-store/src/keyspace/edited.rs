@@ -38,7 +38,7 @@ pub(crate) struct EditConflict {
 }
 
 impl EditedStrings {
-    /// Records the backlog of a key before and after a change.
+    /// Records the memory that folding a key's edits would free, before and after a change.
     #[inline]
     pub(super) fn update(&mut self, cell: u32, before: usize, after: usize) {
         if before == after {
@@ -105,7 +105,7 @@ impl Keyspace {
     /// edit that is being applied, which counts as known.
     pub(super) fn limit_edits(&mut self, cell: u32, last: Dot, history: &History) {
         if self.edited.backlog > MAX_BACKLOG {
-            // A snapshot can have edits that are not known yet, and that a replay may remove first.
+            // A snapshot can have edits that are not known yet, and that the frames which follow it may remove first.
             let is_known = |dot: Dot| {
                 dot.number() <= history.known(dot.incarnation())
                     || dot.incarnation() == last.incarnation() && dot <= last

@@ -5,7 +5,8 @@
 //! have extended their TTL. If a site has, both parts are joined again.
 //!
 //! The values are split at the last effective expiry after which a value was written. This depends only on
-//! the known changes, not on a clock. [`expiries`](crate::types::expiries) defines marks and effective expiries.
+//! the known changes, not on a clock. [`expiries`](crate::types::expiries) has the exact rules.
+//! In short, an expiry is *effective* unless another one has replaced or overruled it, as by extending the TTL in time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

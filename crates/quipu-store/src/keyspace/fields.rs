@@ -19,7 +19,7 @@ pub(crate) struct FieldIndex {
 }
 
 impl FieldIndex {
-    /// Updates the index for the key at a cell, from its field times before and after a change.
+    /// Updates the index for the key at a cell, from its `FieldTimes` before and after a change.
     pub(super) fn update(&mut self, cell: u32, old: FieldTimes, new: FieldTimes) {
         self.count =
             self.count + usize::from(new.has_annotations) - usize::from(old.has_annotations);

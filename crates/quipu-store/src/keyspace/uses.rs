@@ -6,7 +6,7 @@
 
 use super::Keyspace;
 
-/// Stamps in a block. A block is allocated when the first of its keys is used.
+/// The number of stamps that are allocated together, when the first of their keys is used.
 const BLOCK: usize = 4096;
 
 /// The resolution of LRU stamps, in milliseconds. A minute has 600 units.

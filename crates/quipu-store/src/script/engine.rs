@@ -209,7 +209,7 @@ impl Interpreter {
         self.programs.clear();
     }
 
-    /// Sets `KEYS` and `ARGV`, and prepares the machine to run a script.
+    /// Sets `KEYS` and `ARGV`, and prepares the Lua VM to run a script.
     pub(super) fn begin(&mut self, program: &Program, keys: &[&[u8]], args: &[&[u8]], seed: u64) {
         for (name, args) in self.names.iter().zip([keys, args]) {
             self.machine.globals().set(name, self.list_of(args));
@@ -248,7 +248,7 @@ impl Interpreter {
         Ok((program, registry))
     }
 
-    /// Prepares the machine to run the library's `program`, if any, and then its function `name`, if any. `args` has
+    /// Prepares the Lua VM to run the library's `program`, if any, and then its function `name`, if any. `args` has
     /// the keys and the other arguments.
     fn launch(
         &mut self,

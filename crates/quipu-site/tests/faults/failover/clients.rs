@@ -200,10 +200,11 @@ impl Cluster {
         }
     }
 
-    /// Runs one client action at a site. A site that is full or loading skips all but `Pop`, `Peek` and `Flush`.
+    /// Runs one client action at a site. A site that is out of memory or loading skips all but `Pop`, `Peek` and
+    /// `Flush`.
     pub(super) fn run_work(&mut self, at: usize, work: Work) {
         self.set_time(at);
-        // A full site refuses most commands before they reach a home.
+        // A site that is out of memory refuses most commands before they reach a home.
         if self.site(at).rejection(true).is_some()
             && !matches!(work, Work::Pop | Work::Peek | Work::Flush)
         {

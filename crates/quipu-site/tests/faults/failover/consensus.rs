@@ -9,7 +9,7 @@ use quipu_store::{ELECTED, Frame, Term, Voter, results_of};
 /// The history of all Raft groups.
 #[derive(Default)]
 pub(super) struct Consensus {
-    /// The entries that some site has applied, by group and first number.
+    /// The entries that some site has applied, by group and by the number of their first change.
     committed: BTreeMap<(ReplicaId, u64), Frame>,
     /// The requests that these entries answer.
     answered: BTreeSet<(ReplicaId, u64)>,

@@ -133,7 +133,7 @@ fn members(cluster: &Cluster) -> Vec<usize> {
         .collect()
 }
 
-/// Checks that all processes run, and that each site with content accepts commands.
+/// Checks that all processes run, and that each site except the witnesses accepts commands.
 fn check_all_serving(cluster: &mut Cluster) -> Result<(), String> {
     let is_up = |at: usize| cluster.is_awake(at) && !cluster.nemesis.is_stopping(at);
     let are_up = (0..cluster.machines.len()).all(is_up);

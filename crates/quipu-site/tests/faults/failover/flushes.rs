@@ -1,5 +1,5 @@
-//! The check of flushes: each removes what was acknowledged before it, and nothing that was written after it. It may
-//! miss the plain writes of other incarnations, and strong writes that had another home.
+//! The check of `FLUSHDB` and `FLUSHALL`: each flush removes what was acknowledged before it, and nothing that was
+//! written after it. It may miss the plain writes of other incarnations, and strong writes that had another home.
 
 use quipu_crdt::ReplicaId;
 

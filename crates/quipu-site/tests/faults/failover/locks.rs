@@ -1,4 +1,4 @@
-//! The checks of a lock and of the clock by which it expires. All times are the simulator's, in milliseconds.
+//! The checks of a lock and of the *lock clock*, by which it expires. All times are the simulator's, in milliseconds.
 //! `since` is the time at which a command was sent, and `now` the time of its reply.
 
 use std::collections::{BTreeMap, BTreeSet};

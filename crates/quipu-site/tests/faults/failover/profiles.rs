@@ -110,7 +110,7 @@ const STORM: Profile = Profile {
     ..USUAL
 };
 
-/// The timing for traps. It is predictable enough to place a fault between two messages.
+/// The timing for scripted sequences of faults. It is predictable enough to place a fault between two messages.
 const TRAPPED: Profile = Profile {
     timeouts: &[400, 1000],
     latencies: &[10],

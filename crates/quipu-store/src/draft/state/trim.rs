@@ -21,7 +21,7 @@ const LARGE_KEY_BYTES: usize = 4 << 10;
 const MAX_IDLE: u64 = 10_000;
 
 /// The time after which a large key, a counter with idempotency ids or an edited string is copied again, in
-/// milliseconds. A copy shares fewer blocks with each change, and only the source forgets ids and folds edits.
+/// milliseconds. A copy shares less memory with each change, and only the source forgets ids and folds edits.
 const MAX_AGE: u64 = 60_000;
 
 /// The number of held keys after which a draft that is nearly empty again frees its tables.
