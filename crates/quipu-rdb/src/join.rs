@@ -68,7 +68,7 @@ fn read_head(file: &mut impl BufRead) -> io::Result<(u16, Vec<u8>)> {
     Ok((version, libraries))
 }
 
-/// Reads a text that is neither integer-encoded nor compressed.
+/// Reads a string that is neither integer-encoded nor compressed.
 fn read_text(file: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0];
     file.read_exact(&mut bytes)?;

@@ -127,7 +127,7 @@ impl Logger {
         }
     }
 
-    /// Runs a step of the site, and logs its `tracing` events at the level `debug`.
+    /// Runs `work`, and logs the site's `tracing` events at the level `debug`.
     #[inline]
     pub(crate) fn log_events(&mut self, work: impl FnOnce()) {
         if self.level() == Level::Debug {

@@ -1,4 +1,4 @@
-//! Tests of the parts that all nodes and runtimes use: coroutines, the client, pending RPCs, values, randomness.
+//! Tests of the parts that all nodes and runtimes use: coroutines, `KvClient`, pending RPCs, values, randomness.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! The users in a site's configuration: an ACL file or `user` lines. The cluster records which configuration each
-//! site has applied, in metadata fields of the reserved key.
+//! site has applied, in metadata fields of the reserved key. A *source* here is one such file, or the `user` lines.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

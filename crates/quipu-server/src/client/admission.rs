@@ -154,9 +154,9 @@ fn is_for_witness(command: &CommandSpec) -> bool {
         .any(|name| command.name.split('|').next() == Some(name))
 }
 
-/// Returns true if a command must wait: for eviction to free memory, for a peer's time after a start or a long pause,
-/// for the disk to catch up, or for the end of `CLIENT PAUSE`. In the case of the disk, it also requests a *commit*,
-/// which appends the latest changes to the WAL.
+/// Returns true if a command must wait: for eviction to free memory, for the site's clock to be verified, for the disk
+/// to catch up, or for the end of `CLIENT PAUSE`. In the case of the disk, it also requests a *commit*, which appends
+/// the latest changes to the WAL.
 #[cold]
 fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &CommandSpec) -> bool {
     let uses_time = command.is_store() || command.writes || command.has(flag::NEEDS_CLOCK);
@@ -179,7 +179,7 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
 }
 
 /// Returns true if a command must [wait](wait_for_room) because it can publish and the queues are full, or another
-/// site is overloaded.
+/// site is *overloaded*: it has asked this one to hold back forwarded commands that publish.
 #[cold]
 fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<'_>) -> bool {
     let Routed { command, args, .. } = call;

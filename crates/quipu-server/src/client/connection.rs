@@ -321,7 +321,7 @@ impl<'a> Connection<'a> {
                     yield_now().await;
                 }
                 Stop::Script(range, mut script) => loop {
-                    // Serve other clients between the steps of the script.
+                    // Serve other clients between the time slices of the script.
                     yield_now().await;
                     let mut server = self.server.borrow_mut();
                     if self
@@ -512,7 +512,7 @@ impl<'a> Connection<'a> {
     ) -> io::Result<Block> {
         let client = self.session.client();
 
-        // Returns the receivers of the shard that must make progress next, or `None` if the wait is over.
+        // Returns the `watch::Receiver`s of the shard that must make progress next, or `None` if the wait is over.
         let subscribe = || {
             let server = shard.server().borrow();
             let own = server.shards.get(shard.range())?;
@@ -526,7 +526,7 @@ impl<'a> Connection<'a> {
             Some((awaited.watch_confirmations(), awaited.watch_progress()))
         };
 
-        // A client that is blocked on an element does not wait for progress, which would wake it too often.
+        // A client in a blocking command, such as `BLPOP`, does not wait for progress, which would wake it too often.
         let needs_progress = !matches!(wait_for, WaitFor::Element(_));
         let over = async {
             while let Some((mut confirmed, mut progress)) = subscribe() {

@@ -31,8 +31,8 @@ pub(super) enum Stop {
     Yield,
     /// The client waits in a range for a condition, with a timeout in milliseconds. 0 means no timeout.
     Wait(u16, WaitFor, u64),
-    /// The client waits for saves, each given by its range and its sequence number there. If the flag is true, it then
-    /// receives their files joined into one.
+    /// The client waits for saves of RDB files, each given by its range and its sequence number there. If the flag is
+    /// true, it then receives these files joined into one.
     Saves(Vec<(u16, u64)>, bool),
     /// A script has paused, and must be resumed in this range.
     Script(u16, Box<Script>),
@@ -63,7 +63,7 @@ impl Stop {
 }
 
 /// Executes the commands at the beginning of the input. Returns the number of bytes consumed, and the reason for
-/// stopping. Evicts keys before each batch if memory is over the limit.
+/// stopping. Evicts keys before each `CommandBatch` if memory is over the limit.
 pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Stop) {
     let mut at = 0;
     let mut batch = CommandBatch::default();

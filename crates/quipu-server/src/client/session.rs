@@ -215,7 +215,7 @@ impl Session {
         Ok(())
     }
 
-    /// Makes the client act as a user whose password it has given, or for which it has a token.
+    /// Makes the client act as a user whose password it has given, or for which it has an HTTP access token.
     pub(crate) fn log_in(&mut self, user: String) {
         self.client.profile.user.replace(user);
         self.is_authorized = true;

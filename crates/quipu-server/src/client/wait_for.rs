@@ -38,7 +38,7 @@ pub(crate) enum WaitFor {
 
     /// The blocking command with this request number, such as `BLPOP`, has its outcome.
     Element(u64),
-    /// The save with this number has ended.
+    /// The save of an RDB file with this number has ended.
     Saved(u64),
     /// This site no longer follows a Redis.
     ReplicationStopped(Arc<FollowProgress>),
@@ -125,8 +125,8 @@ impl WaitFor {
             Self::Version(_) => {
                 out.error("TIMEOUT this site does not have all changes of the token yet");
             }
-            // The shard keeps the outcome, so that the elements can be put back if the reply exceeds the client's
-            // output limit.
+            // The shard keeps the outcome, so that popped elements can return to their key if the reply exceeds the
+            // client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
                 None if shard.site.awaits_elected_home(*number) => {

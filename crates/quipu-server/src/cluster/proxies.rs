@@ -29,7 +29,7 @@ pub(crate) struct Proxies {
 #[derive(Default)]
 pub(crate) struct ProxyLink {
     pub(crate) queue: FrameQueue,
-    /// True from a failure until the link has reconnected. Requests go to other holders meanwhile.
+    /// True from a failure until the connection is open again. Requests go to other holders meanwhile.
     pub(crate) is_down: Cell<bool>,
     /// The number of the latest request.
     pub(crate) last_request: Cell<u64>,

@@ -355,7 +355,7 @@ pub(crate) struct Tunables {
     pub(crate) tcp_keepalive: u16,
     /// `http-timeout`, in seconds.
     pub(crate) http_timeout: u32,
-    /// `http-client-rate`: the requests per second of a client with a token. 0 disables each of these limits.
+    /// `http-client-rate`: the requests per second of a client with an access token. 0 disables each of these limits.
     pub(crate) http_client_rate: u64,
     /// `http-client-streams`: the event streams of a client with a token.
     pub(crate) http_client_streams: u64,

@@ -123,9 +123,9 @@ pub struct Http {
     pub address: Option<SocketAddr>,
     /// The address that serves only `/metrics`, `/health` and `/ready`, and needs no password.
     pub metrics: Option<SocketAddr>,
-    /// Origins whose pages may use the server, such as `https://shop.example`.
+    /// Origins whose web pages may use the server, such as `https://shop.example`.
     pub origins: Vec<String>,
-    /// The secrets with which tokens may be signed. There are two while one replaces the other.
+    /// The secrets with which access tokens (JWTs) may be signed. There are two while one replaces the other.
     pub token_secrets: Vec<String>,
 }
 

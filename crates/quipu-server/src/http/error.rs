@@ -1,4 +1,4 @@
-//! The errors of tokens, and of the rights and limits that come with them.
+//! The errors of access tokens (JWTs), and of the rights and limits that come with them.
 //!
 //! Each is displayed as an error reply: the first word is its code.
 

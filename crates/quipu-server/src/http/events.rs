@@ -221,8 +221,8 @@ pub(super) async fn start(
 }
 
 /// Checks a request as a whole. With a token, it charges the keys to the client's rate limit. A key that the token may
-/// not read does not fail the request: it gets an error event, because a page has one stream for all its keys. Without
-/// a token, a `key` or `state` that the user's ACL denies fails the request.
+/// not read does not fail the request: it gets an error event, because a web page has one stream for all its keys.
+/// Without a token, a `key` or `state` that the user's ACL denies fails the request.
 async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     let Keys {
         key,

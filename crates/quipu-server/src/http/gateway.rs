@@ -36,7 +36,7 @@ pub(super) struct Gateway {
 }
 
 impl Gateway {
-    /// Checks a request, and logs the caller in.
+    /// Checks a request, and logs the connection's client in.
     pub(super) async fn admit(&self, request: &Request) -> Result<Clearance, Problem> {
         self.rules.admit(request, &self.caller).await
     }

@@ -1,4 +1,4 @@
-//! The checks before a request is served: pages of other origins, and the password or the token.
+//! The checks before a request is served: pages of other origins, and the password or the access token (a JWT).
 //!
 //! Any page in a browser can send requests to this server. The browser names the page's origin, except in a
 //! same-origin GET request. A page can also make its own host name resolve to this server (DNS rebinding). Without a
@@ -85,8 +85,8 @@ const BODY_PER_KEY_SIZE: usize = 4;
 const MIN_BODY_LIMIT: usize = 64 << 10;
 
 impl Rules {
-    /// Checks the origin and the credentials of a request, and logs the caller in. Public paths get only the check of
-    /// the origin.
+    /// Checks the origin and the credentials of a request, and logs the connection's client in. Public paths get only
+    /// the check of the origin.
     ///
     /// With token secrets, a path under `/v1/` needs a token or a password. A request without either must have a safe
     /// `Host`, except at an address for metrics that is not local.

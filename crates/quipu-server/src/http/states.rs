@@ -219,7 +219,7 @@ pub(super) enum StateChange {
     Error(String),
 }
 
-/// Returns the change of a state since a reader's cursor, if there is one, and advances the cursor. The cursor is
+/// Returns the change of a state since a client's cursor, if there is one, and advances the cursor. The cursor is
 /// an opaque value from `QUIPU.STATE CHANGES`. With an empty one, the result is the server's version.
 pub(super) async fn read_change(
     caller: &mut HttpClient,

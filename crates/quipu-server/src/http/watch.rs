@@ -2,6 +2,7 @@
 //!
 //! A watch uses `CLIENT TRACKING`. When a key is invalidated, the watch reads it again and sends the new value.
 //! A *channel* is the part of a WebSocket that belongs to one browser tab.
+//! The *position* of a source is the number of its last command that has run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -135,7 +136,7 @@ pub(super) struct Interest {
     pub(super) subjects: BTreeSet<Subject>,
     /// The sources whose positions come with each value. They replace the previous ones.
     pub(super) sources: Option<Vec<String>>,
-    /// The id of the page, if it is present at a key.
+    /// The id of the web page, if it is present at a key.
     pub(super) client: String,
     /// The positions in the deltas of states that the reader has from an earlier stream.
     pub(super) cursors: BTreeMap<Vec<u8>, Vec<u8>>,

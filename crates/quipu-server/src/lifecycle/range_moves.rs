@@ -182,8 +182,8 @@ async fn catch_up(shard: &ShardHandle) {
     }
 }
 
-/// Drains a shard, passes its leadership, stocks and homes on, and closes it. If a step fails, or no site confirms the
-/// latest changes in time, the shard stays and the caller tries again.
+/// Waits for a shard's open requests to homes, passes its leadership, stocks and homes on, and closes it. If a step
+/// fails, or no site confirms the latest changes in time, the shard stays and the caller tries again.
 async fn release(
     shard: &ShardHandle,
     tasks: &mut BTreeMap<u16, JoinHandle<()>>,

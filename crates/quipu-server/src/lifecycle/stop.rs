@@ -1,6 +1,7 @@
 //! The clean stop of a server. Releasing a range uses some of the same steps.
 //!
 //! A clean stop pauses writes, drains requests, passes its homes and changes on, and sends the last replies.
+//! To *drain* is to wait for the results of the *requests*: the commands that this site has submitted to a home.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -293,7 +294,7 @@ async fn disconnect(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.with(Shard::commit)?;
     close_all(shard).await?;
     shared_log::leave(shard).await?;
-    // Late results can have put elements back.
+    // Late results can have returned popped elements to their keys.
     shard.with(Shard::commit)?;
     shard.with(|shard, _| save_orphans(shard))
 }

@@ -251,7 +251,7 @@ impl Link {
     }
 
     /// Closes the link if too many small messages are queued, and applies the timeouts. Returns true if the link has
-    /// just stalled.
+    /// just *stalled*: nothing was acknowledged for `STALL_TIMEOUT`.
     pub(super) fn tick(&mut self, now: u64) -> bool {
         if self.queues.small_memory() > MAX_SMALL {
             self.fail("the site does not read its messages");

@@ -57,7 +57,7 @@ pub(crate) struct HttpCounters {
 }
 
 impl HttpCounters {
-    /// The codes of the errors that tokens, limits and states cause.
+    /// The codes of the errors that access tokens, limits and CRDT states cause.
     pub(crate) const REJECTION_CODES: [&str; 7] = [
         "BADSTATE",
         "BADTOKEN",

@@ -1,6 +1,6 @@
 //! The server's state of migrations: the Redis that it follows, and the clients that replay commands.
 //!
-//! During a replay, the store *holds* TTLs: it records them, but expires no key, because a later command of the source
+//! During a replay, the store *holds* TTLs: it records them, but expires no key, because a later replayed command
 //! may still use that key. The TTLs are *released* once no client replays commands any more.
 
 use std::fmt::Write;

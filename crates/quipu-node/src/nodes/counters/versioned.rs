@@ -67,7 +67,8 @@ pub fn versioned(settings: &Settings) -> impl Node + use<> {
     let latest = Cell::new((0, Entry::default()));
 
     PerRequest::new(move |call: Call, request| {
-        // The boot number is new at every start, and the epoch after a failure. Either begins a new session.
+        // The boot number is new at every start, and the counter `epoch` grows after a failure. Either begins a new
+        // session.
         let current = epoch.load(Ordering::Relaxed);
         let session = format!("{}-{:x}-{current}", call.identity.me, call.identity.boot);
         let (previous, entry) = latest.get();

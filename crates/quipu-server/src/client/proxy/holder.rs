@@ -120,7 +120,7 @@ impl ServedProxy {
 
     /// Runs a request in a session of its own.
     async fn run_request(&self, request: ProxyRequest) -> ProxyOutcome {
-        // Clients with a token act as the default user, even if that user is disabled.
+        // HTTP clients with an access token act as the default user, even if that user is disabled.
         let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
         let may_run = self
             .server

@@ -1,4 +1,4 @@
-//! The messages between a proxy and a holder.
+//! The messages between a holder and a *proxy*: another server, which forwards the commands of its HTTP clients.
 //!
 //! The proxy connects to the holder's port for clients, and sends [`GREETING`]. Both ends then prove the cluster's
 //! secret, the proxy first. All further messages are [queued](crate::net::frame_queue).

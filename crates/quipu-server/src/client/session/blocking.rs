@@ -1,4 +1,6 @@
 //! Blocking commands, such as `BLPOP`, and the reply that ends any wait of a client.
+//!
+//! A popped element whose reply cannot reach the client is *put back*: it returns to its key.
 
 use quipu_site::forwarding::to_owned_args;
 use quipu_site::{Placement, SEVERAL, Task};

@@ -2,7 +2,7 @@
 //!
 //! 1. `execute` does the work around every command: push messages, `CLIENT REPLY` and the output limit.
 //! 2. `dispatch` chooses the shard and the home, and admits or queues the command.
-//! 3. `route` fans it out to several shards if necessary. `run` counts and observes it in each.
+//! 3. `route` fans it out to several shards if necessary. `run` counts, times and monitors it in each.
 //! 4. `perform` forwards it to its home, or calls its handler.
 
 use quipu_site::CommandClient;

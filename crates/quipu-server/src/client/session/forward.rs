@@ -33,7 +33,7 @@ impl Session {
         self.forwarder.has_pending()
     }
 
-    /// Returns true if the next command has to be [planned](Self::plan), even if it is local.
+    /// Returns true if `Self::plan` must decide where the next command runs, even if it is local.
     #[inline]
     pub(super) const fn needs_plan(&self) -> bool {
         !self.forwarder.is_idle() || self.destination.is_some()
@@ -403,7 +403,7 @@ impl Session {
         }
     }
 
-    /// Counts the reply that begins at `start` if it is an error, and removes it if it is muted.
+    /// Counts the reply that begins at `start` if it is an error, and removes it if `CLIENT REPLY` has turned it off.
     fn finish_reply(
         &mut self,
         server: &mut Server,

@@ -9,7 +9,7 @@ use crate::http::gateway::Gateway;
 use crate::http::problem::Problem;
 use crate::tasks::{isolate, spawn};
 
-/// A client in a task of its own. It ends after its last job, once all copies of its gateway are dropped.
+/// A client in a task of its own. It ends once all copies of its `Gateway` are dropped, and its work is done.
 pub(super) struct SocketWorker {
     pub(super) gateway: Gateway,
     task: JoinHandle<()>,

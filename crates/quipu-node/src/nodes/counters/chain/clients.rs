@@ -1,4 +1,6 @@
 //! Client requests at one node. Each request gets a sequence number, and is answered once the chain contains it.
+//!
+//! The node's *proposal* is the tally that it asks to put into the chain.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

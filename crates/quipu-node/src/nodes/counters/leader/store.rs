@@ -1,4 +1,6 @@
 //! The leader's store: a linearizable store of numbers with compare-and-swap, atomic add, and lease locks with a queue.
+//!
+//! A *commit* is the message with which a lock's holder writes its value and releases the lock.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -274,7 +274,7 @@ impl fmt::Debug for Ended {
     }
 }
 
-/// Creates a client whose calls end by `give_up_at`.
+/// Creates a key-value client whose calls end by `give_up_at`.
 fn client(line: &Line, service: Service, settings: &Settings, give_up_at: Time) -> KvClient {
     KvClient::new(line.clone(), service, settings.question_timeout).until(give_up_at)
 }
