@@ -49,8 +49,8 @@ pub trait EngineUnderTest {
     /// Opens a client with connections of its own. Each of its calls must end within `deadline`.
     fn connect(&self, deadline: Duration) -> impl Future<Output = Result<Self::Engine, KvError>>;
 
-    /// Opens a client whose replies pass through `wire`. An engine with a network address uses a [`Proxy`] for
-    /// that.
+    /// Opens a client whose replies pass through `wire`, a fault injector. An engine with a network address uses a
+    /// [`Proxy`] for that.
     fn connect_over(
         &self,
         wire: &Wire,

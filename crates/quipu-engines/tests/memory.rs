@@ -1,4 +1,4 @@
-//! The in-memory engine passes the conformance suite, and the suite finds the mistakes of broken engines.
+//! The in-memory engine passes the conformance suite, and the suite finds the bugs of broken engines.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 

@@ -37,7 +37,7 @@
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
 //! | [`run`] | running one test or many seeds, shrinking, replay, and exhaustive search |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
-//! | [`report`] | summary, page, results, and the directory with all of them |
+//! | [`report`] | summary, HTML report, results, and the directory with all of them |
 //!
 //! The other modules are helpers that import no layer. [`archive`] unpacks input files, and [`text_file`] decodes them.
 //! [`statistics`] computes quantiles, [`zipf`] draws skewed keys, and [`text`] forms plurals.

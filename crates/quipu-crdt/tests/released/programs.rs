@@ -45,7 +45,7 @@ fn a_field_for_any_causal_type_needs_no_bound() {
     assert!(saved.parts().0.is_empty() && saved.clone() == saved);
 }
 
-/// The anchor of the first release.
+/// The first release's `Anchor`: a position in a text that stays attached to a character.
 #[derive(Clone, Copy, Serialize)]
 struct FirstAnchor {
     character: Option<quipu_crdt::Dot>,

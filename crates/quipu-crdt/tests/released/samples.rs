@@ -244,8 +244,8 @@ fn decode<S: DeserializeOwned + PartialEq, C: Codec<S>>(sample: &Sample) -> Resu
     Ok(state)
 }
 
-/// Records anchors. In these samples, `wire` holds the text in which the anchor is resolved, and `read` is as
-/// [`resolve`] describes.
+/// Records *anchors*: positions in a text that stay attached to a character. In these samples, `wire` holds the text in
+/// which the anchor is resolved, and `read` is as [`resolve`] describes.
 fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     let texts = history::<Text>(seed);
     let mut rng = StableRng(seed);

@@ -346,8 +346,8 @@ fn an_anchor_holds_to_the_character_on_its_side() {
     assert_eq!(text.anchor(Offset::Chars(4), Bias::Left).ok(), None);
 }
 
-/// The character on the anchor's side is deleted before, or after, another person types at the anchor's
-/// position.
+/// An `Anchor` is a position that is attached to the character on one side. That character is deleted before, or after,
+/// another person types at the anchor's position.
 #[test]
 fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
     for (bias, gone, expected) in [(Bias::Left, 1, 1), (Bias::Right, 2, 3)] {

@@ -10,7 +10,7 @@ use crate::replica;
 /// The position of the digest, an 8-byte checksum of all later bytes, in the saved bytes of a short text.
 const DIGEST: usize = 5;
 
-/// A text of two authors, without changes that wait for others.
+/// A text of two authors, without changes that are buffered for a missing dependency.
 fn shared() -> Text {
     let mut text = Text::default();
     for round in 0..20 {

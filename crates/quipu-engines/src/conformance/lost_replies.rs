@@ -13,7 +13,7 @@ use super::{EngineUnderTest, GENEROUS_DEADLINE, Keys, Violation, ensure, expect,
 use crate::mechanism::{EngineClient, Own};
 use crate::wire::Wire;
 
-/// The deadline of calls whose replies are held. Each of them takes this long.
+/// The deadline of calls whose replies never arrive on an open connection. Each of them takes this long.
 const DEADLINE: Duration = Duration::from_millis(500);
 
 /// More replies than any operation needs.

@@ -1,4 +1,5 @@
 //! A proxy on the loopback address. It forwards requests, and forwards replies as a [`Wire`] allows.
+//! The *wire* is a fault injector: it lets a reply pass, *holds* it back forever, or cuts the connection.
 //!
 //! The proxy does not parse the protocol: it counts each read from the engine's socket as one reply. While a
 //! connection is being set up, one response may take several reads. Afterwards, the response to a small request

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quipu_engines::conformance::EngineUnderTest;
 use quipu_engines::{EngineClient, Kv, KvError, Memory, Own, Settings, Token, Value, Wire};
 
-/// The mistakes.
+/// The bugs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
     SwapsWithoutComparing,
@@ -20,7 +20,7 @@ pub(crate) enum Mistake {
     WaitsForEver,
 }
 
-/// An engine under test that has one mistake.
+/// An engine under test that has one bug.
 pub(crate) struct Broken {
     memory: Memory,
     mistake: Mistake,

@@ -1,5 +1,5 @@
 //! Shortens a story by *folding* repeated steps, such as polls, retries and gossip on a timer: a repeat is left out and
-//! counted at an earlier step with the same text.
+//! counted at an earlier step with the same text. A *step* here is one sentence of the story.
 //!
 //! Only *idle* steps are folded, which are those that the caller does not need to show. In a long stretch of idle
 //! steps, those that differ only in their numbers count as the same.

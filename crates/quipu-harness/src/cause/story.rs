@@ -175,7 +175,8 @@ pub fn lines(story: &[Sentence]) -> Vec<String> {
     story.iter().enumerate().map(line).collect()
 }
 
-/// Describes one event of the trace; none if it repeats what another event says, or is the drop of an unwanted reply.
+/// Describes one event of the trace; none if it repeats what another event says, or is the drop of a reply that was
+/// late or answered no open request.
 fn describe_event(event: &TraceEvent) -> Option<(SentenceKind, String)> {
     use SentenceKind::{Other, Reply, Request};
 

@@ -36,7 +36,7 @@ pub(super) struct Attempts<'a> {
 /// The attempts of each operation in the history.
 pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
     let history = &timeline.run.history;
-    // For each node, the requests that change something: the position of their arrival, and their operation.
+    // For each node, the requests that change something: the trace index of their arrival, and their operation.
     let mut changes: BTreeMap<u16, Vec<(usize, usize)>> = BTreeMap::new();
     for (operation, op) in history.iter().enumerate().filter(|(_, op)| is_change(op)) {
         let received = timeline.operations[operation].received;

@@ -122,7 +122,7 @@ impl Checked {
         self.goals = goals;
     }
 
-    /// True if the read check with this name is a goal, so that it counts without `--strict`.
+    /// True if the `ReadCheck` with this name is a goal, so that it counts without `--strict`.
     pub(crate) fn has_goal(&self, check: &str) -> bool {
         self.goals.iter().any(|goal| goal.name == check)
     }

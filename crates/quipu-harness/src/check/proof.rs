@@ -17,8 +17,8 @@ pub struct Proof {
     pub links: Vec<Link>,
 }
 
-/// The reason why a transaction must precede the next one of [`Proof::operations`]. The links form a cycle, so the last
-/// transaction precedes the first.
+/// The reason why a transaction must precede the next one of [`Proof::operations`]. These dependencies form a cycle, so
+/// the last transaction precedes the first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The position of the earlier transaction in [`Proof::operations`].
@@ -29,7 +29,7 @@ pub struct Link {
     pub description: String,
 }
 
-/// The maximum number of operations in a story.
+/// The maximum number of operations that the description of a contradiction lists.
 const MAX_STORY_OPERATIONS: usize = 16;
 
 impl Proof {
@@ -43,7 +43,7 @@ impl Proof {
         }
     }
 
-    /// The operations of the story: transactions by their numbers, or else `operations` and `sources` by time.
+    /// The operations to describe: transactions by their numbers, or else `operations` and `sources` by time.
     pub fn story_order(&self, history: &[Operation]) -> Vec<usize> {
         let mut indices = self.operations.clone();
         if !self.is_of_transactions(history) {

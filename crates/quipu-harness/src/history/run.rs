@@ -83,7 +83,7 @@ pub struct Run {
     pub assumes_models: bool,
     /// True if the history has no times, so that only the order of its events counts. Latencies are unknown then.
     pub lacks_times: bool,
-    /// True if only the messages of clients were counted and traced, as in a test of servers.
+    /// True if only the messages of clients were counted and traced, as in a test of Redis-compatible servers.
     pub lacks_server_messages: bool,
     /// The names of the options that a history from a file reveals. The others have their defaults, which may be wrong.
     /// `None` if all options are known.

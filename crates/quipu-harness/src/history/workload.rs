@@ -44,9 +44,9 @@ pub enum Workload {
     TxnListAppend,
     /// Transactions over registers.
     TxnRwRegister,
-    /// A queue of jobs, for servers only.
+    /// A queue of jobs, for Redis-compatible servers only.
     Queue,
-    /// A lock that expires, for servers only.
+    /// A lock that expires, for Redis-compatible servers only.
     Lock,
 }
 

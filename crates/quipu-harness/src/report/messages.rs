@@ -24,8 +24,8 @@ struct Recorded<'a> {
     lost: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     body: Option<&'a RawValue>,
-    /// A description, if there is no JSON body: servers under test get commands instead, and bodies beyond a total size
-    /// are not kept.
+    /// A description, if there is no JSON body: Redis-compatible servers get commands instead, and bodies beyond a
+    /// total size are not kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     text: Option<&'a str>,
 }

@@ -1,4 +1,4 @@
-//! The directory of a run: results, history, the saved run, node logs and the page.
+//! The directory of a run: results, history, the saved run, node logs and the HTML report.
 
 use std::fmt;
 use std::fs::{self, File};

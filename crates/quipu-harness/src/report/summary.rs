@@ -65,7 +65,7 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     lines
 }
 
-/// The goals of a challenge as a table: each demand beside its measured value, and the harnesses that check it.
+/// The goals of a challenge as a table: each demand beside its measured value, and whether Maelstrom checks it too.
 pub fn goals(checked: &Checked) -> Vec<String> {
     let row = |goal: &Goal| {
         let harness = match (goal.validity, goal.is_beyond_maelstrom) {
@@ -104,7 +104,7 @@ pub fn goals(checked: &Checked) -> Vec<String> {
 /// Maximum length of a line that may contain answers of nodes.
 const LINE_CHARS: usize = 1000;
 
-/// Maximum length of a step of a cause.
+/// Maximum length of a line about a message that shows a cause.
 const STEP_CHARS: usize = 240;
 
 /// The messages that show the first cause.

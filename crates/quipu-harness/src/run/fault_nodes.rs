@@ -1,4 +1,4 @@
-//! The nodes that a fault names, for validating and shrinking scripts.
+//! The nodes that a fault names, for validating and shrinking scripted runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -57,7 +57,7 @@ pub fn run_once(
             run(options, plan, &mut world, &mut watch).map_err(ProgramError::Setup)
         });
 
-    // Any other error is only a consequence of the escape.
+    // If a node did something that cannot be simulated, any other error is only a consequence of that.
     escape.get().map_or(result, |escape| {
         Err(ProgramError::Escape(Box::new(escape.clone())))
     })

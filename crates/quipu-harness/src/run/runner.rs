@@ -32,7 +32,7 @@ pub fn run(
     world: &mut dyn World,
     watch: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
 ) -> Result<Run, SetupError> {
-    // Saved runs depend on the order of these forks.
+    // Saved runs depend on the order in which these random generators are forked.
     let mut rng = Rng::new(options.seed);
     let generator = Generator::new(options, rng.fork());
     let timing = rng.fork();
@@ -498,7 +498,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Takes the next operation and its worker from the feed, if it is due and the worker is idle.
+    /// Takes the next random or scripted operation and its worker, if it is due and the worker is idle.
     fn next_due_operation(&mut self, now: Time) -> Option<(u32, Action)> {
         match &mut self.feed {
             Feed::Random {

@@ -42,7 +42,7 @@ pub struct SavedProgram {
 pub const VERSION: u32 = 1;
 
 impl SavedRun {
-    /// The plan for the runner.
+    /// The operations and faults to run: the saved ones, or else those drawn from the seed.
     pub fn plan(&self) -> Plan {
         self.script.clone().map_or(Plan::Random, Plan::Script)
     }

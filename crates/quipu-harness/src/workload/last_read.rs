@@ -9,7 +9,7 @@ use super::queue::Jobs;
 use super::{Consumer, element_of};
 use crate::history::{Action, Operation, Outcome};
 
-/// A client's knowledge from its earlier operations. Each workload uses only some of the fields.
+/// A client's *view*: its knowledge from its earlier operations. Each workload uses only some of the fields.
 ///
 /// An indeterminate operation resets everything except the worker and its jobs.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -221,7 +221,7 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
     holds
 }
 
-/// The kind of a failure, and its proof.
+/// The kind of a failure, and the operations that contradict each other.
 type Anomaly = (&'static str, Proof);
 
 /// Finds clients that certainly held the lock at the same time.

@@ -1,4 +1,6 @@
 //! The arrows of the message diagram and their labels.
+//!
+//! A message's *badge* shows the number of the sentence that describes it in the run's story.
 
 use std::fmt::Write;
 
@@ -137,7 +139,7 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
     labels.lines.push((from, end));
 }
 
-/// A line with an arrowhead that just touches the lane.
+/// A line with an arrowhead that just touches the receiver's vertical line.
 fn arrow(from: (f64, f64), to: (f64, f64), class: &str) -> String {
     let dx = to.0 - from.0;
     let dy = to.1 - from.1;

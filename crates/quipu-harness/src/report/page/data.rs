@@ -1,4 +1,4 @@
-//! The content of a page as plain data, independent of how the run was made.
+//! The content of a run's *page*, its HTML report, as plain data, independent of how the run was made.
 
 use serde::Serialize;
 

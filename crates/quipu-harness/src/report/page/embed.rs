@@ -1,4 +1,5 @@
-//! The part of a run that is embedded for the page's scripts, limited in size so that the page opens quickly.
+//! The part of a run that is embedded for the scripts of its HTML report, limited in size so that the page opens
+//! quickly.
 //!
 //! A *lane* is the row of one worker in the timeline. The *decisive* message is the one in which the cause of a failure
 //! shows.

@@ -1,4 +1,4 @@
-//! Converts a run into the content of its page.
+//! Converts a run into the content of its *page*, the HTML report.
 
 use std::collections::BTreeMap;
 

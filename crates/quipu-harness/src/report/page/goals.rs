@@ -1,4 +1,4 @@
-//! The goals of a challenge on the page.
+//! The goals of a challenge in a run's HTML report.
 
 use super::data::{PageData, PageGoal, Verdict};
 use super::sections::chip;

@@ -1,4 +1,4 @@
-//! Tests of pages that are built from simulated runs instead of sample data.
+//! Tests of HTML reports (*pages*) that are built from simulated runs instead of sample data.
 
 use std::sync::Arc;
 

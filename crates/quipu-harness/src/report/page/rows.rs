@@ -70,7 +70,7 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
 }
 
 impl Rows {
-    /// Places the moments of all flights and events, which define the shown time span. Adds the starts and ends of
+    /// Places the moments of all messages and events, which define the shown time span. Adds the starts and ends of
     /// faults within that span, and the completions of client operations from its start on.
     pub(super) fn new(data: &PageData, flights: &[Flight<'_>], top: f64) -> Self {
         let mut moments: Vec<Moment> = flights

@@ -1,4 +1,5 @@
-//! The causes of a failure on the page: a sentence, the messages that show the cause, and their diagram.
+//! The causes of a failure on a run's *page*, its HTML report: a sentence, the messages that show the cause, and their
+//! diagram.
 
 use std::fmt::Write;
 
@@ -97,7 +98,7 @@ pub(super) fn section(data: &PageData) -> String {
     section + "</section>"
 }
 
-/// The lesson about a cause, and its messages as steps and as a diagram.
+/// The lesson about a cause, and its messages as sentences and as a diagram.
 fn evidence(first: &PageCause) -> String {
     let mut section = String::new();
     if !first.lesson.is_empty() {

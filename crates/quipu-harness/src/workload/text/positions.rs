@@ -248,7 +248,8 @@ impl<'a> Node<'a> {
         }
     }
 
-    /// Reports an edit whose margins contradict its requested position, in a text of at most `max_length` characters.
+    /// Reports an edit if the numbers of characters before and behind it contradict its requested position, in a text
+    /// of at most `max_length` characters.
     fn check_position(
         &mut self,
         edit: usize,

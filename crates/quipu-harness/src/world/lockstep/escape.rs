@@ -8,7 +8,7 @@ use quipu_node::Time;
 
 use crate::history::StderrTail;
 
-/// An action of a node that ends a run without a verdict, such as opening a socket or looping forever.
+/// An *escape*: an action of a node that ends a run without a verdict, such as opening a socket or looping forever.
 #[derive(Clone, Debug)]
 pub struct Escape {
     /// The node.

@@ -1,4 +1,4 @@
-//! A host: the child process that runs a program in lock step.
+//! A host: the child process that runs a program in virtual time, one step per command (the *lock-step* protocol).
 //!
 //! A run has thousands of steps, so the calling thread does all I/O itself. The streams are socket pairs instead of
 //! pipes, because sockets have timeouts.

@@ -53,8 +53,8 @@ impl Program {
         })
     }
 
-    /// Returns a host to the pool if the runtime can reuse hosts, and kills it otherwise. The host must be waiting for
-    /// a command.
+    /// Returns a host to the pool if it can run another node, and kills it otherwise. The host must be waiting for a
+    /// command.
     pub(super) fn release(&self, host: Host) {
         if self.runtime.is_reusable() {
             self.idle().push(host);

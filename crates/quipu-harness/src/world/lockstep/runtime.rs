@@ -50,7 +50,7 @@ const PYTHON_FILES: &[(&str, &str)] = embed!("python":
 /// V8's options for the WASI host: 512 MiB of memory, and a stack of 4 MB for deep recursion.
 const WASI_OPTIONS: [&str; 2] = ["--wasm-max-mem-pages=8192", "--stack-size=4000"];
 
-/// The command line and environment that start a program in lock step.
+/// A *runtime*: the command line and environment that start a program in virtual time.
 #[derive(Clone, Debug)]
 pub struct Runtime {
     executable: PathBuf,

@@ -1,7 +1,7 @@
 //! The lines of a process on stderr that explain why it failed.
 //!
 //! Most programs put the reason last. Others put it first and a long stack trace after it, so the first lines of the
-//! last report are kept too.
+//! last error report are kept too.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};

@@ -55,7 +55,7 @@ pub enum RuntimeError {
     /// The path of this cache directory contains a separator of `LD_LIBRARY_PATH`.
     #[error("the dynamic linker cannot search `{}`; set XDG_CACHE_HOME to a path without `:` and `;`", .0.display())]
     UnsearchableCache(PathBuf),
-    /// The shim for native programs does not compile.
+    /// The C library that is preloaded into native programs does not compile.
     #[error(
         "`cc` cannot compile the shim for native programs:\n{0}\n\
          Install the headers of glibc 2.31 or later (libc6-dev, glibc-devel), or leave out --virtual."

@@ -1,4 +1,5 @@
 //! Prepares a native binary for the shim in the directory `native`, which the dynamic linker preloads.
+//! The *shim* is a library that runs the unchanged binary in virtual time.
 //!
 //! The shim is embedded as C source and compiled with the user's `cc` on first use. It therefore matches their C
 //! library, and building Quipu needs no C compiler.

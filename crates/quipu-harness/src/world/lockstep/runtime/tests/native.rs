@@ -1,4 +1,5 @@
-//! Tests of the shim for native programs. They share one test function, so that the shim is compiled once.
+//! Tests of the *shim*, the preloaded C library that runs native programs in virtual time. They share one test
+//! function, so that the shim is compiled once.
 //!
 //! An *escape* is an action that cannot be simulated, such as opening a socket. Each line of the expected output begins
 //! with its virtual time in seconds.
