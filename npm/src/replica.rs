@@ -133,7 +133,7 @@ impl<S: DotStore> Replica<Causal<S>> {
         ids.into_iter().map(writer).collect()
     }
 
-    /// Removes the entry of an ended replica. `members` is a list of the other members' versions.
+    /// Removes the entry of an ended replica. `members` lists the versions of all other copies of the state.
     pub(crate) fn forget(&mut self, ended: &str, members: &Array) -> Result<(), Failure> {
         let ended = replica_id("ended", ended)?;
         if ended == self.id {

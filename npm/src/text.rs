@@ -34,7 +34,7 @@ pub struct Text(Replica<quipu_crdt::Text>, Editing);
 
 /// The local state of a text's editor.
 struct Editing {
-    /// The undo history, which all texts of a `Parts` share.
+    /// The undo history, which all texts in one instance of the JavaScript class `Parts` share.
     history: Rc<RefCell<History<u32>>>,
     /// The key of this text in the history.
     key: u32,
@@ -251,7 +251,7 @@ impl Text {
         self.1.key = key;
     }
 
-    /// Ends the current step of the history.
+    /// Ends the current undo step: the edits that one undo reverts.
     #[wasm_bindgen(skip_typescript, js_name = endStep)]
     pub fn end_step(&self) {
         self.1.history.borrow_mut().end_step();
@@ -263,7 +263,7 @@ impl Text {
         self.1.history.borrow().peek(direction(redo)).copied()
     }
 
-    /// Reverts one step, which must belong to this text. Returns `{ delta, anchor, head }`, or `undefined` if the
+    /// Reverts one undo step, which must belong to this text. Returns `{ delta, anchor, head }`, or `undefined` if the
     /// step was skipped.
     #[wasm_bindgen(skip_typescript)]
     pub fn revert(&mut self, redo: bool) -> Result<JsValue, Failure> {

@@ -81,7 +81,7 @@ const ARROWS: [(&str, &[&str]); 18] = [
     ("xtask", &[]),
 ];
 
-/// Third-party crates for I/O, randomness and JSON, which the pure crates may use only in their tests.
+/// Third-party crates for I/O, randomness and JSON, which the crates listed here may use only in their tests.
 const FORBIDDEN: [(&str, &[&str]); 6] = [
     (
         "quipu-crdt",
@@ -311,7 +311,7 @@ fn only_the_listed_crates_use_an_async_runtime() {
     }
 }
 
-/// Cargo unifies features, so one dependency with the default features of `quipu-node` would bring the store back.
+/// Cargo unifies features, so one dependency with the default features of `quipu-node` would bring `quipu-store` back.
 #[test]
 fn a_maelstrom_node_can_leave_out_the_store() {
     for (selection, has_store) in [

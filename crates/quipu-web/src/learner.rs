@@ -2,7 +2,7 @@
 //!
 //! That code runs in `web/engine/runtime.js`. Both sides identify a node by a number. A step passes its event to one of
 //! the imported functions below. JavaScript then calls the exported functions at the end of this file, which collect
-//! the effects.
+//! the step's effects, such as messages, replies and timers.
 //!
 //! Bodies and values cross the boundary as JSON. Counters have a fast path that passes plain numbers, because one test
 //! has thousands of their requests.
@@ -26,7 +26,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::shape::shape_of;
 
-/// The object `quipuNodes`, which the worker provides before the first run. Times are in milliseconds.
+/// The object `quipuNodes`, which the Web Worker provides before the first run. Times are in milliseconds.
 #[wasm_bindgen]
 extern "C" {
     /// Creates a node and returns its number.

@@ -21,7 +21,7 @@
 //! - `learner.rs`: the adapter between [`quipu_node::Node`] and the learner's function in JavaScript. `exports.rs`: the
 //!   functions that JavaScript calls. Both are compiled only for WebAssembly, so native builds need no `wasm-bindgen`.
 //!
-//! `web/engine` has the other side, and the workers that run this module.
+//! `web/engine` has the other side, and the Web Workers that run this module.
 
 pub mod cluster;
 mod error;

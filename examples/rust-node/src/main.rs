@@ -58,7 +58,7 @@ impl Counter {
             Request::Add(delta) => {
                 self.own += i128::from(*delta);
                 if !self.is_volatile {
-                    // The reply is a later effect, so it waits until the record is durable.
+                    // The reply follows this call, so it is held back until the record is durable.
                     cx.persist(Record(self.own.to_le_bytes().to_vec()));
                 }
                 Reply::AddOk

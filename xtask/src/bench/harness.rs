@@ -1,4 +1,4 @@
-//! `cargo xtask bench harness`: measures the simulator, the harness and the shipped counter against their targets.
+//! `cargo xtask bench harness`: measures the simulator, the harness and `maelstrom-counter` against their targets.
 //!
 //! The release binaries are measured from outside, as a user runs them. The table shows medians of repeated runs and
 //! names the machine. A missed target is reported in the table and by the exit code.

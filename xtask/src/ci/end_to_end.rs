@@ -1,4 +1,4 @@
-//! Tests real processes in real time: the shipped counters, and the nodes of `examples/nodes` in three other languages.
+//! Tests real processes in real time: the built-in nodes, and the nodes of `examples/nodes` in three other languages.
 //!
 //! Each case has an expected exit code, so a harness that accepts everything fails too.
 

@@ -78,7 +78,7 @@ pub(crate) enum Style {
 }
 
 /// Creates the directory that [`run_dir_path`] returns. Inside `store/`, it also points the link `current` to it.
-/// Removes the saved run and the diagram of an earlier run, and fails if the directory has files but no run.
+/// Removes `run.json` and the diagram of an earlier run, and fails if the directory has files but no run.
 pub(crate) fn create_run_dir(
     out: Option<&Path>,
     options: &Options,
@@ -118,7 +118,7 @@ pub(crate) struct RunReport<'a> {
     pub labels: &'a Labels,
     pub run: &'a Run,
     pub checked: &'a Checked,
-    /// The saved run, if it can be repeated.
+    /// The content of `run.json`, if the run can be repeated.
     pub saved: Option<&'a SavedRun>,
     pub dir: &'a RunDirectory,
 }

@@ -14,7 +14,7 @@ use crate::terminal::{Paint, print_line};
 
 const RESULTS: &str = "results.json";
 
-/// True if the directory holds the results of a run, but no saved run that can be repeated.
+/// True if the directory holds the results of a run, but no `run.json` from which to repeat it.
 pub(super) fn is_real_time_run(dir: &Path) -> bool {
     dir.join(RESULTS).is_file() && !dir.join(saved::FILE_NAME).exists()
 }

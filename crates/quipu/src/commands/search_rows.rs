@@ -2,7 +2,7 @@
 
 use quipu_harness::run::search::{Bounds, Rule};
 
-/// A node with its settings, and the stores on which it should be correct.
+/// A node with its settings, and the behaviours of seq-kv under which it should be correct.
 pub(super) struct Row {
     pub(super) name: &'static str,
     /// The command-line arguments that select it.
@@ -10,7 +10,7 @@ pub(super) struct Row {
     correct_on: CorrectOn,
 }
 
-/// The stores on which a counter is correct.
+/// The behaviours of seq-kv under which a counter is correct.
 #[derive(Clone, Copy)]
 enum CorrectOn {
     NoStore,

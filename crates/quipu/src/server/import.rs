@@ -72,7 +72,7 @@ impl ImportCommand {
                 import.take_only(slots);
             }
 
-            // The watcher stops when `_running` is dropped.
+            // The thread that reports stalls stops when `_running` is dropped.
             let (_running, end) = channel();
             thread::spawn(move || report_stalls(&access.address(), &remote, &end));
             result = self.import(&mut import, &mut line);

@@ -212,7 +212,7 @@ fn partitioned_sites_accept_increments_and_converge_afterwards() {
         "{refused:#}"
     );
 
-    // Tokyo has three of the ten lamps.
+    // The bounded counter `lamps` starts at ten, and Tokyo has the rights to three.
     for _ in 0..4 {
         demo.post("/sites/1/commands", "QUIPU.STOCK TAKE lamps 1");
     }

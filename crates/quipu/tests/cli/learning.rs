@@ -1,4 +1,4 @@
-//! `quipu learn`: the list of lessons, a lesson, its pages and its skeletons.
+//! `quipu learn`: the list of lessons, a lesson, its pages and the starter code of its exercise.
 
 use std::fs;
 

@@ -62,7 +62,7 @@ fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
         "-w pn-counter --quiet-time 3 --nemesis partition,kill",
         "quipu serve",
     );
-    // On a busy machine, the kills can leave so many adds undecided that the verdict is "unknown".
+    // On a busy machine, the kills can leave so many adds indeterminate that the verdict is "unknown".
     assert!(matches!(outcome.code, Some(VALID | UNKNOWN)), "{outcome:?}");
     assert_eq!(outcome.json()["mistakes"], serde_json::json!([]));
 }

@@ -4,7 +4,8 @@ use std::fs;
 
 use crate::{Outcome, TempDir};
 
-/// A counter on `seq-kv` with plain reads, for one client. Its arguments are Python code that runs before each add.
+/// A counter on `seq-kv` for one client, whose reads may be stale. Its arguments are Python code that runs before each
+/// add.
 const COUNTER: &str = r#"
 import json, os, random, sys
 def send(dest, body):

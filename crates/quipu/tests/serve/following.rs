@@ -399,7 +399,7 @@ fn promotion_warns_without_a_snapshot_or_a_confirmed_offset() {
     });
 
     client.send(b"REPLICAOF NO ONE\r\n");
-    // The source has restarted, and the link has not noticed it.
+    // The primary has restarted, and the link has not noticed it.
     let mut info_request = source.accept("INFO");
     info_request
         .write_all(b"$43\r\nmaster_replid:other\r\nmaster_repl_offset:0\r\n\r\n")

@@ -295,7 +295,7 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
     assert_eq!(retry_while_loading(&mut client, "SET lock four NX"), NULL);
 
     move_home(&paris, &["tokyo"]);
-    // Only a site that already decides can pass the home on.
+    // Only a site that already acts as the home can pass the home on.
     until_home_is(&tokyo, "tokyo");
     assert_eq!(retry_while_loading(&mut client, "SET lock five NX"), NULL);
 

@@ -235,7 +235,7 @@ fn an_import_says_that_the_server_cannot_write() {
     let dir = TempDir::new();
     let [file, output] = ["appendonly.aof", "output"].map(|name| dir.0.join(name));
     fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
-    // The writes of the start must not fail, or the import would be refused before it has begun.
+    // The server's writes at startup must not fail, or the import would be refused before it has begun.
     site.client()
         .expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
     site.limit_file_size("0");

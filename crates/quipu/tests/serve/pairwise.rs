@@ -100,7 +100,7 @@ impl Trial {
         trial
     }
 
-    /// Writes the bystanders and the jobs into an empty cluster, and resets the expected state.
+    /// Writes the `BYSTANDERS` and the jobs into an empty cluster, and resets the expected state.
     fn fill(&mut self) {
         let cluster = &self.cluster;
         let port = self.cluster.sites[0].port;

@@ -509,7 +509,7 @@ fn a_resent_batch_repeats_its_errors_after_a_crash_before_they_were_copied() {
         "{error}"
     );
 
-    // A second transaction copies the errors to this key. Simulate a crash before it.
+    // After a batch, a second transaction stores the batch's errors in this key. Simulate a crash before it.
     machine
         .client(1)
         .expect(&[(&format!("DEL {SOURCE_OF_FOO}:refused"), ":1")]);

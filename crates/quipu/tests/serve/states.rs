@@ -373,7 +373,7 @@ fn an_error_of_the_execution_is_stored_with_its_batch() {
             "{results}"
         );
 
-        // Simulate a crash before the second transaction, which copies the errors to this key.
+        // After a batch, a second transaction stores the batch's errors in this key. Simulate a crash before it.
         site.client()
             .expect(&[(&format!("DEL quipu:source:{SOURCE}:refused"), ":1")]);
 

@@ -165,7 +165,7 @@ fn readers_are_notified_of_changes_at_other_sites() {
     assert_eq!(reader.reply(), ">[\"invalidate\" *[\"n\"]]");
 
     paris.client().expect(&[("FLUSHALL", "+OK")]);
-    // Sites that have just met remove the keys one by one.
+    // Between sites that have only just linked, `FLUSHALL` removes the keys one by one.
     assert!(reader.reply().starts_with(">[\"invalidate\" "));
     reader.expect(&[("GET k", "_")]);
 }

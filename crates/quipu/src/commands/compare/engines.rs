@@ -191,7 +191,8 @@ impl EngineFlags {
         Ok(targets)
     }
 
-    /// Returns one setting for each value of `--fsync`, or a single one if this command cannot control fsync.
+    /// Returns a `Setting`, an engine with an fsync mode, for each value of `--fsync`. Returns a single one if this
+    /// command cannot control fsync.
     fn settings(&self, target: &Target) -> Vec<Setting> {
         let (name, kind) = match target {
             Target::Started(kind) => (kind.name().to_owned(), *kind),

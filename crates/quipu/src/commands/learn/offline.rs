@@ -1,6 +1,6 @@
 //! Python for the browser course without a network: a cached copy of Pyodide, which becomes part of the page.
 //!
-//! Browsers do not let a page that is opened as a file load other files into its workers. A web server would give
+//! Browsers do not let a page that is opened as a file load other files into its Web Workers. A web server would give
 //! the page another origin, so the browser would not find the learner's saved progress.
 
 use std::fmt::Write as _;

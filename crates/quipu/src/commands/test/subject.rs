@@ -27,7 +27,7 @@ pub(crate) struct CompletedTest {
     pub labels: Labels,
     pub run: Run,
     pub checked: Checked,
-    /// The saved run, if it can be repeated.
+    /// The content of `run.json`, if the run can be repeated.
     pub saved: Option<SavedRun>,
     pub dir: RunDirectory,
 }

@@ -126,7 +126,7 @@ impl Survey {
     }
 
     /// Clears the races of all sites in parallel, and records the races that each has cleared. `access` leads to the
-    /// first site. A site that fails keeps the races of its earlier reply, and gets a gap.
+    /// first site. A site that fails keeps the races of its earlier reply, and gets an entry in `gaps`.
     fn reset_races(&mut self, access: &Access) {
         let reset = |access: &Access| access.call(&["QUIPU.RACES", "RESET"]);
         let mut probes = Vec::new();
@@ -307,7 +307,7 @@ impl SiteStatus {
         Ok(site)
     }
 
-    /// Sends a command. An error reply is recorded as a gap, and counts as an empty reply.
+    /// Sends a command. An error reply is recorded in `gaps`, and counts as an empty reply.
     fn call(&mut self, access: &Access, args: &[&str]) -> io::Result<Vec<String>> {
         access.call(args).or_else(|error| {
             if error.kind() != io::ErrorKind::Other {

@@ -311,7 +311,7 @@ impl HomeCommand {
         Ok(())
     }
 
-    /// Returns the access to the home of all keys, if that is another site and has a link to the server.
+    /// Returns the address and login for the home of all keys, if that is another site and has a link to the server.
     fn home_access(&self) -> Result<Option<Access>, Exit> {
         let homes = self.access.execute(&["QUIPU.HOME"])?;
         let members = self.access.execute(&["QUIPU.MEMBERS"])?;
@@ -343,8 +343,8 @@ impl HomeCommand {
             }
         }
 
-        // A server with several ranges has no causal token to wait for. The other sites get the change within a round
-        // trip.
+        // `QUIPU.TOKEN` returns a version to wait for, but fails at a server with several ranges. The other sites then
+        // get the change within a round trip.
         let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
             return Ok(());
         };

@@ -152,7 +152,7 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
     assert_eq!(tokyo.stop(), Some(0));
     tokyo.until_reported("the home has not answered 2 requests");
 
-    // The unanswered requests also survive a run in which the home is unreachable.
+    // The unanswered requests also survive another start and stop while the home is unreachable.
     tokyo.restart();
     assert_eq!(tokyo.stop(), Some(0));
 

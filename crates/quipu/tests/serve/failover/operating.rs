@@ -235,7 +235,8 @@ fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
 
         signal(&voters.sites[1], "-STOP");
         copy_files(&dir.join("data"), &dir.join("copy"));
-        // The file `synced-N` reveals a rollback by its name, which changes at most every 50 ms.
+        // The file `synced-N` records the WAL's latest fsync. It reveals a rollback by its name, which changes at most
+        // every 50 ms.
         std::thread::sleep(Duration::from_millis(100));
         signal(&voters.sites[1], "-CONT");
         let length = voters.sites[1]

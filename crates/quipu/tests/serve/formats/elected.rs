@@ -1,6 +1,7 @@
 //! The fixture `elected`: a cluster with an elected home, killed as a whole.
 //!
-//! Its directories hold Raft's votes and entries, the home's decisions, and the position of a client's outbox.
+//! Its directories hold Raft's votes and entries, the home's decisions, and the number of a client session's last
+//! command.
 
 use std::fs;
 use std::path::Path;

@@ -286,7 +286,7 @@ fn fsync_cost(rows: &[Row], clients: u16) -> Option<String> {
     ))
 }
 
-/// Returns the rows of one setting as a Markdown table with a heading.
+/// Returns the rows of one engine and fsync mode as a Markdown table with a heading.
 fn setting_table(rows: &[Row], setting: &Setting) -> String {
     let mut text = format!("### {setting}\n\n");
     text.push_str(
@@ -313,7 +313,7 @@ fn setting_table(rows: &[Row], setting: &Setting) -> String {
     text
 }
 
-/// Returns an SVG of the goodput with the most clients, for each engine in its first setting.
+/// Returns an SVG of the goodput with the most clients, for each engine in its first fsync mode.
 fn heat_map(rows: &[Row]) -> String {
     let largest = max_clients(rows);
     let settings: Vec<&Setting> = EngineKind::REAL

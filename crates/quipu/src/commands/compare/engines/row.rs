@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::terminal::Paint;
 
-/// An engine and its setting.
+/// An engine and its fsync mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Setting {
     pub(super) name: String,
