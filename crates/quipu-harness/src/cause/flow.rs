@@ -1,8 +1,8 @@
 //! Tracks which events can have influenced a node, by Lamport's happened-before order of a run's messages.
 //!
 //! If no path of messages leads from an add to a read, the read cannot contain the add, whatever the program does. A
-//! crash erases a node's knowledge. A node that writes to a disk may keep more, so findings are confirmed by comparing
-//! sums.
+//! crash erases a node's knowledge. A node that writes to a disk may keep more, so callers verify a cause against
+//! the read: by its sum, or by its missing elements.
 
 use std::collections::BTreeMap;
 
@@ -150,13 +150,14 @@ pub(super) fn explain(
     let mut groups: BTreeMap<(CauseKind, u16), Vec<AckedChange>> = BTreeMap::new();
     let reader = timeline.run.history[read].node;
     let mut pasts: Option<BTreeMap<u16, CausalPast>> = None;
+    let mut reached_only_others = |change: &AckedChange| {
+        let pasts = pasts.get_or_insert_with(|| final_pasts(timeline));
+        let covers = |past: &CausalPast| past.covers(timeline, change.node, change.received);
+        pasts.get(&reader).is_some_and(|past| !covers(past)) && pasts.values().any(covers)
+    };
+
     for change in missing {
-        let reached_only_others = || {
-            let pasts = pasts.get_or_insert_with(|| final_pasts(timeline));
-            let covers = |past: &CausalPast| past.covers(timeline, change.node, change.received);
-            pasts.get(&reader).is_some_and(|past| !covers(past)) && pasts.values().any(covers)
-        };
-        let kind = loss_kind(timeline, change, reader, reached_only_others);
+        let kind = loss_kind(timeline, change, reader, || reached_only_others(change));
         groups.entry((kind, change.node)).or_default().push(*change);
     }
 
@@ -172,11 +173,19 @@ pub(super) fn explain(
         CauseKind::Forgotten => {
             let when = timeline.crash_after(source, last.received)?;
             let seconds = timeline.seconds(last.received, when);
-            let sentence = format!(
-                "n{source} lost {changes} when it was killed, {seconds:.1} s after the last of them; no node that kept \
-                 running had received them"
+            let loss = format!(
+                "n{source} lost {changes} when it was killed, {seconds:.1} s after the last of them"
             );
-            ("amnesia", sentence)
+
+            if group.iter().any(reached_only_others) {
+                let sentence = format!(
+                    "{loss}; another node may have received them, but did not forward them to n{reader}"
+                );
+                (spread_lesson, sentence)
+            } else {
+                let sentence = format!("{loss}; no node that kept running had received them");
+                ("amnesia", sentence)
+            }
         }
         CauseKind::MessageLost => {
             let (_, cause) = lost_message?;

@@ -333,6 +333,61 @@ fn a_crash_is_not_the_cause_if_the_update_outlived_it_at_another_node() {
     }
 }
 
+/// A counter that sends each add to its first peer only, and forwards none.
+struct OneHop(i128);
+
+impl Node for OneHop {
+    fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
+        match event {
+            Event::Request {
+                from,
+                request: Request::Add(delta),
+            } => {
+                self.0 += i128::from(delta);
+                let peer = cx.peers().next().unwrap().clone();
+                let content = Value::Int(delta.into());
+                cx.send(&peer, PeerMessage::Custom { content });
+                cx.reply(from, Reply::AddOk);
+            }
+            Event::Request { from, .. } => cx.reply(from, Reply::Counter(self.0)),
+            Event::Peer {
+                message: PeerMessage::Custom { content },
+                ..
+            } => self.0 += content.as_int().unwrap(),
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn an_update_that_outlived_a_crash_at_a_peer_is_reported_as_not_forwarded() {
+    let make: MakeNode = Arc::new(|| Box::new(OneHop(0)));
+    let timed = |seconds, fault| TimedFault {
+        at: Duration::from_secs(seconds),
+        fault,
+    };
+    let plan = Plan::Script(Script {
+        operations: vec![ScriptedOperation {
+            at: Duration::from_secs(1),
+            worker: 0,
+            action: Action::Add(3),
+        }],
+        faults: vec![
+            timed(3, Fault::Kill(vec![0])),
+            timed(4, Fault::Restart(vec![0])),
+        ],
+        final_reads: vec![1, 2],
+    });
+
+    let (_, checked) = simulate(&counter_options(), &plan, world_seed(0), &make, true).unwrap();
+    let cause = &checked.causes[0];
+    assert!(
+        cause.sentence.ends_with("did not forward them to n2"),
+        "{cause:?}"
+    );
+    assert_eq!(cause.lesson, "g-counter");
+}
+
 /// A counter that sends nothing to other nodes. With an `error`, it also computes wrong values.
 struct Alone {
     sum: i64,
