@@ -46,6 +46,16 @@ pub(crate) enum BadKey {
     Unknown,
 }
 
+impl BadKey {
+    /// Lua's error message for a write with such a key.
+    pub(crate) const fn write_error(self) -> &'static str {
+        match self {
+            Self::Nan => "table index is NaN",
+            Self::Nil | Self::Unknown => "table index is nil",
+        }
+    }
+}
+
 impl Table {
     /// Creates an empty table, with memory for some elements and entries.
     pub(crate) fn new(list: usize, entries: usize, meter: &Rc<Meter>) -> Self {

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 use crate::machine::Error;
 use crate::memory::Charge;
 use crate::native::{Call, Factory};
+use crate::table::BadKey;
 use crate::text::Text;
 use crate::value::Value;
 
@@ -31,6 +32,8 @@ pub(crate) type Values = SmallVec<[Value; 4]>;
 pub(crate) enum TaskError {
     /// An error that the program can catch.
     Raised(String),
+    /// A write to a table had the key `nil` or NaN. The program can catch this.
+    BadKey(BadKey),
     /// The memory limit was reached. The program cannot catch this.
     Memory,
 }
@@ -148,6 +151,7 @@ impl Call<'_> {
     pub(crate) fn convert_task_error(&self, error: TaskError) -> Error {
         match error {
             TaskError::Raised(text) => self.error(&text),
+            TaskError::BadKey(key) => self.bare_error(key.write_error()),
             TaskError::Memory => Error::out_of_memory(),
         }
     }

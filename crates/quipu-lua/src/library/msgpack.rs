@@ -151,8 +151,10 @@ async fn write_table(
     Ok(())
 }
 
-/// Decodes up to `limit` values from the byte `offset` on, or all values if `limit` is 0. With a limit, the first
-/// result is the offset of the remaining input, or -1 if none remains.
+/// Decodes all values if `limit` and `offset` are both 0. Otherwise, decodes up to `limit` values from the byte `offset`
+/// on, and the first result is the offset of the remaining input, or -1 if none remains.
+///
+/// Fails if there are more than [`MAX_RESULTS`] values to return.
 fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
     let text = call.text(0)?;
     let length = text.bytes().len();
@@ -167,18 +169,19 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
         )));
     }
 
+    let decodes_all = limit == 0 && offset == 0;
     let factory = call.factory();
     call.start_task(async move {
         let mut reader = Reader { rest: &text.bytes()[offset as usize..], factory };
         let mut values = Values::new();
-        while !reader.rest.is_empty() && (limit == 0 || (values.len() as i64) < limit) {
+        while !reader.rest.is_empty() && (decodes_all || (values.len() as i64) < limit) {
             if values.len() >= MAX_RESULTS {
                 return Err("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)".into());
             }
             values.push(reader.value(0).await?);
         }
 
-        if limit > 0 {
+        if !decodes_all {
             let end = length - reader.rest.len();
             values.insert(0, Value::from(if end == length { -1.0 } else { end as f64 }));
         }
@@ -270,7 +273,7 @@ impl Reader<'_> {
         for _ in 0..length {
             let key = self.value(depth + 1).await?;
             let value = self.value(depth + 1).await?;
-            table.set(&key, value);
+            table.try_set(&key, value).map_err(TaskError::BadKey)?;
         }
         Ok(Value::Table(table))
     }

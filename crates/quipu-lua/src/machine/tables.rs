@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::{Error, Event, Host, Machine, Shared};
 use crate::code::{ALL, Capture};
 use crate::memory::Variable;
-use crate::table::{BadKey, Table};
+use crate::table::Table;
 use crate::thread::{Continuation, Frame};
 use crate::value::{Closure, Value};
 
@@ -194,12 +194,9 @@ impl Machine {
         if table.is_readonly() {
             return Err(self.runtime_error("Attempt to modify a readonly table"));
         }
-        table.try_set(key, value).map_err(|error| {
-            self.runtime_error(match error {
-                BadKey::Nan => "table index is NaN",
-                BadKey::Nil | BadKey::Unknown => "table index is nil",
-            })
-        })
+        table
+            .try_set(key, value)
+            .map_err(|error| self.runtime_error(error.write_error()))
     }
 
     pub(super) fn new_table(&mut self, to: u8, list: u16, entries: u16, is_open: bool) {
