@@ -28,7 +28,7 @@ pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
     lines
 }
 
-/// The report as lines, wrapped to `width` columns. Words, headings, table cells, the figures of a rate and lines of
+/// The report as lines, wrapped to `width` columns. Words, headings, table cells, the numbers of a rate and lines of
 /// code are never broken, and may be longer. `bold` is applied to headings. `quipu` is the command that starts this
 /// program.
 pub fn report(

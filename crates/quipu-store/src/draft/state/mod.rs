@@ -342,7 +342,7 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
     load_swapped(draft, source);
 }
 
-/// Applies an open frame to a rebuilt draft. Loads the frame's keys first, and records what its author had seen.
+/// Applies an uncommitted frame to a rebuilt draft. Loads the frame's keys first, and records what its author had seen.
 fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
     let Ok((header, _)) = header(&open.frame.bytes) else {
         return;
