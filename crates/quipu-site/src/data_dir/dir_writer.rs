@@ -6,6 +6,7 @@ use quipu_store::Rope;
 
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, append_record};
+use super::snapshot_end::DELIMITER;
 use super::{File, Files, append_rope};
 
 /// The name of a snapshot until it is complete.
@@ -59,7 +60,8 @@ impl<F: Files> DataDirWriter<F> {
         }
     }
 
-    /// Appends a part to the snapshot. An error aborts the snapshot, which loses nothing: the WAL still has everything.
+    /// Appends a part to the snapshot: first its head, then its chunks. An error aborts the snapshot, which loses
+    /// nothing: the WAL still has everything.
     pub fn add_part(&mut self, part: &Rope) {
         let Some((file, size)) = &mut self.snapshot else {
             return;
@@ -67,6 +69,11 @@ impl<F: Files> DataDirWriter<F> {
 
         let mut record = Rope::with_capacity(HEAD + part.owned_len());
         append_record(&mut record, part);
+        let is_head = *size == 0;
+        if is_head {
+            append_record(&mut record, &DELIMITER.into());
+        }
+
         let next_sync = (*size + 1).next_multiple_of(SYNC_EVERY);
         *size += record.len() as u64;
 
@@ -85,6 +92,8 @@ impl<F: Files> DataDirWriter<F> {
     /// The WAL must be synced up to where it ended when the last part was made, because the snapshot can contain
     /// changes up to that point.
     pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
+        self.add_part(&DELIMITER.into());
+
         let (file, size) = self.snapshot.take()?;
         let name = file_name("copy", position);
         let renamed = file

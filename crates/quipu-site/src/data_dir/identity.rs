@@ -21,13 +21,13 @@ const BEHIND: &str = "behind";
 struct Identity {
     /// The id of this directory, followed by the ids that it has taken over.
     own: Vec<u64>,
-    /// The ids of the directories from which this directory was copied.
+    /// The ids of the directory from which this one was copied.
     former: Vec<u64>,
 }
 
 /// Returns the directory ids whose shares of bounded counters the site may use. A copy, or a directory without an id,
 /// gets the id `new` and is [marked as behind](mark_behind). With `has_moved`, a copy instead takes over the ids of the
-/// directories from which it was copied, because those are retired.
+/// directory from which it was copied, because that one is retired.
 ///
 /// Rewrites the id file. A failure of that write is ignored if the directory has an id and is not a copy.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {
@@ -37,7 +37,8 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
     };
 
     if !is_original {
-        identity.former.append(&mut identity.own);
+        // The source may itself be a copy, whose original still runs. Its former ids are therefore dropped.
+        identity.former = std::mem::take(&mut identity.own);
     }
     if has_moved {
         identity.own.append(&mut identity.former);

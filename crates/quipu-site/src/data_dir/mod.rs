@@ -16,8 +16,8 @@
 //! - **The manifest, `folder`, lists the files that must exist.** Otherwise a lost file would go unnoticed.
 //!
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `dir_writer.rs` its snapshots and its manifest
-//! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
-//! copies one, and `repair.rs` salvages a corrupt one.
+//! (`manifest.rs`). `record.rs` encodes records, and `snapshot_end.rs` detects a truncated snapshot. `identity.rs`
+//! recognizes a restored directory. `backup.rs` copies one, and `repair.rs` salvages a corrupt one.
 
 mod backup;
 mod dir_writer;
@@ -26,6 +26,7 @@ mod manifest;
 mod open;
 mod record;
 mod repair;
+mod snapshot_end;
 mod writer;
 
 use std::io;

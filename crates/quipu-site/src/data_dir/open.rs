@@ -7,6 +7,7 @@ use quipu_store::{FrameError, Rope, SharedBytes, Store};
 
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, parse_header, records, rest};
+use super::snapshot_end::Progress;
 use super::{File, Files, READ_SIZE, Tail, distance, read_all, read_from, replace};
 use crate::protocol::WalOffset;
 use crate::site::Opened;
@@ -230,23 +231,28 @@ fn load_snapshot(
     let failed = |error| OpenError::File(name.to_owned(), error);
     let file = files.open(name).map_err(failed)?;
     let mut store: Option<Store> = None;
+    let mut progress = Progress::default();
     let mut at = 0;
     loop {
         let bytes = read_record(&file, at).map_err(failed)?;
         let corrupt = || OpenError::Corrupt(name.to_owned(), at);
         let part = match records(&bytes).0[..] {
             [part] => part,
-            _ if bytes.is_empty() => return store.ok_or_else(corrupt),
+            _ if bytes.is_empty() && progress.can_end() => return store.ok_or_else(corrupt),
             _ => return Err(corrupt()),
         };
 
-        if let Some(store) = &mut store {
-            store.add_chunk(part).map_err(|_| corrupt())?;
-        } else {
-            store = Some(Store::restore(me, seed, part).map_err(|error| match error {
-                FrameError::Version(_) => OpenError::Unreadable(name.to_owned(), error),
-                FrameError::Malformed { .. } => corrupt(),
-            })?);
+        let is_content = progress.advance(part);
+        match &mut store {
+            Some(store) if is_content => store.add_chunk(part).map_err(|_| corrupt())?,
+            Some(_) => {}
+            None => {
+                let restored = Store::restore(me, seed, part).map_err(|error| match error {
+                    FrameError::Version(_) => OpenError::Unreadable(name.to_owned(), error),
+                    FrameError::Malformed { .. } => corrupt(),
+                });
+                store = Some(restored?);
+            }
         }
         at += bytes.len() as u64;
     }

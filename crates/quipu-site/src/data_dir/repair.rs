@@ -10,6 +10,7 @@ use quipu_store::{Cursor, FORMAT, RESERVED, Receipt, Store, keys_of};
 use super::manifest::{Manifest, file_name};
 
 use super::record::{HEAD, first_record, records};
+use super::snapshot_end::Progress;
 use super::{
     DataDirWriter, File, Files, OpenError, distance, read_all, read_name, read_record, write_name,
 };
@@ -214,15 +215,18 @@ impl<F: Files> Repair<'_, F> {
         let file = self.from.open(&name)?;
         let mut at = 0;
         let mut is_whole = true;
+        let mut progress = Progress::default();
         loop {
             let bytes = read_record(&file, at)?;
             let next = at + bytes.len() as u64;
             match records(&bytes).0[..] {
                 [part] => {
-                    self.report.records += 1;
-                    take(part);
+                    if progress.advance(part) {
+                        self.report.records += 1;
+                        take(part);
+                    }
                 }
-                _ if bytes.is_empty() => return Ok(is_whole && at > 0),
+                _ if bytes.is_empty() => return Ok(is_whole && progress.can_end()),
                 _ => {
                     is_whole = false;
                     self.report.lost.push(Lost {

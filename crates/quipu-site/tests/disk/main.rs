@@ -12,7 +12,7 @@ mod simulated;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
     DataDirWriter, File as _, Files as _, PendingSync, WalWriter, append_record, file_name,
-    has_manifest, identify, open,
+    has_manifest, identify, open, record, records, repair,
 };
 use quipu_store::{Cursor, Database, Replies, Reply, Rope, Store, execute};
 use simulated::{Disk, OpenFile};
@@ -243,11 +243,16 @@ fn confirmed_writes_survive_all_disk_faults() {
     println!("{faults} faults");
 }
 
-#[test]
-fn the_error_names_a_missing_or_truncated_file() {
+/// Returns a directory with a snapshot and several WAL segments.
+fn directory_with_a_snapshot() -> Disk {
     let disk = Disk::new(1);
     let mut rng = fastrand::Rng::with_seed(1);
     let mut process = Process::start(&disk, 1).unwrap();
+    // With these keys, the snapshot has several chunks.
+    for _ in 0..20 {
+        process.commit(&mut rng);
+    }
+
     for step in 0..60 {
         process.commit(&mut rng);
         process.writer.write().unwrap();
@@ -260,7 +265,49 @@ fn the_error_names_a_missing_or_truncated_file() {
         .dir_writer
         .write_manifest(process.writer.segments(), process.writer.synced())
         .unwrap();
+    disk
+}
 
+/// Returns the name of a directory's snapshot file, and its records.
+fn snapshot_records(disk: &Disk) -> (String, Vec<Vec<u8>>) {
+    let mut names = disk.list().unwrap().into_iter();
+    let name = names.find(|name| name.starts_with("copy-0")).unwrap();
+    let bytes = disk.open(&name).unwrap().bytes();
+    let parts = records(&bytes).0.into_iter().map(record).collect();
+    (name, parts)
+}
+
+#[test]
+fn a_snapshot_that_is_truncated_between_two_records_is_refused_and_reported_by_repair() {
+    let disk = directory_with_a_snapshot();
+    let (name, records) = snapshot_records(&disk);
+    assert!(records.len() > 4, "{} records", records.len());
+
+    for kept in 0..=records.len() {
+        let disk = disk.copy();
+        let length = records[..kept].concat().len() as u64;
+        disk.open(&name).unwrap().cut(length).unwrap();
+        let is_truncated = kept < records.len();
+
+        let error = Process::start(&disk, 2).err();
+        let expected = format!("`{name}` is damaged or truncated at byte {length}");
+        assert_eq!(error, is_truncated.then_some(expected));
+
+        for alone in [None, Some(ReplicaId::new(NodeName::new("paris"), 2))] {
+            let repaired = Disk::new(2);
+            let report = repair(&disk, &repaired, Some("paris"), alone, |_| {}).unwrap();
+            assert_eq!(report.lacks_snapshot, is_truncated, "{kept} records");
+            if !is_truncated {
+                let mut process = Process::start(&repaired, 3).unwrap();
+                assert!(count(&mut process.store) >= 60);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_error_names_a_missing_or_truncated_file() {
+    let disk = directory_with_a_snapshot();
     let names = disk
         .list()
         .unwrap()
@@ -335,6 +382,17 @@ fn a_copied_directory_gets_a_new_id() {
     // The copy replaces the original, and takes over its id.
     assert_eq!(number(&copy, 6, true), [4, 1]);
     assert_eq!(number(&copy, 7, false), [4, 1]);
+}
+
+#[test]
+fn a_moved_copy_does_not_take_over_the_id_of_an_original_that_still_runs() {
+    let original = Disk::new(1);
+    assert_eq!(identify(&original, 1, false).unwrap(), [1]);
+    let beside = original.copy();
+    assert_eq!(identify(&beside, 2, false).unwrap(), [2]);
+
+    let moved = beside.copy();
+    assert_eq!(identify(&moved, 3, true).unwrap(), [2]);
 }
 
 #[test]
