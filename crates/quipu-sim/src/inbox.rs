@@ -28,7 +28,8 @@ pub(crate) struct Inbox<P> {
     pub(crate) is_held: bool,
     /// True while the node is dead.
     pub(crate) is_down: bool,
-    /// The number of calls of [`Inbox::drop_all`]. The network ignores events that it scheduled before the last call.
+    /// The number of calls of [`Inbox::drop_all`]. The network ignores its events for the dropped messages.
+    /// A delayed message that has yet to join `queue` is not affected.
     pub(crate) generation: u32,
 }
 

@@ -168,7 +168,8 @@ impl Sim {
         );
     }
 
-    /// Sends a message with the node `from` as its sender, without involving that node.
+    /// Sends a message with the node `from` as its sender, without involving that node. It must exist, or the delivery
+    /// panics.
     pub fn send_as(&mut self, from: u16, to: u16, message: PeerMessage) {
         self.send(
             Endpoint::Node(from),

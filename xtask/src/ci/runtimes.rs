@@ -16,7 +16,7 @@ use crate::tools;
 const GO_PROGRAM: &str = "crates/quipu-harness/src/world/lockstep/runtime/tests/clocks.go";
 const OUTPUT: &str = "target/xtask/runtimes";
 
-/// The arguments that make the Go program leave virtual time, each with the error that must be reported.
+/// The arguments that make the Go program leave virtual time or exceed a limit, each with the expected error.
 const ESCAPES: [(&str, &str); 4] = [
     ("socket", "opened a socket"),
     ("process", "started a child process"),

@@ -21,7 +21,7 @@ const BY_KEY: &str = "independent";
 /// The directory with the results of a later analysis, below the directory of a run.
 const ANALYSIS: &str = "analysis";
 
-/// The maximum number of files that are searched for a history.
+/// The number of files after which the search for a history silently skips the remaining directories.
 const MAX_SEARCHED_FILES: usize = 10_000;
 
 /// A history, and the files beside it.
@@ -31,7 +31,7 @@ pub(super) struct Source {
     pub(super) file: PathBuf,
     /// Its text.
     pub(super) text: String,
-    /// True if the end of a packed file is missing.
+    /// True if a gzip file ended early, so that the end of the text is missing.
     pub(super) is_cut_off: bool,
     /// The path of the history, which may lead into an archive.
     path: PathBuf,
@@ -109,6 +109,7 @@ impl Source {
     }
 
     /// Reads the file `name` from the history's directory, or else from the directory of its run. `None` if that fails.
+    /// For a pipe, that is the current directory.
     pub(super) fn read_sibling(&mut self, name: &str) -> Option<Vec<u8>> {
         let own = self.path.parent()?.to_path_buf();
         let directories = [own.clone(), self.run_directory().to_path_buf()];
@@ -209,7 +210,8 @@ fn rank(path: &str) -> Option<usize> {
 }
 
 /// Picks the only history among the files of the directory or archive `container`. A single file is accepted under any
-/// name.
+/// name. In one directory, the first of `FILES` wins, and a run's own history hides its copies and per-key histories.
+/// If no file has such a name, each with an extension such as `.json` or `.log` counts as a history.
 fn choose_history(names: &[String], container: &Path) -> Result<String, SourceError> {
     if let [name] = names {
         return Ok(name.clone());

@@ -1,4 +1,5 @@
-//! The kinds of contradictions, and their descriptions.
+//! The kinds of contradictions, and their descriptions. A *contradiction* is a set of operations that has no
+//! linearization.
 
 use std::fmt;
 

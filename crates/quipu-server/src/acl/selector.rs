@@ -62,7 +62,7 @@ impl CommandSet {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selector {
     commands: CommandSet,
-    /// Commands that are allowed only with one of these first arguments.
+    /// The first arguments with which a command is allowed even if it is not in `commands`.
     arguments: BTreeMap<usize, Vec<String>>,
     /// Patterns of keys, each with the allowed access. `None` allows all keys.
     keys: Option<Vec<(String, u8)>>,
@@ -281,7 +281,7 @@ impl Selector {
         Ok(())
     }
 
-    /// Allows a command only with this first argument, as in `+select|0`.
+    /// Allows a command with this first argument, as in `+select|0`. It does not restrict what is allowed already.
     fn allow_first_argument(
         &mut self,
         catalog: &Catalog,

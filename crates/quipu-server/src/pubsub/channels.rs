@@ -130,13 +130,14 @@ impl Channels {
         self.dropped.update(|dropped| dropped + messages);
     }
 
-    /// Returns the numbers of dropped messages, and of subscriptions that were ended because of them.
+    /// Returns the numbers of dropped messages, and of subscriptions that were ended because they may have missed one.
     pub(crate) const fn losses(&self) -> (u64, u64) {
         (self.dropped.get(), self.disconnected.get())
     }
 
-    /// Handles an encoded message that arrived at a monotonic time and cannot be delivered: counts it as dropped, and
-    /// disconnects the subscribers that miss it. For a [`Signal::Dropped`], those are the listed channels' subscribers.
+    /// Handles an encoded message that arrived at a monotonic time and cannot be delivered: disconnects the
+    /// subscribers that miss it, and counts it as dropped if its channel has subscribers. A [`Signal::Dropped`] is not
+    /// counted, and goes to `disconnect_dropped`.
     pub(crate) fn record_lost(&self, message: &[u8], time: u64) {
         let Some(Publication { channel, .. }) = Publication::decode(message) else {
             return self.disconnect_dropped(Signal::decode(message));
@@ -226,7 +227,8 @@ impl Channels {
         }
     }
 
-    /// Returns the subscribers of a channel, and those of each pattern that matches it.
+    /// Returns the subscribers of a channel, and those of each pattern that matches it. No pattern matches a shard
+    /// channel.
     fn matching(
         &self,
         kind: TopicKind,

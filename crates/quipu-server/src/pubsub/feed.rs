@@ -18,7 +18,7 @@ use crate::clock::monotonic;
 /// The approximate memory of a queued message without its bytes.
 const OVERHEAD: usize = 48;
 
-/// A queue of encoded messages. Each stays until its receiver has acknowledged it.
+/// A queue of encoded messages. Each stays until its receiver has acknowledged it, or `interrupt` drops it.
 #[derive(Default)]
 pub(crate) struct Feed {
     messages: RefCell<VecDeque<Rc<[u8]>>>,
@@ -65,7 +65,7 @@ impl Feed {
 
     /// Returns the next messages, and marks them as in flight: at most `limit` bytes, or a single larger message. They
     /// stay queued until they are acknowledged. The `stamps` precede them, and then the report of dropped messages, if
-    /// one is due. Both are acknowledged like messages.
+    /// one is due. Both are acknowledged like messages. The report counts towards `limit`, and the stamps do not.
     pub(crate) fn take(&self, limit: usize, mut stamps: Vec<Rc<[u8]>>) -> Vec<Rc<[u8]>> {
         for stamp in &stamps {
             self.insert(self.in_flight.get(), Rc::clone(stamp));

@@ -105,6 +105,7 @@ fn shorten_help(flag: Arg) -> Arg {
 }
 
 impl ChallengeCommand {
+    /// Runs the challenge and saves its result for the list, or prints that list. Returns the exit code.
     pub(crate) fn run(self) -> Result<u8, Exit> {
         self.check_stray_args()?;
         let Some(challenge) = self.challenge else {
@@ -220,7 +221,7 @@ impl ChallengeCommand {
     }
 
     /// Attempts the challenge with the seed `first`, or with `--seeds` consecutive seeds from there. With `--seeds`
-    /// in virtual time, the deciding seed then runs again to write its files, and may fail only then.
+    /// in virtual time, the deciding seed then runs again to write its files. A failure in either run counts.
     ///
     /// Returns the attempt that decides the result, its outcome, and with `--seeds` the counts over all seeds.
     fn attempt_seeds<'a>(

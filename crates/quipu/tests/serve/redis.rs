@@ -154,6 +154,7 @@ fn redis_restores_dumps() {
 /// The placeholders are: `K` a key, `H` a key for sketches, `M` a member or field, `V` a value, `I` an integer, `F` any
 /// number, `P` an index, `Z` a sorted set, `L` one with equal scores, `E` a lexicographic bound, `G` a geo set, `X` a
 /// longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit offset, `S` a stream, and `N` a stream id.
+/// `(F` is an exclusive bound of a score. Some values of `I`, `F`, `(F`, `E` and `R` are invalid, to compare errors.
 pub(crate) const TEMPLATES: &str = "\
     GET K|SET K V|SET K V|SET K V|SET K V NX|SET K V XX GET|SET K V EX 5000|SET K V KEEPTTL|GETSET K V|GETDEL K|GETEX K EX 5000|\
     GETEX K PERSIST|SETNX K V|MSET K V K V|MSETNX K V K V|MGET K K K|APPEND K V|STRLEN K|GETRANGE K P P|SETRANGE K P V|SETBIT K B 1|SETBIT K B 0|SETBIT K B 1|GETBIT K B|BITCOUNT K|BITCOUNT K P P BIT|BITPOS K 0 P|\

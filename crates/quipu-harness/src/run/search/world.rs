@@ -14,8 +14,8 @@ use super::property::{Before, Property, required_predecessors};
 use super::store::{RpcId, Store, Way};
 use super::{Bounds, MAX_NODES, MAX_OPERATIONS, Rule, Searched, Unsearchable};
 
-/// A global state: the history of each node, the state of the services, and the operations that preceded each
-/// operation.
+/// A global state: the history of each node, the state of the services, and for each operation the acknowledged
+/// ones that the property orders before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Global {
     pub(super) locals: [LocalId; MAX_NODES],

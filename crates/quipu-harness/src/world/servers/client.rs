@@ -126,7 +126,7 @@ fn execute(
     }
 }
 
-/// Connects, with the timeout of the runner's clients for each answer.
+/// Connects. `CLIENT_TIMEOUT` limits connecting, and each later read and write.
 pub(super) fn connect(address: &Address) -> RedisResult<Connection> {
     let connection = address.client.get_connection_with_timeout(CLIENT_TIMEOUT)?;
     connection.set_read_timeout(Some(CLIENT_TIMEOUT))?;

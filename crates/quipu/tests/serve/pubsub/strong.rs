@@ -1,4 +1,5 @@
-//! Channels in the mode `strong` behave as on one Redis.
+//! Channels in the mode `strong` behave as on one Redis, except on a sharded server. Two tests cover the counts of
+//! subscribers in the default mode.
 
 use super::{Cluster, message, send_all};
 use crate::{Client, Site};
