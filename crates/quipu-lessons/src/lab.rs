@@ -1,4 +1,4 @@
-//! Runs experiments: rates over seeds, shortest failing runs, and the same schedule with another node.
+//! Runs experiments: rates over seeds, shortest failing runs, and the same script with another node.
 
 pub(crate) mod culprit;
 mod probe;
@@ -199,7 +199,7 @@ impl Lab<'static> {
     }
 }
 
-/// Runs a schedule with a node. Returns the run as a story without irrelevant messages, and the results of the checks.
+/// Runs a script with a node. Returns the run as a story without irrelevant messages, and the results of the checks.
 pub(crate) fn replay(
     node: &TestNode,
     schedule: &ScriptedRun,

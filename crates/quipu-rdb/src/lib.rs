@@ -2,8 +2,9 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! It reads what Redis 6.2 to 8.8 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. It uses no files or
-//! sockets of its own. Lengths in the input are not trusted: memory grows with what has been read.
+//! It reads what Redis 6.2 to 8.8 and Valkey 7.2 to 9.1 write, and writes what Redis 7.0 reads. Expiries of hash
+//! fields need the format of Redis 7.4. It uses no files or sockets of its own. Lengths in the input are not trusted:
+//! memory grows with what has been read.
 //!
 //! ```
 //! use quipu_rdb::{Value, open_dump};

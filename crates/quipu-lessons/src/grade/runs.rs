@@ -154,7 +154,7 @@ pub fn many(
 }
 
 /// True if the run of the options' seed is valid. A crash or a malformed reply of a program is an error, as it is for
-/// an interpreted node.
+/// a learner's source that runs in an interpreter inside the simulator.
 pub(super) fn seed_passes(subject: &Subject, options: &Options) -> Result<bool, SubjectError> {
     let (run, checked) = subject.run(options, &Plan::Random, world_seed(options.seed), false)?;
     let is_error = |kind| matches!(kind, MistakeKind::Exited | MistakeKind::MalformedReply);

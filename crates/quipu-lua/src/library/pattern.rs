@@ -122,7 +122,8 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Like [`search`](Self::search), but returns `Pending` where that would pause.
+    /// Like [`search`](Self::search), but returns `Pending` where that would pause. The matcher must then be dropped:
+    /// it keeps the paused attempt, which would corrupt the next search.
     pub(super) fn try_search(
         &mut self,
         at: usize,

@@ -218,7 +218,8 @@ impl Shard {
         }
     }
 
-    /// Puts back the popped elements in a result that no client will receive. Returns false if the result has none.
+    /// Puts back the popped elements or a stock's units in a result that no client will receive. Returns false if
+    /// nothing was put back; `Site::put_back` lists the commands that are not undone.
     ///
     /// Then serves the blocked clients, and requests a commit.
     pub(crate) fn put_back(&mut self, global: &mut Global, task: &Task, result: &[u8]) -> bool {
@@ -233,7 +234,7 @@ impl Shard {
         self.progress.subscribe()
     }
 
-    /// Returns a receiver that wakes when another site has confirmed changes.
+    /// Returns a receiver that wakes when a peer or the shared log has confirmed changes.
     pub(crate) fn watch_confirmations(&self) -> watch::Receiver<()> {
         self.confirmed.subscribe()
     }
@@ -301,7 +302,8 @@ impl Shard {
         )
     }
 
-    /// Returns the host and port of a site that accepts writes, for the clients of a read replica.
+    /// Returns the host and port of a site that accepts writes, for the clients of a read replica: the first member by
+    /// name, even if it is down. Returns an empty host and port 0 if no member is known.
     pub(crate) fn upstream(&self) -> (String, u16) {
         let members = self.site.members();
         let address = members

@@ -1,10 +1,10 @@
 //! The threads that write to the disk, so that the main thread can serve clients during I/O.
 //!
 //! One thread writes the WAL. The compactor writes snapshots and deletes old segments, so that records of the
-//! WAL never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
+//! WAL never wait behind a snapshot. [`quipu_site::data_dir`] has the rules that keep the WAL durable.
 //!
 //! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main
-//! thread therefore appends to the WAL itself while the threads have nothing to do.
+//! thread therefore appends to the WAL itself while the WAL thread is idle and no sync is running.
 
 mod compactor;
 
@@ -57,7 +57,7 @@ const MAX_UNSYNCED: u64 = 64 << 20;
 enum DiskJob {
     /// Append these records. The flag is true if a client waits for them, so that `--fsync always` syncs at once.
     Append(Rope, bool),
-    /// Sync everything, regardless of the configuration, and confirm it.
+    /// Sync everything, regardless of the configuration, and then notify the sender.
     Sync(Sender<()>),
 }
 
@@ -110,7 +110,8 @@ struct DiskState {
     has_sync_request: AtomicBool,
     /// True while the status has an error. Every write command checks this, so it takes no lock.
     has_error: AtomicBool,
-    /// The number of unfinished jobs and running syncs. The main thread writes the WAL itself only while this is 0.
+    /// The number of the WAL thread's unfinished jobs, plus the running syncs, including the compactor's. The main
+    /// thread writes the WAL itself only while this is 0.
     busy_count: AtomicU64,
 }
 

@@ -199,8 +199,8 @@ impl Found {
 }
 
 /// Returns true if the bytes after the WAL's last valid record are corruption, and not a torn write. `offset` is
-/// their position in the file. A power cut can also lose sectors in the middle of the unsynced data, which then read
-/// as zeros.
+/// their position in the file. Damage counts as corruption only if a valid record follows it, and the damaged record
+/// has no sector of zeros: a power cut can also lose sectors in the middle of the unsynced data.
 fn is_corrupt<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
     if rest(bytes) != Rest::Corrupt {
         return false;

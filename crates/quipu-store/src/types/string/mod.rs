@@ -10,13 +10,13 @@
 //! ```
 //!
 //! *Increments.* Each incarnation adds to an *entry*, or *sum*: the total of its increments since the entry began. A
-//! clearing command removes a prefix of each entry, which is everything that its author had seen, and records
+//! write or a removal clears a prefix of each entry, which is everything that its author had seen, and records
 //! the sum of the prefix. Of two concurrent prefixes the longer one counts, so nothing is subtracted twice.
 //! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount
 //! shows which part of the sum was removed. An incarnation can have older entries too: see `Increments::is_closed`.
 //!
 //! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore *folds* the entries of
-//! its earlier incarnations into one sum, once all members have them. A clearing command removes the sum if
+//! its earlier incarnations into one sum, once all members have them. A write or a removal clears the sum if
 //! its author had seen the latest of these increments, because that one had seen all others. Otherwise the
 //! sum stays, even if the author had seen some of the increments. That can only happen to sites which
 //! were not members, or had lost data.
@@ -264,7 +264,8 @@ impl Scalar {
     }
 
     /// Replaces everything that the author had seen with a value. `at` is the [time](ScalarWrite::at) of the
-    /// write, and `seen` is as in [`Self::clear`].
+    /// write, and `seen` is as in [`Self::clear`]. Concurrent edits that were already folded are dropped too, if the
+    /// write is later than all of them: see `EditLog::yield_to`.
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
         if let Some(edits) = self.edits_mut() {
