@@ -173,19 +173,15 @@ pub(super) fn explain(
         CauseKind::Forgotten => {
             let when = timeline.crash_after(source, last.received)?;
             let seconds = timeline.seconds(last.received, when);
-            let loss = format!(
+            let mut sentence = format!(
                 "n{source} lost {changes} when it was killed, {seconds:.1} s after the last of them"
             );
 
-            if group.iter().any(reached_only_others) {
-                let sentence = format!(
-                    "{loss}; another node may have received them, but did not forward them to n{reader}"
-                );
-                (spread_lesson, sentence)
-            } else {
-                let sentence = format!("{loss}; no node that kept running had received them");
-                ("amnesia", sentence)
+            // The trace cannot tell whether a later message to another node contained the changes.
+            if !group.iter().any(reached_only_others) {
+                sentence.push_str("; no node that kept running had received them");
             }
+            ("amnesia", sentence)
         }
         CauseKind::MessageLost => {
             let (_, cause) = lost_message?;

@@ -360,7 +360,7 @@ impl Node for OneHop {
 }
 
 #[test]
-fn an_update_that_outlived_a_crash_at_a_peer_is_reported_as_not_forwarded() {
+fn a_cause_does_not_deny_that_a_peer_received_an_update_before_the_crash() {
     let make: MakeNode = Arc::new(|| Box::new(OneHop(0)));
     let timed = |seconds, fault| TimedFault {
         at: Duration::from_secs(seconds),
@@ -382,10 +382,9 @@ fn an_update_that_outlived_a_crash_at_a_peer_is_reported_as_not_forwarded() {
     let (_, checked) = simulate(&counter_options(), &plan, world_seed(0), &make, true).unwrap();
     let cause = &checked.causes[0];
     assert!(
-        cause.sentence.ends_with("did not forward them to n2"),
+        cause.sentence.starts_with("n0 lost 1 add") && !cause.sentence.contains("no node"),
         "{cause:?}"
     );
-    assert_eq!(cause.lesson, "g-counter");
 }
 
 /// A counter that sends nothing to other nodes. With an `error`, it also computes wrong values.
