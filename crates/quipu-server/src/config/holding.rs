@@ -27,16 +27,21 @@ impl Holding {
     /// flags.
     pub(crate) fn initial_ranges(&self, data: &Path, process: usize) -> Vec<u16> {
         let given = || self.processes.get(process).cloned().unwrap_or_default();
-        self.read_saved(data, process).unwrap_or_else(given)
+        // A process whose file cannot be read does not start, because `remove_stale` fails.
+        let saved = self.read_saved(data, process).unwrap_or_default();
+        saved.unwrap_or_else(given)
     }
 
     /// Removes what this process has saved with other flags. It would become valid again if those flags returned.
+    /// Fails if the file exists but cannot be read.
     pub(crate) fn remove_stale(&self, data: &Path) -> Result<(), StartError> {
-        if self.read_saved(data, self.index).is_some() {
-            return Ok(());
+        let path = path(data, self.index);
+        match self.read_saved(data, self.index) {
+            Ok(Some(_)) => return Ok(()),
+            Ok(None) => {}
+            Err(error) => return Err(StartError::Data(path, error)),
         }
 
-        let path = path(data, self.index);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(StartError::Data(path, error))
@@ -64,8 +69,16 @@ impl Holding {
     }
 
     /// Returns the ranges that a process has saved under the current flags.
-    fn read_saved(&self, data: &Path, process: usize) -> Option<Vec<u16>> {
-        let text = fs::read_to_string(path(data, process)).ok()?;
+    fn read_saved(&self, data: &Path, process: usize) -> io::Result<Option<Vec<u16>>> {
+        match fs::read_to_string(path(data, process)) {
+            Ok(text) => Ok(self.parse_saved(&text)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the held ranges in the content of a file, unless it is invalid or was saved under other flags.
+    fn parse_saved(&self, text: &str) -> Option<Vec<u16>> {
         let (given, held) = text.split_once('\n')?;
         if given.trim() != self.ranges_from_flags() {
             return None;
@@ -126,6 +139,24 @@ mod tests {
         assert_eq!(second.initial_ranges(&data, 0), [0, 1]);
         second.remove_stale(&data).unwrap();
         assert_eq!(first.initial_ranges(&data, 0), [0, 1]);
+
+        fs::remove_dir_all(&data).unwrap();
+    }
+
+    #[test]
+    fn an_unreadable_file_is_an_error_and_stays() {
+        let data = std::env::temp_dir().join(format!("quipu-unreadable-{}", std::process::id()));
+        fs::create_dir_all(&data).unwrap();
+        fs::write(path(&data, 0), b"0\n\xff\n").unwrap();
+
+        let holding = Holding {
+            count: 2,
+            processes: vec![vec![0]],
+            index: 0,
+        };
+        let error = holding.remove_stale(&data).unwrap_err().to_string();
+        assert!(error.contains("held-0"), "{error}");
+        assert!(path(&data, 0).exists());
 
         fs::remove_dir_all(&data).unwrap();
     }
