@@ -154,7 +154,12 @@ fn identify(
         DataDirWriter::new(files.clone(), snapshot)
             .write_manifest(writer.segments(), writer.synced())?;
     }
-    data_dir::identify(files, new, config.has_moved)
+
+    let ids = data_dir::identify(files, new, config.has_moved)?;
+    if config.previous_site == PreviousSite::Stays {
+        data_dir::forget_original(files)?;
+    }
+    Ok(ids)
 }
 
 /// Returns true if the release with format 4 created the directory, and records that in the file [`OPEN_METRICS`]. That

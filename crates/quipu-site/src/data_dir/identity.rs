@@ -56,6 +56,18 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
     }
 }
 
+/// Forgets the ids of the directory from which this one was copied, because its site keeps running. A later move of this
+/// directory must not take them over. Call [`identify`] first.
+pub fn forget_original(files: &impl Files) -> io::Result<()> {
+    let (mut identity, _) = read(&files.open(NAME)?)?;
+    if identity.former.is_empty() {
+        return Ok(());
+    }
+
+    identity.former.clear();
+    write(files, &identity)
+}
+
 /// Puts the id `new` in front of the [ids](identify) of a directory that has lost synced records, and marks the
 /// directory as behind. A voter is identified by its first id, and this site may have forgotten votes and entries.
 pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {

@@ -35,7 +35,7 @@ use quipu_store::Rope;
 
 pub use backup::backup;
 pub use dir_writer::DataDirWriter;
-pub use identity::{identify, is_behind, mark_behind, renumber};
+pub use identity::{forget_original, identify, is_behind, mark_behind, renumber};
 pub use manifest::{file_name, has_manifest};
 pub use open::{
     Found, OpenError, SkimmedRecord, open, read_name, read_record, skim_record, write_name,

@@ -166,7 +166,7 @@ impl Found {
         }
 
         self.tail.synced = synced.max(base);
-        // Nothing after an incomplete write was confirmed.
+        // Nothing after an incomplete write is known to have been synced.
         self.is_torn = !rest.is_empty();
         if self.is_torn {
             let length = rest.len();

@@ -60,6 +60,43 @@ fn each_unit_is_sold_once_and_at_every_site() {
     client.until("QUIPU.STOCK TAKE tickets 4", |reply| reply == ":0");
 }
 
+/// Stops a site, and replaces its data directory by a copy of it.
+#[cfg(target_os = "linux")]
+fn replace_by_a_copy(site: &mut Site) {
+    assert_eq!(site.stop(), Some(0));
+    let dir = site.dir.0.clone();
+    for args in [
+        ["cp", "-a", "data", "copy"],
+        ["mv", "-T", "data", "original"],
+        ["mv", "-T", "copy", "data"],
+    ] {
+        assert!(
+            Command::new(args[0])
+                .args(&args[1..])
+                .current_dir(&dir)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
+    let mut site = Site::start("paris", "");
+    site.client().expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
+    replace_by_a_copy(&mut site);
+
+    for options in ["--beside", "--moved"] {
+        options.clone_into(&mut site.options);
+        site.restart();
+        site.client()
+            .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
+        site.kill();
+    }
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_none() {
@@ -75,23 +112,7 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
         .client()
         .expect(&[("QUIPU.STOCK TAKE tickets 1", ":2")]);
 
-    assert_eq!(paris.stop(), Some(0));
-    let dir = paris.dir.0.clone();
-    for args in [
-        ["cp", "-a", "data", "copy"],
-        ["mv", "-T", "data", "original"],
-        ["mv", "-T", "copy", "data"],
-    ] {
-        assert!(
-            Command::new(args[0])
-                .args(&args[1..])
-                .current_dir(&dir)
-                .status()
-                .unwrap()
-                .success()
-        );
-    }
-
+    replace_by_a_copy(&mut paris);
     paris.restart();
     let shown = r#"*["left" :0 "here" :0 "others" *[] "lost" :2]"#;
     paris.client().expect(&[
