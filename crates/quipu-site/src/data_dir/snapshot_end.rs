@@ -49,7 +49,8 @@ mod tests {
     /// This is how an earlier release reads a delimiter.
     #[test]
     fn a_delimiter_loads_as_a_chunk_without_effect() {
-        let mut store = Host::new("paris").store;
+        let mut paris = Host::new("paris");
+        let store = &mut paris.store;
         let before = (store.version(), store.names());
 
         store.add_chunk(DELIMITER).unwrap();
