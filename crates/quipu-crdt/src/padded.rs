@@ -4,7 +4,7 @@
 use alloc::fmt::format;
 use core::fmt;
 
-/// Writes a text of several parts. Allocates only if it must be padded or truncated.
+/// Writes a text of several parts. Allocates only if the formatter has a width or a precision.
 pub(crate) fn pad(f: &mut fmt::Formatter<'_>, text: fmt::Arguments<'_>) -> fmt::Result {
     if f.width().is_none() && f.precision().is_none() {
         f.write_fmt(text)

@@ -13,7 +13,8 @@ use crate::check::AcceptableSums;
 ///
 /// If the service's newest state is an acceptable sum, the only cause is a stale read. Lost updates and repeated adds
 /// are verified causes if that state, plus what was overwritten, minus what was done twice, is acceptable. Otherwise
-/// they are possible causes, and a cause about refused swaps can precede or replace them.
+/// they are possible causes, and a cause about refused swaps can precede or replace them. In both cases, a stale read
+/// can follow as a possible cause.
 pub(super) fn find(
     timeline: &Timeline<'_>,
     acceptable: &AcceptableSums,

@@ -1,4 +1,4 @@
-//! Runs a test of a built-in node in virtual time.
+//! Runs a test in this process, in virtual time.
 
 use std::ops::ControlFlow;
 
@@ -8,7 +8,7 @@ use crate::check::Checked;
 use crate::history::{Options, Plan, Progress, Run, SetupError};
 use crate::world::{MakeNode, VirtualWorld};
 
-/// Runs a built-in node in virtual time and checks the run.
+/// Runs the nodes that `make` creates in virtual time, and checks the run.
 pub fn simulate(
     options: &Options,
     plan: &Plan,

@@ -95,8 +95,8 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], write_index: &mut Writes)
 }
 
 impl List<'_> {
-    /// Reports duplicate, unwritten and aborted elements, adds a ww dependency from each committed writer to the next,
-    /// and fills `next_writer`.
+    /// Reports one duplicate and all unwritten and aborted elements, and fills `next_writer`. Unless there is a
+    /// duplicate, adds a ww dependency from each committed writer to the next.
     fn infer_order(&mut self, key: u64, write_index: &Writes, evidence: &mut Evidence) {
         let mut sorted = self.order.to_vec();
         sorted.sort_unstable();
@@ -165,8 +165,8 @@ impl Read<'_> {
     /// transaction to `final_readers` if it read the whole order, and to the candidates for lost updates if
     /// [`Self::is_update`] holds.
     ///
-    /// Only the checks run if the read shows a later append of its own transaction, if it is not a prefix of the order,
-    /// or if the order has a duplicate.
+    /// Stops early, without dependencies or the check for an intermediate read, if the read shows a later append of its
+    /// own transaction, if it is not a prefix of the order, or if the order has a duplicate.
     fn infer(&self, list: &mut List<'_>, write_index: &Writes, evidence: &mut Evidence) {
         let Self {
             transaction,
@@ -292,7 +292,7 @@ impl Read<'_> {
 }
 
 /// Adds dependencies for committed elements that the longest read does not show. Their writers come after the last
-/// known writer (ww), and after the readers of the whole list (rw).
+/// known writer (ww), and after the readers of the whole list (rw). Skips lists that have a duplicate or no read.
 fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, write_index: &Writes, evidence: &mut Evidence) {
     // The writes come in the order of their keys, so one count at a time is enough.
     let mut current_key = None;

@@ -29,7 +29,7 @@ pub enum RemoteErrorKind {
     UnknownIssuer,
     /// The server cannot write its log, and rejects writes.
     CannotWrite,
-    /// The home has not answered in time. The command may have run.
+    /// A `TIMEOUT` reply, usually because the home has not answered in time. The command may have run.
     HomeTimedOut,
     /// The server has no link to the fixed home. The command has not run.
     HomeUnreachable,

@@ -11,10 +11,11 @@
 //!
 //! The commands of a connection take effect in their order. While batches are pending, the next command
 //!
-//! - follows them at once, if it belongs to the same home by the same key prefix;
-//! - runs at once, if it only concerns the connection, as `MULTI` and `SELECT` do. Its reply is deferred;
-//! - is **carried** to the home with them, if it is local but a later command in the input belongs to that home;
-//! - waits for their results otherwise.
+//! - can follow them at once, if it belongs to the same home by the same key prefix;
+//! - runs at once, if it is local and has the flag `BESIDE_FORWARDED`, as `MULTI` and `SELECT` do. Its reply is
+//!   deferred;
+//! - can be **carried** to the home with them, if it is local but a later command in the input belongs to that home;
+//! - waits for their results otherwise, and while they fill the `WINDOW`. `plan_behind_batches` has the exceptions.
 //!
 //! `WATCH` runs locally, but first waits for a **barrier**: a round trip, after which this site has everything that
 //! the home had.
@@ -115,7 +116,7 @@ enum ClientState {
 /// The decision about the next command of a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Plan {
-    /// It runs here and now.
+    /// The forwarder does not send it. It runs here, or the host forwards it if it can block or spans several ranges.
     Local,
     /// It needs a [batch](Forwarder::open_batch) for this destination.
     Forward(Destination),
@@ -230,7 +231,8 @@ impl Forwarder {
     /// The command fails without having run. No batch is sent or opened.
     ///
     /// # Panics
-    /// If the destination is not the one that [`Self::plan`] has returned for the running command.
+    /// For `Same` if there is no batch to follow, and for `Home` or `Barrier` unless the forwarder is idle. A
+    /// destination that [`Self::plan`] has just returned meets these conditions.
     pub fn open_batch(
         &mut self,
         site: &mut Site,
@@ -265,8 +267,9 @@ impl Forwarder {
         Ok(self.batches.open(site, task, now))
     }
 
-    /// Adds a command to the open batch. Its reply is a [`Delivery::Command`] with the same `is_muted`. A command that
-    /// changes the script cache also changes this site's cache.
+    /// Adds a command to the open batch. Its reply is a [`Delivery::Command`] with the same `is_muted`, which is
+    /// true if `CLIENT REPLY` has turned the reply off. A command that changes the script cache also changes this
+    /// site's cache.
     pub fn push_command(
         &mut self,
         site: &mut Site,

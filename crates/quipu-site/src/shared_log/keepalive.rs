@@ -36,7 +36,7 @@ pub(super) struct Keepalives {
 }
 
 impl Keepalives {
-    /// Records the members, and whether one of them has no link.
+    /// Drops former members, decides whether keepalives are needed, and records the time if the log is open.
     pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &Store) {
         let others = members::others(store);
         self.last_read.retain(|name, _| others.contains(name));

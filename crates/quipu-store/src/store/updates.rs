@@ -2,8 +2,8 @@
 //!
 //! A removal affects only what its author had seen, so a concurrent update would survive it. On one Redis, either
 //! order leaves no value. A site therefore remembers its updates until all members have them. If a concurrent
-//! removal arrives, the site removes the update by a change of its own. Nothing of this is stored, so after a
-//! restart the site reports a race instead.
+//! removal arrives in a frame, the site removes the update by a change of its own. The update can survive a removal
+//! that arrives in a snapshot. Nothing of this is stored, so after a restart the site reports a race instead.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ type Subject = (Vec<u8>, Option<Vec<u8>>);
 #[derive(Clone, Copy)]
 struct Update {
     write: Dot,
-    /// The write whose value the update has replaced, directly or through earlier updates of this site.
+    /// The first of the writes that the update has replaced, directly or through earlier updates of this site.
     origin: Dot,
 }
 

@@ -1,4 +1,5 @@
-//! Runs that released versions saved. Every later release checks and replays them with the same results.
+//! Runs that released versions saved. Later releases must give them the same verdict, statistics and check results,
+//! except for the correction in `remove_wrong_agreement`. Only the shrunk run is executed again.
 //!
 //! Each directory `tests/released/COMMIT` is a *set*: a run of a node's program, and one that `quipu explore` shrank.
 //! A set never changes. This command records the set of the current commit:
@@ -14,7 +15,7 @@ use serde_json::Value as Json;
 
 use crate::{TempDir, run};
 
-/// The files of a run that are kept. The others are derived from them.
+/// The files of a run that are kept: those that `quipu analyze` and `quipu replay` need.
 const FILES: [&str; 3] = ["run.json", "history.jsonl", "results.json"];
 
 fn released_dir() -> PathBuf {

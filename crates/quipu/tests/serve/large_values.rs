@@ -172,6 +172,7 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
         .expect(&[("LSET k 1 short", "+OK"), ("LRANGE k 0 -1", all)]);
 }
 
+/// The store and the frame share the allocation of a large value.
 #[test]
 fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
     let site = Site::start("paris", "");

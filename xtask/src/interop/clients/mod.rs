@@ -102,6 +102,8 @@ fn heading(language: &str, options: &Options) -> String {
 }
 
 /// Runs a script in each selected kind of cluster, and prints each outcome.
+///
+/// The control run gets three attempts. It is skipped if the script needs no coordination, and with `--consistency`.
 fn run_script(root: &Path, options: &Options, script: &Script) -> Row {
     let mut row = Row {
         results: Vec::new(),
@@ -139,7 +141,8 @@ fn run_script(root: &Path, options: &Options, script: &Script) -> Row {
 /// [`LOST_RACE`], and any other run only if the script passes.
 fn run_once(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
     let data = script.new_directory(root, run.name())?;
-    // A control run takes away what the script needs. All other runs provide it.
+    // A control run takes away what the script needs. Other runs with several sites provide it, unless
+    // `--consistency` replaces the settings.
     let configure = |home: &Site| match (&script.need, run) {
         _ if options.consistency.is_some() => Ok(()),
         (Need::Home, Run::Control) => home.set_mode("*", "LOCAL"),

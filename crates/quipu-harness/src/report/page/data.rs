@@ -38,7 +38,7 @@ pub struct PageData {
     pub reads: Vec<PageReadCheck>,
     /// The acceptable final values as text (`3, 5 to 7`); empty if the workload has none.
     pub acceptable: String,
-    /// The results of the final reads.
+    /// The results of the final `read` operations, but not of polls or dequeues.
     pub finals: Vec<FinalRead>,
     /// Additional metrics of the summary. Others are computed from the operations.
     #[serde(rename = "figures")]
@@ -57,7 +57,7 @@ pub struct PageData {
     pub messages_total: u64,
     /// The causes of a failure.
     pub causes: Vec<PageCause>,
-    /// The log of the node at fault.
+    /// The log of the node at fault, or else the first log.
     pub log: Option<PageLog>,
     /// The goals of the run's challenge.
     pub goals: Vec<PageGoal>,

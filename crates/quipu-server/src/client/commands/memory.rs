@@ -63,7 +63,7 @@ pub(super) fn stats(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
     Ok(stats.and(databases))
 }
 
-/// `MEMORY DOCTOR`: lists the likely causes of high memory use.
+/// `MEMORY DOCTOR`: lists the likely causes of high memory use. It counts tombstones and peers in `range` only.
 pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
     let site = &server.shard(range)?.site;

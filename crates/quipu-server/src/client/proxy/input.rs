@@ -76,7 +76,7 @@ impl<'a> InputUnit<'a> {
             .any(|call| call.spec.is_some_and(CommandSpec::is_script))
     }
 
-    /// Returns the keys that `CLIENT TRACKING` would track.
+    /// Returns the keys of the unit's read-only commands, for `CLIENT TRACKING`.
     pub(super) fn read_keys(&self) -> impl Iterator<Item = &'a [u8]> {
         self.calls
             .iter()

@@ -9,8 +9,9 @@
 //! - A key splits its hidden values off when it changes. A field filters them out when it is read, so it stores
 //!   the time of each sum in a `Time` annotation.
 //!
-//! A *sum* is the total of consecutive increments of one incarnation. An expiry is *effective* unless a concurrent one
-//! overrides it. An *untimed* expiry is one of format 6, which hides the whole field, whenever its values were written.
+//! A *sum* is the total of consecutive increments of one incarnation, or the folded total of several. An expiry is
+//! *effective* unless a concurrent one overrides it. An *untimed* expiry is one of format 6, which hides the whole
+//! field, whenever its values were written.
 //!
 //! `expiry/change.rs` has the changes, and `expiry/untimed.rs` the rules of format 6.
 

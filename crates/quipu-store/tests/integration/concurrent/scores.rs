@@ -198,7 +198,7 @@ fn nothing_is_left_of_a_removed_sorted_set() {
 }
 
 #[test]
-fn sorted_sets_need_the_newest_release_at_every_site() {
+fn sorted_sets_are_refused_in_the_oldest_format() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
     for line in [
