@@ -155,7 +155,7 @@ const LONELY_COUNTER: &str = "target/xtask/lonely_counter";
 /// Number of parallel runs. Most of a run is waiting, but too many would compete for the CPU.
 const MAX_PARALLEL: usize = 3;
 
-/// Compiles the node in C, and runs every case.
+/// Compiles the node in C, and runs the cases until one fails. The programs in `target/debug` must be built already.
 pub(crate) fn check(root: &Path) -> Result<()> {
     compile_lonely_counter(root)?;
 

@@ -259,7 +259,7 @@ impl StoreNode {
     }
 
     /// Passes a peer's messages to the site, after linking to the peer if it is new or has restarted. Malformed content
-    /// is ignored.
+    /// is ignored. Messages that the site sends in this step are dropped.
     fn receive(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
         let hello = content
             .get("hello")

@@ -150,6 +150,9 @@ pub enum Lookahead {
 
 impl Forwarder {
     /// Decides where the next command runs. The host may skip this for a local command while [idle](Self::is_idle).
+    ///
+    /// A command that `MULTI` queues, or that has the wrong number of arguments, is local even while batches are
+    /// pending. In the state `Draining`, and while the `WINDOW` is full, every command waits.
     pub fn plan(
         &mut self,
         site: &Site,
@@ -228,7 +231,8 @@ impl Forwarder {
     /// `task` has the client's database and user, and the watched keys of a transaction, but no key or commands.
     ///
     /// # Errors
-    /// The command fails without having run. No batch is sent or opened.
+    /// The destination is `Nowhere`, or is `Home` or `Barrier` with an unreachable home. The command fails without
+    /// having run. No batch is sent or opened.
     ///
     /// # Panics
     /// For `Same` if there is no batch to follow, and for `Home` or `Barrier` unless the forwarder is idle. A

@@ -6,8 +6,8 @@
 //! test.
 //!
 //! `classes.rs` has the main loop, `world.rs` the sites, and `history.rs` the expected results. Most other files add
-//! clients or faults to `World`. `failover/` is a separate simulation for an elected home. In all of them, a parameter
-//! `at` or `site` is the index of a machine.
+//! clients or faults to `World`. `failover/` is a separate simulation for an elected home. In all of them, a `usize`
+//! parameter named `at` or `site` is the index of a machine.
 
 mod batches;
 mod classes;

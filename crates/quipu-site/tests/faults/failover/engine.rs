@@ -32,7 +32,7 @@ impl Nats {
     }
 }
 
-/// Sends the request of a site.
+/// Sends the request of a site. `Begin` first ends the site's current session.
 pub(super) fn ask(cluster: &mut Cluster, at: usize, request: EngineRequest) {
     if request == EngineRequest::Begin {
         cluster.nats.end_session(at);

@@ -28,7 +28,7 @@ pub(crate) struct FieldTimes {
     pub(crate) has_annotations: bool,
     /// The time at which the next field expires.
     pub(crate) next: Option<u64>,
-    /// True if some field has expired content that is not removed yet.
+    /// True if some field has expired content or marks that are not freed yet, or has expiry metadata but no value.
     pub(crate) has_hidden: bool,
     /// True if some expiry is [held](HELD): the Redis that this site replicates decides when it passes.
     pub(crate) has_held: bool,

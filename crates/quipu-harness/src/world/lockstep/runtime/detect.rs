@@ -103,7 +103,8 @@ fn unsupported(program: &Path, cause: &str, hint: &'static str) -> RuntimeError 
     }
 }
 
-/// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`. Returns `None` for other commands.
+/// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`. Returns `None` for other commands, and
+/// for an interpreter without arguments. `uv` counts as Python.
 fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Kind>, RuntimeError> {
     let name = program.to_string_lossy();
     if let ("go", [run, package, rest @ ..]) = (file_name(&name), arguments)
