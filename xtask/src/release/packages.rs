@@ -68,11 +68,14 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     )?;
 
     let source = format!("quipu-{VERSION}");
-    install(
-        root,
-        directory,
-        &["--path", &source, "--bin", "quipu", "--debug", "--offline"],
-    )?;
+    let mut install = cargo_install(directory);
+    install.args(["--path", &source, "--bin", "quipu", "--debug", "--offline"]);
+    // Use the build directory and the profile of the other steps, so that their compiled dependencies are reused.
+    install
+        .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
+        .env("CARGO_PROFILE_DEV_DEBUG", "none");
+    run_quietly(&mut install, &[0])?;
+
     smoke_test(root, directory)
 }
 
@@ -88,11 +91,14 @@ pub(crate) fn check_git(root: &Path) -> Result<()> {
             .arg(&clone),
         &[0],
     )?;
-    install(
-        root,
-        directory,
-        &["--git", &format!("file://{}", clone.display()), "quipu"],
-    )?;
+
+    // Compile from scratch. Cargo assumes that sources from Git never change, so in a used build directory it would
+    // install whatever program was last built there.
+    let mut install = cargo_install(directory);
+    install
+        .args(["--git", &format!("file://{}", clone.display()), "quipu"])
+        .env("CARGO_BUILD_BUILD_DIR", directory.join("target"));
+    run_quietly(&mut install, &[0])?;
 
     let program = directory.join("bin/quipu");
     let size = fs::metadata(&program)
@@ -169,20 +175,14 @@ fn manifest(names: &[String]) -> String {
     text
 }
 
-/// Runs `cargo install`. The program is then in `directory/bin`.
-fn install(root: &Path, directory: &Path, source: &[&str]) -> Result<()> {
+/// Returns a `cargo install` command that puts the program into `directory/bin`. The caller adds the source.
+fn cargo_install(directory: &Path) -> Command {
     let mut install = cargo(directory);
     install
         .args(["install", "--locked", "--quiet", "--root"])
         .arg(directory)
-        .args(source);
-    // Share the build directory with the other steps, but keep the installed programs apart.
-    install
-        .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
         .env("CARGO_TARGET_DIR", directory.join("target"));
-    // Match the profile of the other steps, so that their compiled dependencies are reused.
-    install.env("CARGO_PROFILE_DEV_DEBUG", "none");
-    run_quietly(&mut install, &[0]).map(drop)
+    install
 }
 
 /// Runs the README's first command, a lesson, the export of the course, and a server with the installed program.
