@@ -511,15 +511,22 @@ fn events_begin_with_the_current_value_and_show_changes_of_all_sites() {
             json!({ "key": "cart:top", "type": "zset", "value": [{ "rank": 1, "member": "a", "score": 1 }] }),
         ),
         (
-            "SET k 3 PX 20",
+            "SET k 3",
             json!({ "key": "k", "type": "string", "value": "3" }),
         ),
-        ("PING", json!({ "key": "k", "type": "none", "value": null })),
     ];
     for (command, event) in changes {
         paris.client().call(command);
         assert_eq!(events.next(), event, "{command}");
     }
+
+    // A stream sends only the latest value, so the event of this write is skipped if the key expires first.
+    paris.client().expect(&[("SET k 4 PX 200", "+OK")]);
+    let mut event = events.next();
+    if event["value"] == "4" {
+        event = events.next();
+    }
+    assert_eq!(event, json!({ "key": "k", "type": "none", "value": null }));
 }
 
 #[test]
