@@ -7,7 +7,7 @@ import { readFileSync, readdirSync, statSync } from "node:fs";
 import { readLessons, readTasks } from "./site/tasks.mjs";
 
 /** The files and directories of web/ that the build reads. */
-const INPUTS = ["bindgen", "build.mjs", "engine", "inputs.mjs", "package-lock.json", "posters.mjs", "site", "../crates/quipu-lessons/tasks",
+const INPUTS = ["bindgen", "build.mjs", "engine", "inputs.mjs", "package-lock.json", "posters.mjs", "site", "../crates/quipu-lessons/topics",
   "../crates/quipu-lessons/runtimes/js", "../crates/quipu-lessons/runtimes/python", "tsconfig.json"];
 
 /** The names of files that editors, compilers and operating systems leave behind. */

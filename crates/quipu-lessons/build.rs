@@ -1,4 +1,4 @@
-//! Embeds the files of `tasks/`, `challenges/` and `runtimes/`, as tables of paths and contents.
+//! Embeds the files of `topics/`, `challenges/` and `runtimes/`, as tables of paths and contents.
 //!
 //! Definitions, texts and sources are separate tables, so that the linker drops those that a program does not use.
 
@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-const DIRECTORIES: [&str; 3] = ["tasks", "challenges", "runtimes"];
+const DIRECTORIES: [&str; 3] = ["topics", "challenges", "runtimes"];
 
 /// Directories that compilers and package managers leave behind.
 const IGNORED: [&str; 3] = ["__pycache__", "node_modules", "target"];
@@ -28,7 +28,7 @@ fn main() -> io::Result<()> {
     let mut code = String::new();
     for table in ["DEFINITIONS", "TEXTS", "SOURCES"] {
         let _ = writeln!(code, "static {table}: &[(&str, &str)] = &[");
-        for path in paths.iter().filter(|path| table_of(path) == table) {
+        for path in paths.iter().filter(|path| table_of(path) == Some(table)) {
             let content =
                 format!(r#"include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", {path:?}))"#);
             let _ = writeln!(code, "    ({path:?}, {content}),");
@@ -58,11 +58,12 @@ fn collect(root: &Path, path: &str, paths: &mut Vec<String>) -> io::Result<()> {
     Ok(())
 }
 
-/// The name of the generated table that holds a file.
-fn table_of(path: &str) -> &'static str {
-    match path.rsplit('/').next() {
-        Some("task.json" | "outline.json") => "DEFINITIONS",
-        Some("text.md") => "TEXTS",
-        _ => "SOURCES",
+/// The name of the generated table that holds a file. The code of a lesson is compiled, and not embedded.
+fn table_of(path: &str) -> Option<&'static str> {
+    match path.rsplit('/').next()?.split_once('.') {
+        Some(("task" | "outline", "json")) => Some("DEFINITIONS"),
+        Some(("text", "md")) => Some("TEXTS"),
+        Some(("start" | "solution", _)) => Some("SOURCES"),
+        _ => path.starts_with("runtimes/").then_some("SOURCES"),
     }
 }

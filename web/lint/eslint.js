@@ -7,6 +7,6 @@ export default [
   ...web.filter((entry) => !("ignores" in entry)).map((entry) => ("files" in entry ? { ...entry, basePath: "web" } : entry)),
   { files: ["**/*.jsx"], languageOptions: { parserOptions: { ecmaFeatures: { jsx: true } } } },
   // The course calls the function `node` of each task.
-  { files: ["crates/quipu-lessons/{tasks,challenges}/**/*.js"], rules: { "no-unused-vars": ["error", { argsIgnorePattern: "^_", varsIgnorePattern: "^(_|node$)" }] } },
+  { files: ["crates/quipu-lessons/{topics,challenges}/**/*.js"], rules: { "no-unused-vars": ["error", { argsIgnorePattern: "^_", varsIgnorePattern: "^(_|node$)" }] } },
   ...typescript.configs.recommended.map((entry) => ({ ...entry, files: ["**/*.{ts,mts,cts,tsx}"] })),
 ];

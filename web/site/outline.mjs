@@ -1,9 +1,9 @@
 // @ts-check
 // The order of the course, which `quipu new` shares.
 //
-// An item is a task (a folder of `crates/quipu-lessons/tasks`) or, if there is no such task, a lesson.
+// An item is a task (a folder of `crates/quipu-lessons/topics`) or, if there is no such task, a lesson.
 
-import parts from "../../crates/quipu-lessons/tasks/outline.json" with { type: "json" };
+import parts from "../../crates/quipu-lessons/topics/outline.json" with { type: "json" };
 
 /** @type {{ id: string, title: string, about: string, items: string[] }[]} */
 export const PARTS = parts;

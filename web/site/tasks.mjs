@@ -1,13 +1,13 @@
 // @ts-check
-// Tasks are folders of `crates/quipu-lessons/tasks`, and lessons rows of a table in Rust. This module reads both, for the page and for tests.
+// Tasks are folders of `crates/quipu-lessons/topics`, and lessons rows of a table in Rust. This module reads both, for the page and for tests.
 
-import { readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { basename, extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { PARTS } from "./outline.mjs";
 
-const FOLDER = fileURLToPath(new URL("../../crates/quipu-lessons/tasks", import.meta.url));
+const FOLDER = fileURLToPath(new URL("../../crates/quipu-lessons/topics", import.meta.url));
 const LESSONS = new URL("../../crates/quipu-lessons/src/lesson.rs", import.meta.url);
 /** @type {Record<string, string>} */
 const LANGUAGES = { ".js": "javascript", ".py": "python", ".go": "go", ".rs": "rust" };
@@ -33,7 +33,7 @@ const slugOf = (name) => readFileSync(LESSONS, "utf8").match(new RegExp(`\\("${n
  */
 export function readTasks() {
   const place = PARTS.flatMap(({ items }) => items);
-  return readdirSync(FOLDER).filter((name) => !extname(name)).map(readTask).sort((a, b) => place.indexOf(a.name) - place.indexOf(b.name));
+  return place.filter((name) => existsSync(join(FOLDER, slugOf(name), "task.json"))).map(readTask);
 }
 
 /**
@@ -41,14 +41,14 @@ export function readTasks() {
  * @returns {import("./types.d.ts").Task}
  */
 function readTask(name) {
-  const folder = join(FOLDER, name);
+  const folder = join(FOLDER, slugOf(name));
   const read = (/** @type {string} */ file) => readFileSync(join(folder, file), "utf8");
   const part = PARTS.find(({ items }) => items.includes(name))?.id;
   if (!part) throw new Error(`${name} has no place in tasks/outline.json`);
   const task = { ...JSON.parse(read("task.json")), name, slug: slugOf(name), part, ...sections(name, read("text.md")), start: {}, solution: {} };
   for (const file of readdirSync(folder)) {
     const language = LANGUAGES[extname(file)];
-    if (language) task[basename(file, extname(file))][language] = read(file);
+    if (language && /^(start|solution)\./.test(file)) task[basename(file, extname(file))][language] = read(file);
   }
   return task;
 }

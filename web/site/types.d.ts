@@ -34,7 +34,7 @@ export interface Poster {
   replies: any[];
 }
 
-/** A folder of `crates/quipu-lessons/tasks`. The texts are HTML. */
+/** A folder of `crates/quipu-lessons/topics`. The texts are HTML. */
 export interface Task {
   /** The directory, and the key of saved progress. Addresses with it keep working. */
   name: string;

@@ -49,7 +49,7 @@ async function inPage(call, argument) {
 const OPTIONS = { workload: "g-counter", timeLimit: 1, seed: 1 };
 
 test("a node in Python passes in the browser", async () => {
-  const source = readFileSync(new URL("../../crates/quipu-lessons/tasks/one-per-node/solution.py", import.meta.url), "utf8");
+  const source = readFileSync(new URL("../../crates/quipu-lessons/topics/maximum/solution.py", import.meta.url), "utf8");
   const report = await inPage(async ([source, options]) => {
     const engine = await globalThis.quipu.createEngine();
     return engine.test({ language: "python", source }, options);

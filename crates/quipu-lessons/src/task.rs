@@ -1,11 +1,11 @@
-//! The tasks of the course, embedded from `tasks/`. The page in the browser is built from the same files.
+//! The tasks of the course, embedded from `topics/`. The page in the browser is built from the same files.
 //!
 //! | file | content |
 //! |---|---|
-//! | `tasks/outline.json` | the parts of the course, and the order of their tasks and lessons |
-//! | `tasks/DIR/task.json` | the options and requirements of a task |
-//! | `tasks/DIR/text.md` | its [`Text`] |
-//! | `tasks/DIR/start.*`, `solution.*` | its programs, one for each [`Language`] |
+//! | `topics/outline.json` | the parts of the course, and the order of their tasks and lessons |
+//! | `topics/DIR/task.json` | the options and requirements of a task |
+//! | `topics/DIR/text.md` | its [`Text`] |
+//! | `topics/DIR/start.*`, `solution.*` | its programs, one for each [`Language`] |
 //! | `challenges/` | the text and the starting programs of each [`challenge`], and some solutions |
 //! | `runtimes/LANGUAGE/` | the other files of a project |
 
@@ -50,7 +50,7 @@ pub struct Part {
 /// Returns the parts of the course, in order.
 pub fn parts() -> &'static [Part] {
     static PARTS: LazyLock<Vec<Part>> = LazyLock::new(|| {
-        let outline = files::definition("tasks/outline.json").unwrap_or_default();
+        let outline = files::definition("topics/outline.json").unwrap_or_default();
         serde_json::from_str(outline).expect("the embedded outline is valid")
     });
     &PARTS
@@ -60,7 +60,7 @@ pub fn parts() -> &'static [Part] {
 pub fn all() -> &'static [Task] {
     static TASKS: LazyLock<Vec<Task>> = LazyLock::new(|| {
         let load = |directory: &'static String| {
-            let definition = files::definition(&format!("tasks/{directory}/task.json"))?;
+            let definition = files::definition(&format!("topics/{}/task.json", id_of(directory)))?;
             Some(Task::parse(directory, definition).expect("the embedded tasks are valid"))
         };
         parts()
@@ -77,6 +77,13 @@ pub fn find(name: &str) -> Option<&'static Task> {
     all()
         .iter()
         .find(|task| task.id == name || task.directory == name)
+}
+
+fn id_of(name: &'static str) -> &'static str {
+    ALIASES
+        .iter()
+        .find(|(alias, _)| *alias == name)
+        .map_or(name, |(_, id)| id)
 }
 
 impl Part {
@@ -96,10 +103,7 @@ impl Task {
         }
 
         let Fields { lessons } = serde_json::from_str(json)?;
-        let id = ALIASES
-            .iter()
-            .find(|(alias, _)| *alias == directory)
-            .map_or(directory, |(_, id)| id);
+        let id = id_of(directory);
         Ok(Self {
             id,
             directory,
@@ -110,7 +114,7 @@ impl Task {
 
     /// Returns the title, the problem, the hints and the explanation.
     pub fn text(&self) -> Text {
-        Text(files::text(&format!("tasks/{}/text.md", self.directory)).unwrap_or_default())
+        Text(files::text(&format!("topics/{}/text.md", self.id)).unwrap_or_default())
     }
 
     /// Returns the file that a learner starts with.
@@ -125,8 +129,8 @@ impl Task {
 
     fn source(&self, stem: &str, language: Language) -> Option<&'static str> {
         files::source(&format!(
-            "tasks/{}/{stem}.{}",
-            self.directory,
+            "topics/{}/{stem}.{}",
+            self.id,
             language.extension()
         ))
     }
@@ -138,7 +142,7 @@ mod tests {
 
     #[test]
     fn every_task_appears_once_in_the_outline() {
-        let mut outlined: Vec<_> = all().iter().map(|task| task.directory).collect();
+        let mut outlined: Vec<_> = all().iter().map(|task| task.id).collect();
         let mut directories: Vec<_> = files::task_directories().collect();
         outlined.sort_unstable();
         directories.sort_unstable();

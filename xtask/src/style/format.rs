@@ -51,13 +51,20 @@ fn workspaces(root: &Path) -> Result<Vec<PathBuf>> {
 /// Returns the course's programs and runtimes in one language. They belong to no package.
 fn course_files(root: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for directory in ["tasks", "challenges", "runtimes"] {
+    for directory in ["topics", "challenges", "runtimes"] {
         files.extend(tree::files(
             root,
             &format!("crates/quipu-lessons/{directory}"),
         )?);
     }
     files.retain(|file| file.extension().is_some_and(|found| found == extension));
+
+    // The other Rust files of a topic are its lesson, which `cargo fmt` checks.
+    let topics = root.join("crates/quipu-lessons/topics");
+    files.retain(|file| {
+        let stem = file.file_stem().unwrap_or_default();
+        !file.starts_with(&topics) || stem == "start" || stem == "solution"
+    });
     Ok(files)
 }
 

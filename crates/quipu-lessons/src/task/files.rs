@@ -1,8 +1,8 @@
-//! The embedded files of `tasks/`, `challenges/` and `runtimes/`. Paths are relative to the crate.
+//! The embedded files of `topics/`, `challenges/` and `runtimes/`. Paths are relative to the crate.
 
 include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
-/// Returns a `task.json`, or `tasks/outline.json`, which orders the tasks and lessons of the course.
+/// Returns a `task.json`, or `topics/outline.json`, which orders the tasks and lessons of the course.
 pub(super) fn definition(path: &str) -> Option<&'static str> {
     get(DEFINITIONS, path)
 }
@@ -36,5 +36,5 @@ fn get(table: &[(&str, &'static str)], path: &str) -> Option<&'static str> {
 pub(super) fn task_directories() -> impl Iterator<Item = &'static str> {
     DEFINITIONS
         .iter()
-        .filter_map(|(path, _)| path.strip_prefix("tasks/")?.strip_suffix("/task.json"))
+        .filter_map(|(path, _)| path.strip_prefix("topics/")?.strip_suffix("/task.json"))
 }
