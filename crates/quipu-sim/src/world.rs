@@ -28,6 +28,7 @@ use crate::faults::Fault;
 use crate::message::Message;
 use crate::network::{DeliveryOutcome, Envelope, LossCause, Network, NetworkConfig};
 use crate::network_stats::NetworkStats;
+use crate::probe::{Probe, Probes};
 use crate::services::{SeqKvModel, Services};
 use crate::trace::{TraceEvent, TraceKind};
 use machine::Machine;
@@ -105,6 +106,8 @@ pub struct Sim {
     trace: Vec<TraceEvent>,
     /// The content of all messages by number, if a trace is recorded.
     sent_messages: Vec<(u64, Message)>,
+    /// Present while deliveries are probed.
+    probes: Option<Probes>,
     /// Reused between steps to save allocations.
     effects: Vec<Effect>,
 }
@@ -144,6 +147,7 @@ impl Sim {
             late_replies: Vec::new(),
             trace: Vec::new(),
             sent_messages: Vec::new(),
+            probes: None,
             effects: Vec::new(),
         };
 
@@ -245,6 +249,23 @@ impl Sim {
         {
             machine.disk = Disk::default();
         }
+    }
+
+    /// Sets a node's clock ahead. Its timers and the deadlines of its requests keep to the simulator's clock.
+    pub fn advance_clock(&mut self, node: u16, by: Duration) {
+        if let Some(machine) = self.machines.get_mut(usize::from(node)) {
+            machine.clock_skew += by;
+        }
+    }
+
+    /// Reads each node around every delivery to it, from now on. Needs [`SimConfig::trace`].
+    pub fn start_probing(&mut self) {
+        self.probes = self.config.trace.then(Probes::new);
+    }
+
+    /// Ends the probing, and returns its results.
+    pub fn take_probes(&mut self) -> Probes {
+        self.probes.take().unwrap_or_default()
     }
 
     /// The number of messages sent and received so far.
@@ -514,7 +535,26 @@ impl Sim {
             );
         }
 
-        if lost { None } else { self.deliver(envelope) }
+        match envelope.to {
+            _ if lost => None,
+            Endpoint::Node(node) if self.probes.is_some() => {
+                self.deliver_probed(node, envelope);
+                None
+            }
+            _ => self.deliver(envelope),
+        }
+    }
+
+    /// Delivers the message of the last trace event to a node, between two probes.
+    fn deliver_probed(&mut self, node: u16, envelope: Envelope<Message>) {
+        let event = self.trace.len() - 1;
+        let before = self.machines[usize::from(node)].probe(self.now);
+        self.deliver(envelope);
+        let after = self.machines[usize::from(node)].probe(self.now);
+
+        if let Some(probes) = &mut self.probes {
+            probes.insert(event, Probe { before, after });
+        }
     }
 
     /// Hands a message to its destination. Returns it if it is a reply to a client.

@@ -11,10 +11,11 @@ pub mod servers;
 mod simulated;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Node, Reply, Request, Time};
-use quipu_sim::{Fault, NetworkStats, TraceEvent};
+use quipu_sim::{Fault, NetworkStats, Probes, TraceEvent};
 
 use crate::history::{Bodies, Mistake, ReplyError, StderrTail};
 pub(crate) use label::label;
@@ -50,6 +51,18 @@ pub trait World {
 
     /// Deletes the files of a killed node, so that it restarts with nothing. Servers keep theirs.
     fn erase_disk(&mut self, _node: u16) {}
+
+    /// Sets the clock of a running node ahead. It has no effect in real time.
+    fn advance_clock(&mut self, _node: u16, _by: Duration) {}
+
+    /// Reads each node around every delivery to it, from now on. `shape` is the format of a read's reply. Only a traced
+    /// run in virtual time has results.
+    fn start_probing(&mut self, _shape: ReplyShape) {}
+
+    /// Ends the probing, and returns its results.
+    fn take_probes(&mut self) -> Probes {
+        Probes::new()
+    }
 
     /// True while a restarted node has not answered `init`, and still has time to do so.
     fn is_starting(&self) -> bool {

@@ -9,8 +9,8 @@ use quipu_maelstrom::{
 };
 use quipu_node::{PeerMessage, Request, RpcId, Time, Value};
 use quipu_sim::{
-    Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, SeqKvModel, Sim, SimConfig,
-    TraceEvent,
+    Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, Probes, SeqKvModel, Sim,
+    SimConfig, TraceEvent,
 };
 
 use super::{Arrival, MakeNode, World, label};
@@ -120,6 +120,18 @@ impl World for VirtualWorld {
 
     fn erase_disk(&mut self, node: u16) {
         self.sim.erase_disk(node);
+    }
+
+    fn advance_clock(&mut self, node: u16, by: Duration) {
+        self.sim.advance_clock(node, by);
+    }
+
+    fn start_probing(&mut self, _shape: ReplyShape) {
+        self.sim.start_probing();
+    }
+
+    fn take_probes(&mut self) -> Probes {
+        self.sim.take_probes()
     }
 
     fn network_stats(&self) -> NetworkStats {

@@ -1,10 +1,11 @@
 //! The simulator's state for one node: the node while it runs, its disk, and its open requests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, Identity, Node, NodeHost, NodeId, PendingRpcs, REPLY_WITHIN, Record, ReplyTo,
-    Rng, RpcId, Time,
+    Effect, Event, Identity, Node, NodeHost, NodeId, PendingRpcs, REPLY_WITHIN, Record, Reply,
+    ReplyTo, Request, Rng, RpcId, Time,
 };
 
 use super::scheduler::Task;
@@ -26,6 +27,8 @@ pub(super) struct Machine {
     next_expiry_check: Option<Time>,
     pub(super) rpcs: PendingRpcs,
     pub(super) disk: Disk,
+    /// The lead of the node's clock over the simulator's.
+    pub(super) clock_skew: Duration,
 }
 
 /// The number of open requests at which expired ones are dropped.
@@ -51,6 +54,7 @@ impl Machine {
             next_expiry_check: None,
             rpcs: PendingRpcs::default(),
             disk: Disk::default(),
+            clock_skew: Duration::ZERO,
         }
     }
 
@@ -123,8 +127,28 @@ impl Machine {
 
     pub(super) fn step(&mut self, now: Time, event: Event, effects: &mut Vec<Effect>) {
         if let Some(host) = &mut self.host {
-            host.step(now, event, effects);
+            host.step(now + self.clock_skew, event, effects);
         }
+    }
+
+    /// Passes a read to the node, and returns its immediate reply. Discards all other effects.
+    pub(super) fn probe(&mut self, now: Time) -> Option<Reply> {
+        let from = ReplyTo {
+            client: "probe".into(),
+            msg_id: 0,
+            deadline: now + REPLY_WITHIN,
+        };
+        let read = Event::Request {
+            from: from.clone(),
+            request: Request::Read,
+        };
+
+        let mut effects = Vec::new();
+        self.step(now, read, &mut effects);
+        effects.into_iter().find_map(|effect| match effect {
+            Effect::Reply { to, reply } if to == from => Some(reply),
+            _ => None,
+        })
     }
 
     /// Records and returns the time of the next check for expired RPCs, which the caller must schedule. Returns `None`

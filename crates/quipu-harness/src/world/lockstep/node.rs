@@ -47,6 +47,8 @@ pub(super) struct Node {
     inbox: VecDeque<Vec<u8>>,
     /// The time of the program's next timer, as reported by its last step.
     deadline: Option<Time>,
+    /// The lead of the program's clock over the world's. It is included in `deadline`.
+    clock_skew: Duration,
     quota: Quota,
     /// Present for native programs only.
     inspector: Option<Inspector>,
@@ -97,6 +99,7 @@ impl Node {
             is_paused: false,
             inbox: VecDeque::new(),
             deadline: None,
+            clock_skew: Duration::ZERO,
             quota: Quota::default(),
             log: Log::new(log, echo),
             status: None,
@@ -122,7 +125,7 @@ impl Node {
             timeout += LOAD_TIME;
         } else {
             input = self.inbox.pop_front();
-            host.send(&protocol::step(now, input.as_deref()));
+            host.send(&protocol::step(now + self.clock_skew, input.as_deref()));
         }
 
         self.quota.count_step(now);
@@ -174,7 +177,8 @@ impl Node {
         } else if self.is_starting || !self.inbox.is_empty() {
             Some(now)
         } else {
-            self.deadline.map(|deadline| deadline.max(now))
+            self.deadline
+                .map(|deadline| now + deadline.since(now + self.clock_skew))
         }
     }
 
@@ -306,6 +310,10 @@ impl Process for SharedNode {
 
     fn set_paused(&self, paused: bool) {
         self.lock().is_paused = paused;
+    }
+
+    fn advance_clock(&self, by: Duration) {
+        self.lock().clock_skew += by;
     }
 
     fn has_ended(&self) -> bool {

@@ -19,6 +19,7 @@ mod launch;
 pub(crate) mod mistakes;
 mod names;
 
+mod probing;
 mod replies;
 mod routing;
 pub(crate) mod scheduler;

@@ -12,6 +12,7 @@ use quipu_node::{Service, Time, Value};
 use quipu_sim::{DeliveryOutcome, Endpoint, Envelope, Intent, TraceEvent, TraceKind};
 
 use super::mistakes::{hint, quoted};
+use super::probing::Probing;
 use super::world::ProcessWorld;
 use crate::history::MistakeKind;
 use crate::world::{World, label};
@@ -38,6 +39,13 @@ impl ProcessWorld {
     /// Checks a line of a node's stdout and sends its message. Once a node has used up its budget of messages, that is
     /// a mistake, and only its messages to clients are still sent.
     pub(super) fn on_line(&mut self, node: u16, incarnation: usize, text: &str) {
+        let now = self.now();
+        if let Some(probing) = &mut self.probing
+            && probing.intercept(now, text, &self.trace)
+        {
+            return;
+        }
+
         let state = &mut self.nodes[usize::from(node)].incarnations[incarnation];
         state.lines += 1;
         if state.is_ignored {
@@ -84,7 +92,6 @@ impl ProcessWorld {
                         .record(node, MistakeKind::WrongSource, || example(&detail));
                 }
 
-                let now = self.now();
                 if to.is_client()
                     || self
                         .budget
@@ -290,7 +297,15 @@ impl ProcessWorld {
             &names.of(envelope.to),
             body,
         );
-        process.write(line);
+
+        if self.probing.is_some() && !initialising {
+            let [before, after] = Probing::requests(self.trace.len() - 1, &names.of(envelope.to));
+            for line in [before, line, after] {
+                process.write(line);
+            }
+        } else {
+            process.write(line);
+        }
     }
 
     /// Executes a request to a service and sends the answer. A request that the service does not understand gets no

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::Duration;
 
 use quipu_node::Time;
 
@@ -57,6 +58,9 @@ pub(crate) trait Process: Debug + Send {
 
     /// Pauses or resumes the process.
     fn set_paused(&self, paused: bool);
+
+    /// Sets the clock of the process ahead, if that clock is virtual.
+    fn advance_clock(&self, _by: Duration) {}
 
     /// True if the process has ended.
     fn has_ended(&self) -> bool;

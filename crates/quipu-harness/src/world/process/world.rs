@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use quipu_maelstrom::{Init, ReplyShape, encode_init, encode_request};
 use quipu_node::{NodeId, Request, Rng, Time};
-use quipu_sim::{Endpoint, Fault, Network, NetworkStats, Services, TraceEvent, TraceKind};
+use quipu_sim::{Endpoint, Fault, Network, NetworkStats, Probes, Services, TraceEvent, TraceKind};
 
 use super::budget::Budget;
 use super::children::{ChildEvent, ChildEventKind};
 use super::clients::{Clients, PendingRequest};
 use super::directories;
 use super::mistakes::{MistakeLog, quoted};
+use super::probing::Probing;
 use super::routing::Payload;
 use super::scheduler::{MAX_QUEUED_EVENTS, NodeStart, RealTime, Scheduler};
 use super::slot::{Exit, NodeSlot};
@@ -48,6 +49,7 @@ pub struct ProcessWorld {
     stderr_tails: Vec<StderrTail>,
     pub(super) trace: Vec<TraceEvent>,
     pub(super) bodies: Bodies,
+    pub(super) probing: Option<Probing>,
 }
 
 impl ProcessWorld {
@@ -88,6 +90,7 @@ impl ProcessWorld {
             stderr_tails: Vec::new(),
             trace: Vec::new(),
             bodies: Bodies::default(),
+            probing: None,
         };
 
         for node in 0..world.config.node_count {
@@ -498,6 +501,24 @@ impl World for ProcessWorld {
             let example = || format!("its directory could not be emptied for the restart: {error}");
             self.mistakes.record(node, MistakeKind::NoInitOk, example);
         }
+    }
+
+    fn advance_clock(&mut self, node: u16, by: Duration) {
+        let slot = self.nodes.get(usize::from(node));
+        if let Some(process) = slot.and_then(|slot| slot.process.as_ref()) {
+            process.advance_clock(by);
+        }
+    }
+
+    fn start_probing(&mut self, shape: ReplyShape) {
+        self.probing = self.config.trace.then(|| Probing::new(shape));
+    }
+
+    fn take_probes(&mut self) -> Probes {
+        self.probing
+            .take()
+            .map(|probing| probing.probes)
+            .unwrap_or_default()
     }
 
     fn is_starting(&self) -> bool {
