@@ -6,6 +6,7 @@ mod load;
 use serde::{Deserialize, Serialize};
 
 use crate::history::{Options, Plan, Script};
+use crate::world::HashSeeds;
 
 /// The file's name in a run's directory.
 pub const FILE_NAME: &str = "run.json";
@@ -36,6 +37,9 @@ pub struct SavedProgram {
     pub directory: String,
     /// The hash of the program's code, in hexadecimal. Other code may produce another run from the same seed.
     pub hash: String,
+    /// The rule for Python's hash seeds.
+    #[serde(default)]
+    pub hash_seeds: HashSeeds,
 }
 
 /// The current version of the format.

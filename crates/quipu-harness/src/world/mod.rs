@@ -1,6 +1,7 @@
 //! The worlds that a test runs in: the simulator, child processes in real or virtual time, or Redis-compatible servers.
 //! The runner does not know which.
 
+mod hash_seeds;
 mod label;
 #[cfg(not(target_family = "wasm"))]
 pub mod lockstep;
@@ -18,6 +19,7 @@ use quipu_node::{Node, Reply, Request, Time};
 use quipu_sim::{Fault, NetworkStats, Probes, TraceEvent};
 
 use crate::history::{Bodies, Mistake, ReplyError, StderrTail};
+pub use hash_seeds::HashSeeds;
 pub(crate) use label::label;
 pub use simulated::{VirtualWorld, network_config, seq_kv_model};
 

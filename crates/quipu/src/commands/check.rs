@@ -1,8 +1,10 @@
 //! `quipu check`: builds and grades a project of `quipu new`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
+use quipu_harness::world::lockstep::Program;
 
 use crate::course::checker::Settings;
 use crate::course::project::Project;
@@ -42,6 +44,9 @@ pub struct CheckCommand {
     /// Show the failing run of a task at once, without shrinking it
     #[arg(long)]
     no_shrink: bool,
+    /// Real time for which a node may compute without waiting, before it counts as an endless loop [default: 10]
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    step_timeout: Option<u64>,
 }
 
 const EXAMPLES: &str = "\
@@ -82,6 +87,9 @@ impl CheckCommand {
             interrupt::listen_with_sigterm();
             let settings = Settings {
                 seeds: self.seeds,
+                step_timeout: self
+                    .step_timeout
+                    .map_or(Program::STEP_TIMEOUT, Duration::from_secs),
                 should_shrink: !self.no_shrink,
                 as_json: self.json,
             };

@@ -167,7 +167,7 @@ impl ReplayCommand {
             "replay".into(),
             path.display().to_string(),
         ];
-        let mut original_hash = None;
+        let mut original = None;
         if let Some(replacement) = self.program.to_args() {
             args.extend(replacement);
         } else if let Some(program) = program {
@@ -179,20 +179,20 @@ impl ReplayCommand {
             }
             self.program = ProgramFlags::from_saved(&node_arguments, &program)?;
             self.program.step_timeout = step_timeout.or(self.program.step_timeout);
-            original_hash = Some(program.hash);
+            original = Some(program);
         } else {
             self.node = NodeFlags::from_args(&node_arguments).map_err(Exit::usage)?;
         }
 
         self.subject().check(options.workload)?;
-        let saved = self.subject().to_saved_run(options, world_seed, script)?;
-        if let Some(original_hash) = original_hash
-            && let Some(current) = &saved.program
-            && current.hash != original_hash
-        {
-            eprint_line(
-                "warning: the program has changed since this run was saved, so the run may differ",
-            );
+        let mut saved = self.subject().to_saved_run(options, world_seed, script)?;
+        if let Some((original, current)) = original.zip(saved.program.as_mut()) {
+            current.hash_seeds = original.hash_seeds;
+            if current.hash != original.hash {
+                eprint_line(
+                    "warning: the program has changed since this run was saved, so the run may differ",
+                );
+            }
         }
         Ok(Replay {
             saved,

@@ -20,14 +20,13 @@ use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{Paint, ProgressLine, print_line};
 
-/// The real time for which a node may compute without waiting, before it counts as an endless loop.
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The settings of a check.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     /// The number of seeds, if not the usual one.
     pub(crate) seeds: Option<u64>,
+    /// The real time for which a node may compute without waiting, before it counts as an endless loop.
+    pub(crate) step_timeout: Duration,
     /// True if the failure of a task is shrunk.
     pub(crate) should_shrink: bool,
     /// True if a challenge reports in JSON, and prints nothing.
@@ -92,7 +91,7 @@ fn check_task(
     stop: &dyn Fn() -> bool,
 ) -> Result<Outcome, Exit> {
     let rules = Rules::parse(task.json).map_err(Exit::crash)?;
-    let subject = Subject::program(Program::new(runtime, STEP_TIMEOUT));
+    let subject = Subject::program(Program::new(runtime, settings.step_timeout));
     let seeds = settings.seeds.unwrap_or(grade::PROGRAM_RUNS);
 
     let mut line = ProgressLine::new();
@@ -151,6 +150,12 @@ fn check_challenge(
         .args(["challenge", &challenge.to_string(), "--virtual", "--bin"])
         .arg(program);
     command.args(settings.seeds.map(|seeds| format!("--seeds={seeds}")));
+    if settings.step_timeout != Program::STEP_TIMEOUT {
+        command.arg(format!(
+            "--step-timeout={}",
+            settings.step_timeout.as_secs()
+        ));
+    }
     if settings.as_json {
         command.arg("--json").stdout(Stdio::piped());
     }

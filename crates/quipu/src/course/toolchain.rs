@@ -317,18 +317,9 @@ impl Build {
             }
         };
 
-        let error =
-            match Runtime::prepare(&program, &[], &mut |activity| self.set_activity(activity)) {
-                Ok(runtime) => return Ok((program, runtime)),
-                Err(error) => error,
-            };
-
-        // If a native build fails too, report that error instead, because it does not mention WASI.
-        if project.language == Language::Go {
-            let arguments = ["build", "-buildvcs=false", "-o", "/dev/null", "."];
-            self.run(self.command("go").args(arguments))?;
-        }
-        Err(BuildError::Runtime(error))
+        let runtime = Runtime::prepare(&program, &[], &mut |activity| self.set_activity(activity))
+            .map_err(BuildError::Runtime)?;
+        Ok((program, runtime))
     }
 }
 

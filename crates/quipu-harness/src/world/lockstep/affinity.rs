@@ -1,7 +1,7 @@
 //! Pins a run and its hosts (the child processes of its nodes) to one core, on Linux.
 //!
 //! In virtual time, only one of them runs at a time. The kernel would wake each on an idle core, which can take as long
-//! as the step itself. Affinity affects only speed, so errors are ignored.
+//! as the step itself. The hosts hide the affinity from the program. It affects only speed, so errors are ignored.
 
 use std::sync::{Mutex, PoisonError};
 

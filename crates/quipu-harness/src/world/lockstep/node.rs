@@ -16,7 +16,7 @@ use super::escape::Escape;
 use super::host::{Host, Received};
 use super::inspect::Inspector;
 use super::log::Log;
-use super::program::Program;
+use super::program::{HashSeed, Program};
 use super::protocol::{self, Line, Outcome};
 use super::quota::{LimitExceeded, Quota};
 use crate::history::StderrTail;
@@ -39,6 +39,7 @@ pub(super) struct Node {
     program: Program,
     /// The host, until the node has ended.
     host: Option<Host>,
+    hash_seed: HashSeed,
     process_id: u32,
     /// True until the answer to `start` has been read.
     is_starting: bool,
@@ -49,6 +50,8 @@ pub(super) struct Node {
     deadline: Option<Time>,
     /// The lead of the program's clock over the world's. It is included in `deadline`.
     clock_skew: Duration,
+    /// The time of the last step.
+    stepped_at: Time,
     quota: Quota,
     /// Present for native programs only.
     inspector: Option<Inspector>,
@@ -74,6 +77,7 @@ impl Node {
         seed: u64,
         now: Time,
     ) -> Result<Self, LaunchError> {
+        let hash_seed = program.hash_seed(&start, seed);
         let NodeStart {
             node,
             incarnation,
@@ -82,13 +86,14 @@ impl Node {
             echo,
         } = start;
         let directory = std::path::absolute(&directory).unwrap_or(directory);
-        let mut host = program.acquire(seed)?;
+        let mut host = program.acquire(hash_seed)?;
         host.send(&protocol::start(seed, now, &directory));
 
         Ok(Self {
             number: node,
             incarnation,
             program: program.clone(),
+            hash_seed,
             process_id: host.id(),
             inspector: program
                 .runtime()
@@ -100,6 +105,7 @@ impl Node {
             inbox: VecDeque::new(),
             deadline: None,
             clock_skew: Duration::ZERO,
+            stepped_at: now,
             quota: Quota::default(),
             log: Log::new(log, echo),
             status: None,
@@ -128,6 +134,7 @@ impl Node {
             host.send(&protocol::step(now + self.clock_skew, input.as_deref()));
         }
 
+        self.stepped_at = now;
         self.quota.count_step(now);
         let mut output = Output::default();
         let outcome = self.read_answer(&mut host, now, timeout, &mut output);
@@ -161,7 +168,7 @@ impl Node {
             Some(Outcome::Exit(code)) => {
                 // A wait status has the exit code in its second byte.
                 self.status = Some(ExitStatus::from_raw((code & 0xff) << 8));
-                self.program.release(host);
+                self.program.release(self.hash_seed, host);
             }
             None => self.status = host.end(),
         }
@@ -274,10 +281,17 @@ impl Node {
     /// Ends the node and releases its host. A host whose answer to `start` is still unread cannot be reused, and is
     /// killed.
     fn stop(&mut self) {
-        if let Some(host) = self.host.take()
+        if let Some(mut host) = self.host.take()
             && !self.is_starting
+            && self.program.runtime().is_reusable()
         {
-            self.program.release(host);
+            host.send(protocol::STOP);
+            let timeout = self.program.step_timeout();
+            let outcome =
+                self.read_answer(&mut host, self.stepped_at, timeout, &mut Output::default());
+            if matches!(outcome, Some(Outcome::Exit(_))) {
+                self.program.release(self.hash_seed, host);
+            }
         }
         self.inbox.clear();
         self.log.close();

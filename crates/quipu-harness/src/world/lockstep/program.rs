@@ -5,31 +5,46 @@ use std::time::Duration;
 
 use super::host::Host;
 use super::runtime::Runtime;
+use crate::world::HashSeeds;
+use crate::world::process::scheduler::NodeStart;
 use crate::world::process::{LaunchError, LaunchErrorKind};
 
 /// A program and its idle hosts. Clones share the hosts, also between threads.
 ///
-/// A host that has already compiled the program starts a node several times faster than a new one. The pool never has
-/// more hosts than once ran at the same time.
+/// Starting an interpreter takes longer than a short run, so a host runs one node after another. For each hash seed,
+/// the pool never has more hosts than once ran at the same time.
 #[derive(Clone, Debug)]
 pub struct Program {
-    runtime: Runtime,
+    runtime: Arc<Runtime>,
     step_timeout: Duration,
-    idle: Arc<Mutex<Vec<Host>>>,
+    hash_seeds: HashSeeds,
+    idle: Arc<Mutex<Vec<(HashSeed, Host)>>>,
 }
 
+/// The seed with which Python hashes strings. It is fixed when a host starts. `None` in other languages.
+pub(super) type HashSeed = Option<u64>;
+
 impl Program {
+    /// The default of `--step-timeout`.
+    pub const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+
     /// Creates a program whose steps may each take `step_timeout` of real time.
     pub fn new(runtime: Runtime, step_timeout: Duration) -> Self {
         Self {
-            runtime,
+            runtime: Arc::new(runtime),
             step_timeout,
+            hash_seeds: HashSeeds::PerNode,
             idle: Arc::default(),
         }
     }
 
+    /// Replaces [`HashSeeds::PerNode`] with the rule of a saved run.
+    pub fn with_hash_seeds(self, hash_seeds: HashSeeds) -> Self {
+        Self { hash_seeds, ..self }
+    }
+
     /// The command line and environment that start a host of the program.
-    pub const fn runtime(&self) -> &Runtime {
+    pub fn runtime(&self) -> &Runtime {
         &self.runtime
     }
 
@@ -37,15 +52,23 @@ impl Program {
         self.step_timeout
     }
 
-    /// Takes an idle host, or starts one for a node with this seed.
-    pub(super) fn acquire(&self, seed: u64) -> Result<Host, LaunchError> {
-        if let Some(host) = self.idle().pop() {
+    /// The hash seed of a node that starts with `seed`.
+    pub(super) fn hash_seed(&self, start: &NodeStart, seed: u64) -> HashSeed {
+        self.runtime.has_hash_seed().then(|| match self.hash_seeds {
+            HashSeeds::PerStart => seed % u64::from(u32::MAX),
+            HashSeeds::PerNode => 1 + 2 * u64::from(start.node) + start.incarnation as u64 % 2,
+        })
+    }
+
+    /// Takes an idle host with this hash seed, or starts one.
+    pub(super) fn acquire(&self, hash_seed: HashSeed) -> Result<Host, LaunchError> {
+        if let Some(host) = self.take_idle(hash_seed) {
             #[cfg(target_os = "linux")]
             super::affinity::move_to_current_cores(host.id());
             return Ok(host);
         }
 
-        let command = self.runtime.command(seed);
+        let command = self.runtime.command(hash_seed);
         let program = command.get_program().into();
         Host::spawn(command, self.step_timeout).map_err(|error| LaunchError {
             program,
@@ -53,15 +76,22 @@ impl Program {
         })
     }
 
-    /// Returns a host to the pool if it can run another node, and kills it otherwise. The host must be waiting for a
-    /// command.
-    pub(super) fn release(&self, host: Host) {
-        if self.runtime.is_reusable() {
-            self.idle().push(host);
+    fn take_idle(&self, hash_seed: HashSeed) -> Option<Host> {
+        let mut idle = self.idle();
+        let index = idle.iter().rposition(|(seed, _)| *seed == hash_seed)?;
+        Some(idle.remove(index).1)
+    }
+
+    /// Returns a host to the pool if it can run another node, and kills it otherwise. Its last answer must have been
+    /// `exit`.
+    pub(super) fn release(&self, hash_seed: HashSeed, host: Host) {
+        let seed_recurs = hash_seed.is_none() || self.hash_seeds == HashSeeds::PerNode;
+        if self.runtime.is_reusable() && seed_recurs {
+            self.idle().push((hash_seed, host));
         }
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Host>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<(HashSeed, Host)>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -26,6 +26,9 @@ pub(super) fn step(now: Time, input: Option<&[u8]>) -> Vec<u8> {
     }
 }
 
+/// The command that ends the program at once. A host that answers with `exit` accepts another `start`.
+pub(super) const STOP: &[u8] = b"stop\n";
+
 /// A line of a host's answer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line<'a> {

@@ -40,11 +40,14 @@ pub use error::{CommandError, RuntimeError};
 use crate::world::process::Launch;
 use crate::world::process::language::Language;
 
-const JAVASCRIPT_FILES: &[(&str, &str)] = embed!("js": "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs");
+const JAVASCRIPT_FILES: &[(&str, &str)] = embed!("js":
+    "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs", "shim-reuse.cjs",
+    "shim-snapshot.cjs", "shim-modules.cjs"
+);
 
 const PYTHON_FILES: &[(&str, &str)] = embed!("python":
     "sitecustomize.py", "quipu_link.py", "quipu_scheduler.py", "quipu_threads.py", "quipu_streams.py",
-    "quipu_globals.py"
+    "quipu_globals.py", "quipu_fork.py"
 );
 
 /// V8's options for the WASI host: 512 MiB of memory, and a stack of 4 MB for deep recursion.
@@ -58,7 +61,7 @@ pub struct Runtime {
     variables: Vec<(&'static str, OsString)>,
     description: String,
     fingerprint: u64,
-    is_reusable: bool,
+    has_hash_seed: bool,
     is_native: bool,
 }
 
@@ -121,7 +124,7 @@ impl Runtime {
         }
     }
 
-    /// Creates a runtime that starts `launch` as it is, with a new host for each start of a node.
+    /// Creates a runtime that starts `launch` as it is.
     fn new(launch: Launch, description: &str, fingerprint: u64) -> Self {
         let (executable, arguments) = launch.into_parts();
         Self {
@@ -130,7 +133,7 @@ impl Runtime {
             variables: Vec::new(),
             description: description.to_owned(),
             fingerprint,
-            is_reusable: false,
+            has_hash_seed: false,
             is_native: false,
         }
     }
@@ -167,7 +170,6 @@ impl Runtime {
         runtime
             .arguments
             .extend(arguments.into_iter().map(OsString::from));
-        runtime.is_reusable = true;
         Ok(runtime)
     }
 
@@ -177,7 +179,8 @@ impl Runtime {
             .to_string_lossy()
             .replace('\\', "\\\\")
             .replace('"', "\\\"");
-        let options = format!("--max-old-space-size=512 --require \"{quoted}\"");
+        let options =
+            format!("--max-old-space-size=512 --experimental-vm-modules --require \"{quoted}\"");
 
         let mut runtime = Self::new(launch, "JavaScript", fingerprint);
         runtime.prepend("NODE_OPTIONS", options.into(), " ");
@@ -189,6 +192,7 @@ impl Runtime {
     fn python(cache: &Cache, launch: Launch, fingerprint: u64) -> Result<Self, RuntimeError> {
         let mut runtime = Self::new(launch, "Python", fingerprint);
         runtime.prepend("PYTHONPATH", cache.unpack(PYTHON_FILES)?.into(), ":");
+        runtime.has_hash_seed = true;
         Ok(runtime)
     }
 
@@ -201,24 +205,27 @@ impl Runtime {
         self.variables.push((name, value));
     }
 
-    /// Returns the command that starts a host. `seed` is the seed of the first `start`, the protocol's command that
-    /// starts a node.
-    pub fn command(&self, seed: u64) -> Command {
+    /// Returns the command that starts a host.
+    pub(super) fn command(&self, hash_seed: Option<u64>) -> Command {
         let mut command = Command::new(&self.executable);
         command.args(&self.arguments);
         for (name, value) in &self.variables {
             command.env(name, value);
         }
-        if !self.is_reusable {
-            // Python fixes the hashes of strings before any shim can run.
-            command.env("PYTHONHASHSEED", (seed % u64::from(u32::MAX)).to_string());
+        if let Some(seed) = hash_seed {
+            command.env("PYTHONHASHSEED", seed.to_string());
         }
         command
     }
 
-    /// True if one host can run several nodes in turn: it accepts another `start` command after any complete answer.
-    pub const fn is_reusable(&self) -> bool {
-        self.is_reusable
+    /// True for Python, which fixes the hashes of strings before any shim can run.
+    pub(super) const fn has_hash_seed(&self) -> bool {
+        self.has_hash_seed
+    }
+
+    /// True if one host can run several nodes in turn: it knows the command `stop`.
+    pub(super) const fn is_reusable(&self) -> bool {
+        !self.is_native
     }
 
     /// True if the program itself is the host's process, so no interpreter limits its memory.

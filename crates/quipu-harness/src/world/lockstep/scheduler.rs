@@ -24,14 +24,8 @@ pub fn start(
 ) -> Result<ProcessWorld, StartError> {
     let (program, config) = config.split();
     let scheduler = LockStep {
-        // Pin only the hosts that hide the number of cores from the program (WASI). Any other program could behave
-        // differently on one core.
         #[cfg(target_os = "linux")]
-        _pinned: program
-            .runtime()
-            .is_reusable()
-            .then(super::affinity::Pinned::to_free_core)
-            .flatten(),
+        _pinned: super::affinity::Pinned::to_free_core(),
         program,
         now: Time::ZERO,
         // The complement keeps these draws apart from those of the network and the services.

@@ -8,18 +8,23 @@ from pathlib import Path
 from member import ServiceError
 from stdio import serve
 
+PATH = Path(__file__).absolute().parent.parent / "node.py"
+CODE = compile(PATH.read_bytes(), str(PATH), "exec")
+sys.path.append(str(PATH.parent))
+
 
 def load() -> object:
     """Evaluates the source as in the browser, where `ServiceError` needs no import."""
-    path = Path(__file__).absolute().parent.parent / "node.py"
-    sys.path.append(str(path.parent))
     module = sys.modules["node"] = types.ModuleType("node")
     names = vars(module)
-    names.update(__file__=str(path), ServiceError=ServiceError)
-    exec(compile(path.read_bytes(), str(path), "exec"), names)  # noqa: S102
+    names.update(__file__=str(PATH), ServiceError=ServiceError)
+    exec(CODE, names)  # noqa: S102
     if "node" not in names:
         sys.exit("node.py has no function `node(event, cx)`.")
     return names["node"]
 
 
+# In virtual time, the lines above run once, and each node is a copy of this process.
+if hasattr(sys, "quipu_become_node"):
+    sys.quipu_become_node()
 serve(load)  # type: ignore[no-untyped-call]

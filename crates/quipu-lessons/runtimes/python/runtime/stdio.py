@@ -19,11 +19,11 @@ class _World:
         return self.time.monotonic() * 1000
 
     def write(self, to, body):
-        self.network.write(_json.dumps({"src": self.me, "dest": to, "body": body}) + "\n")
-        self.network.flush()
+        self.send(to, _json.dumps(body))
 
     def send(self, to, text):
-        self.write(to, _json.loads(text))
+        self.network.write(f'{{"src": {_json.dumps(self.me)}, "dest": {_json.dumps(to)}, "body": {text}}}\n')
+        self.network.flush()
 
     def reply(self, number, text):
         client, msg_id = self.requests.pop(number)
@@ -98,7 +98,7 @@ class _World:
                 return
             *lines, rest = (rest + data).split(b"\n")
             for line in lines:
-                self.receive(line)
+                self.receive(line.decode())
 
 
 def serve(load):

@@ -10,6 +10,7 @@ use quipu_harness::history::{Options, Plan, Progress, Run};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::program::{ProgramError, Scratch, run_once, run_twice};
 use quipu_harness::run::saved::{SavedProgram, SavedRun};
+use quipu_harness::world::HashSeeds;
 use quipu_harness::world::lockstep::{Program, Runtime};
 use quipu_harness::world::process::ProcessConfig;
 
@@ -18,9 +19,6 @@ use super::{Stop, with_progress};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::eprint_line;
-
-/// The default of `--step-timeout`, in seconds.
-const STEP_TIMEOUT: u64 = 10;
 
 /// The number of times that a seed runs.
 #[derive(Clone, Copy, Debug)]
@@ -83,6 +81,7 @@ impl ProgramFlags {
                 .display()
                 .to_string(),
             hash: format!("{:016x}", self.prepare()?.runtime().fingerprint()),
+            hash_seeds: HashSeeds::PerNode,
         })
     }
 
@@ -96,8 +95,12 @@ impl ProgramFlags {
     ) -> Result<(Run, Checked), Exit> {
         let options = &saved.options;
         let directories = (dir.node_logs(), dir.node_files());
+        let hash_seeds = saved
+            .program
+            .as_ref()
+            .map_or(HashSeeds::PerNode, |program| program.hash_seeds);
         let config = self.config(
-            self.prepare()?.clone(),
+            self.prepare()?.clone().with_hash_seeds(hash_seeds),
             options,
             saved.world_seed,
             directories,
@@ -162,7 +165,9 @@ impl ProgramFlags {
             runtime.description()
         ));
 
-        let step_timeout = Duration::from_secs(self.step_timeout.unwrap_or(STEP_TIMEOUT));
+        let step_timeout = self
+            .step_timeout
+            .map_or(Program::STEP_TIMEOUT, Duration::from_secs);
         Ok(self
             .prepared
             .get_or_init(|| Program::new(runtime, step_timeout)))
@@ -173,7 +178,9 @@ impl ProgramFlags {
 fn with_hint(error: &ProgramError) -> String {
     match error {
         ProgramError::Escape(_) | ProgramError::Divergence(_) => {
-            format!("{error}\nto run the program in real time, leave out --virtual")
+            format!(
+                "{error}\nto run the program in real time, use `quipu test` or `quipu challenge`, and leave out --virtual"
+            )
         }
         ProgramError::Start(_) | ProgramError::Setup(_) => error.to_string(),
     }
@@ -204,6 +211,7 @@ mod tests {
         let saved = SavedProgram {
             directory: directory.to_owned(),
             hash: String::new(),
+            hash_seeds: HashSeeds::PerNode,
         };
         let cases = [
             ("lib.rs", format!("{directory}/lib.rs")),

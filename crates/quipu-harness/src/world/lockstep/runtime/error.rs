@@ -90,11 +90,7 @@ pub enum RuntimeError {
         version: String,
     },
     /// A Go program does not compile.
-    #[error(
-        "`{}` does not build for WASI (GOOS=wasip1 GOARCH=wasm go build):\n{error}\n\
-         If it builds natively, it uses code that WASI lacks: replace that code, or leave out --virtual.",
-        main.display()
-    )]
+    #[error("`{}` does not build:\n{error}{}", main.display(), wasi_hint(error))]
     GoBuild {
         /// The file with `func main`.
         main: PathBuf,
@@ -110,6 +106,25 @@ impl RuntimeError {
             path: path.to_path_buf(),
             error,
         }
+    }
+}
+
+/// Explains an error of Go's compiler that comes from the target, and not from a mistake in the program.
+fn wasi_hint(error: &CommandError) -> &'static str {
+    const SIGNS: [&str; 6] = [
+        "build constraints",
+        "syscall.",
+        "unix.",
+        "wasip1",
+        "@v",
+        "vendor/",
+    ];
+    let text = error.to_string();
+    if SIGNS.iter().any(|sign| text.contains(sign)) {
+        "\nVirtual time builds for WASI (GOOS=wasip1 GOARCH=wasm), which lacks cgo and many system calls. \
+         Replace that code, or test the program in real time."
+    } else {
+        ""
     }
 }
 

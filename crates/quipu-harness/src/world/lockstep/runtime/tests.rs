@@ -56,7 +56,7 @@ impl Project {
     fn host(&self, program: &Path, seed: u64) -> Host {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
-        let mut command = self.prepare(program, &[]).unwrap().command(seed);
+        let mut command = self.prepare(program, &[]).unwrap().command(Some(seed));
         command
             .env_remove("PYTHONUNBUFFERED")
             .stdin(Stdio::piped())

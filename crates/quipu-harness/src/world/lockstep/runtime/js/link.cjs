@@ -51,7 +51,7 @@ class Random {
 
 /** Thrown through the program's stack to end it. */
 class Ended {
-  /** @param {string} [lastLine] The last line of the answer. Absent if the simulator has sent a new `start`. */
+  /** @param {string} [lastLine] The last line of the answer. Absent if the simulator has sent `stop`. */
   constructor(lastLine) {
     this.lastLine = lastLine;
   }
@@ -63,8 +63,8 @@ class Pipes {
   #received = "";
   #unsent = "";
 
-  /** Returns the next command without consuming it. Exits if the simulator has closed the pipe. */
-  peek() {
+  /** Returns the next command. Exits if the simulator has closed the pipe. */
+  receive() {
     let end = this.#received.indexOf("\n");
     while (end < 0) {
       const count = readSync(0, this.#buffer, 0, CHUNK_BYTES, null);
@@ -73,11 +73,7 @@ class Pipes {
       if (chunk.includes("\n")) end = this.#received.length + chunk.indexOf("\n");
       this.#received += chunk;
     }
-    return this.#received.slice(0, end);
-  }
-
-  receive() {
-    const command = this.peek();
+    const command = this.#received.slice(0, end);
     this.#received = this.#received.slice(command.length + 1);
     return command;
   }
@@ -89,44 +85,48 @@ class Pipes {
   }
 
   flush() {
-    const bytes = Buffer.from(this.#unsent, "latin1");
-    this.#unsent = "";
-    for (let sent = 0; sent < bytes.length; ) sent += writeSync(1, bytes, sent);
+    while (this.#unsent) this.#unsent = this.#unsent.slice(writeSync(1, this.#unsent, null, "latin1"));
   }
 }
 
-/** One life of a program, from `start` to its end. */
+/** The input, output, clock and random numbers of the node that the host is running. */
 class Link {
   /** The unread bytes of the program's stdin. */
   input = Buffer.alloc(0);
-  #pipes;
+  random = new Random(0n);
+  /** The program's time in nanoseconds. Clock readings can move it ahead of the simulator's time. */
+  now = 0;
+  /** A process id above the range of every kernel, so that a signal to it reaches no other process. */
+  pid = 0;
+  #pipes = new Pipes();
   #stop;
-  #epoch;
+  #epoch = EPOCH;
   #readings = 0;
   #polls = 0;
   /** The incomplete last line of each stream. */
   #partial = { out: "", log: "" };
   #partialHasGrown = false;
 
-  /**
-   * Waits for `start`, and changes to its directory.
-   *
-   * @param {Pipes} pipes
-   * @param {(ended: Ended) => never} stop Ends the program at once.
-   */
-  constructor(pipes, stop) {
-    const command = Buffer.from(pipes.receive(), "latin1").toString();
+  /** @param {(ended: Ended) => never} stop Ends the program at once. */
+  constructor(stop) {
+    this.#stop = stop;
+  }
+
+  /** Waits for `start`, changes to its directory, and forgets the previous node. */
+  start() {
+    const command = Buffer.from(this.#pipes.receive(), "latin1").toString();
     const [, seed, time, directory] = /^start (\d+) (\d+) (.+)$/.exec(command) ?? [];
     if (!directory) throw new Error(`expected the lock-step command "start", but received: ${command}`);
     process.chdir(directory);
-    this.#pipes = pipes;
-    this.#stop = stop;
+
     this.random = new Random(BigInt(seed));
-    /** The program's time in nanoseconds. Clock readings can move it ahead of the simulator's time. */
     this.now = Number(time);
     this.#epoch = EPOCH + BigInt(this.random.uint32() % MILLISECOND);
-    /** A process id above the range of every kernel, so that a signal to it reaches no other process. */
     this.pid = 5_000_000 + (this.random.uint32() % 5_000_000);
+    this.input = Buffer.alloc(0);
+    this.#readings = this.#polls = 0;
+    this.#partial = { out: "", log: "" };
+    this.#partialHasGrown = false;
   }
 
   /** Reads the monotonic clock, in nanoseconds. */
@@ -180,18 +180,29 @@ class Link {
    * @param {number} deadline A time after `now`, or `Infinity`.
    */
   wait(deadline) {
+    if (!this.awaitStep(deadline)) this.#stop(new Ended());
+  }
+
+  /**
+   * Like `wait`, but returns false at the command `stop`, instead of ending the program.
+   *
+   * @param {number} deadline
+   */
+  awaitStep(deadline) {
     if (this.#partialHasGrown) this.#pipes.send(`partial ${this.#partial.out.slice(0, PARTIAL_BYTES_MAX)}`);
     this.#partialHasGrown = false;
     this.#pipes.send(deadline <= Number.MAX_SAFE_INTEGER ? `wait ${Math.ceil(deadline)}` : "wait");
     this.#pipes.flush();
-    if (this.#pipes.peek().startsWith("start ")) this.#stop(new Ended());
+
     const command = this.#pipes.receive();
+    if (command === "stop") return false;
     const space = command.indexOf(" ", "step ".length);
     this.now = Math.max(this.now, Number(command.slice("step ".length, space < 0 ? undefined : space)));
     this.#readings = this.#polls = 0;
-    if (space < 0) return;
+    if (space < 0) return true;
     const message = Buffer.from(`${command.slice(space + 1)}\n`, "latin1");
     this.input = this.input.length > 0 ? Buffer.concat([this.input, message]) : message;
+    return true;
   }
 
   /** Counts a poll, and returns its delay in nanoseconds. The delay lets time pass in a polling loop. */
@@ -222,4 +233,4 @@ class Link {
   }
 }
 
-module.exports = { Ended, Link, MEMORY_BYTES_MAX, MILLISECOND, OUT_OF_MEMORY, Pipes };
+module.exports = { Ended, Link, MEMORY_BYTES_MAX, MILLISECOND, OUT_OF_MEMORY };

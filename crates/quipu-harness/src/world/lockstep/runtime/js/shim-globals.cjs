@@ -2,14 +2,24 @@
 "use strict";
 
 const crypto = require("node:crypto");
+const os = require("node:os");
 const { performance } = require("node:perf_hooks");
 const { MILLISECOND } = require("./link.cjs");
 
 /** @typedef {import("./link.cjs").Link} Link */
 
+/** The readings of the monotonic clock and the wall clock at the start of the node. */
+let started = 0;
+let timeOrigin = 0;
+
+/** @param {Link} link */
+function startClocks(link) {
+  started = link.monotonic();
+  timeOrigin = Number(link.wall()) / MILLISECOND;
+}
+
 /** @param {Link} link */
 function replaceClocks(link) {
-  const started = link.monotonic();
   const now = () => Number(link.wall() / BigInt(MILLISECOND));
   Date.now = now;
   globalThis.Date = Date.prototype.constructor = new Proxy(Date, {
@@ -18,7 +28,7 @@ function replaceClocks(link) {
   });
   Object.defineProperties(performance, {
     now: { value: () => (link.monotonic() - started) / MILLISECOND, writable: true },
-    timeOrigin: { value: Number(link.wall()) / MILLISECOND },
+    timeOrigin: { get: () => timeOrigin },
   });
   /** @type {(since?: [number, number]) => [number, number]} */
   const hrtime = ([seconds, nanoseconds] = [0, 0]) => {
@@ -30,13 +40,13 @@ function replaceClocks(link) {
 }
 
 /** @param {Link} link */
-function replaceRandomness({ random, pid }) {
+function replaceRandomness(link) {
   /** @type {(target: ArrayBuffer | NodeJS.ArrayBufferView, offset?: number, size?: number) => any} */
   const fill = (target, offset = 0, size = undefined) => {
     const view = ArrayBuffer.isView(target) ? target : new Uint8Array(target);
     const width = "BYTES_PER_ELEMENT" in view ? view.BYTES_PER_ELEMENT : 1;
     const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength).subarray(offset * width);
-    random.fill(bytes.subarray(0, size === undefined ? undefined : size * width));
+    link.random.fill(bytes.subarray(0, size === undefined ? undefined : size * width));
     return target;
   };
   const randomUUID = () => {
@@ -50,10 +60,10 @@ function replaceRandomness({ random, pid }) {
   const randomInt = (first, second) => {
     const [min, max] = second === undefined ? [0, first] : [first, second];
     if (!(min < max)) throw new RangeError('The value of "max" must be greater than the value of "min"');
-    return min + Math.floor(random.fraction() * (max - min));
+    return min + Math.floor(link.random.fraction() * (max - min));
   };
 
-  Math.random = () => random.fraction();
+  Math.random = () => link.random.fraction();
   Object.assign(crypto, {
     randomBytes: withCallback((size) => fill(Buffer.alloc(size))),
     randomFill: withCallback(fill),
@@ -65,8 +75,11 @@ function replaceRandomness({ random, pid }) {
 
   // Programs use the process id as a source of unique ids.
   const { kill, pid: realPid } = process;
-  Object.defineProperty(process, "pid", { value: pid });
-  process.kill = (target, signal) => kill(target === pid ? realPid : target, signal);
+  Object.defineProperty(process, "pid", { get: () => link.pid });
+  process.kill = (target, signal) => kill(target === link.pid ? realPid : target, signal);
+
+  // The simulator pins some runs to one core, which must not show.
+  Object.assign(os, { availableParallelism: () => os.cpus().length });
 }
 
 /**
@@ -109,4 +122,4 @@ function reportEscapes(link) {
   }
 }
 
-module.exports = { replaceClocks, replaceRandomness, reportEscapes };
+module.exports = { replaceClocks, replaceRandomness, reportEscapes, startClocks };

@@ -80,6 +80,12 @@ class Timers {
     this.#link = link;
   }
 
+  /** Forgets the timers of the previous node. */
+  reset() {
+    this.#queue = [];
+    this.#lastId = 0;
+  }
+
   nextDeadline() {
     return this.#queue[0]?.deadline ?? Infinity;
   }

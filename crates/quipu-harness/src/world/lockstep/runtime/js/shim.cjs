@@ -7,8 +7,9 @@
 const fs = require("node:fs");
 const { syncBuiltinESMExports } = require("node:module");
 const { Readable, Writable } = require("node:stream");
-const { Link, MEMORY_BYTES_MAX, MILLISECOND, OUT_OF_MEMORY, Pipes } = require("./link.cjs");
-const { replaceClocks, replaceRandomness, reportEscapes } = require("./shim-globals.cjs");
+const { Link, MEMORY_BYTES_MAX, MILLISECOND, OUT_OF_MEMORY } = require("./link.cjs");
+const { replaceClocks, replaceRandomness, reportEscapes, startClocks } = require("./shim-globals.cjs");
+const { Program } = require("./shim-reuse.cjs");
 const { Timers } = require("./shim-timers.cjs");
 
 /** The interval of memory checks, in events. V8 limits only its heap, which excludes buffers. */
@@ -17,13 +18,14 @@ const EVENTS_PER_MEMORY_CHECK = 64;
 const STANDARD_PATHS = new Map([["/dev/stdin", 0], ["/dev/stdout", 1], ["/dev/stderr", 2]]);
 
 const realSetImmediate = setImmediate;
-const link = new Link(new Pipes(), ({ lastLine }) => {
+const link = new Link(({ lastLine }) => {
   link.finish(lastLine);
-  process.removeAllListeners("exit");
-  return process.exit(1);
+  return exitSilently();
 });
 const timers = new Timers(link);
-const stdin = Object.assign(new Readable({ read() {} }), { fd: 0, ref: () => stdin, unref: () => stdin });
+let stdin = inputStream();
+/** @type {(Readable | Writable)[]} The standard streams of the current node, by descriptor. */
+let streams = [];
 /**
  * Calls of `fs.read` on stdin that wait for input.
  *
@@ -66,6 +68,11 @@ function slice(view, [first, second]) {
   return bytes.subarray(0, length ?? undefined);
 }
 
+function inputStream() {
+  const stream = new Readable({ read() {} });
+  return Object.assign(stream, { fd: 0, ref: () => stream, unref: () => stream });
+}
+
 /** @param {number} fd */
 function outputStream(fd) {
   const stream = new Writable({
@@ -78,9 +85,11 @@ function outputStream(fd) {
 }
 
 function replaceStreams() {
-  const streams = [stdin, outputStream(1), outputStream(2)];
   ["stdin", "stdout", "stderr"].forEach((name, fd) => {
-    Object.defineProperty(process, name, { value: streams[fd], configurable: true, enumerable: true });
+    const get = () => streams[fd];
+    Object.defineProperty(process, name, { get, configurable: false, enumerable: true });
+    // The console would keep the streams of the first node.
+    if (fd > 0) Object.defineProperty(console, `_${name}`, { get, set: undefined, configurable: false });
   });
   /** @type {Record<string, (fd: number, ...rest: any[]) => unknown>} */
   const replacements = {
@@ -140,7 +149,9 @@ function deliverEvent() {
     link.escape(OUT_OF_MEMORY);
   }
   const hasInput = () => link.input.length > 0 && isReading();
-  while (timers.nextDeadline() > link.now && !hasInput()) link.wait(timers.nextDeadline());
+  while (timers.nextDeadline() > link.now && !hasInput()) {
+    if (!link.awaitStep(timers.nextDeadline())) return replaceNode();
+  }
   const timerIsDue = timers.nextDeadline() <= link.now;
   // Either order can happen in real time.
   if (timerIsDue && (!hasInput() || link.random.fraction() < 0.5)) return timers.fireNext();
@@ -149,6 +160,34 @@ function deliverEvent() {
   const bytes = Buffer.allocUnsafe(link.input.length);
   link.read(bytes);
   stdin.push(bytes);
+}
+
+/** Waits for `start`, and gives the node its own streams, timers and clocks. */
+function startNode() {
+  link.start();
+  stdin = inputStream();
+  streams = [stdin, outputStream(1), outputStream(2)];
+  pendingReads.length = events = 0;
+  timers.reset();
+  startClocks(link);
+}
+
+/** Answers `stop`, and runs the next node. The event loop is empty, so no code of the stopped node can run again. */
+function replaceNode() {
+  if (!program.unload()) exitSilently();
+  link.finish("exit 0");
+  startNode();
+  program.runAgain();
+}
+
+/**
+ * Ends the process without running the program's handlers.
+ *
+ * @returns {never}
+ */
+function exitSilently() {
+  process.removeAllListeners("exit");
+  return process.exit(1);
 }
 
 function driveEventLoop() {
@@ -166,6 +205,7 @@ function driveEventLoop() {
   Object.assign(process, { emit: intercept });
 }
 
+startNode();
 replaceStreams();
 replaceSleep();
 timers.install();
@@ -174,3 +214,4 @@ replaceRandomness(link);
 reportEscapes(link);
 syncBuiltinESMExports();
 driveEventLoop();
+const program = new Program();

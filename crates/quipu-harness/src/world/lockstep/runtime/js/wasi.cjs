@@ -1,12 +1,12 @@
 // A host for WASI preview 1 in virtual time. Usage: node wasi.cjs MODULE [ARGUMENT...]
 //
-// A call that waits blocks on the pipe to the simulator, so the module needs no suspension. A new `start`
+// A call that waits blocks on the pipe to the simulator, so the module needs no suspension. The command `stop`
 // unwinds its stack with an exception. The next instance reuses the compiled code.
 "use strict";
 
 const { readFileSync } = require("node:fs");
 const { setFlagsFromString } = require("node:v8");
-const { Ended, Link, MEMORY_BYTES_MAX, OUT_OF_MEMORY, Pipes } = require("./link.cjs");
+const { Ended, Link, MEMORY_BYTES_MAX, OUT_OF_MEMORY } = require("./link.cjs");
 const { Errno, Files, Memory } = require("./wasi-files.cjs");
 
 const CLOCK_REALTIME = 0;
@@ -233,12 +233,10 @@ function resolve({ module, name, kind }, link, providers) {
  * Runs one instance from `start` to its end.
  *
  * @param {() => WebAssembly.Module} compile
- * @param {Pipes} pipes
+ * @param {Link} link
  */
-function runInstance(compile, pipes) {
-  const link = new Link(pipes, (ended) => {
-    throw ended;
-  });
+function runInstance(compile, link) {
+  link.start();
   const memory = new Memory();
   const files = new Files(memory);
   try {
@@ -277,7 +275,7 @@ function finishAfter(error, link, memoryBytes) {
   if (error instanceof WebAssembly.CompileError || error instanceof WebAssembly.LinkError) {
     return link.finish(`escape Node ${process.version} cannot load its module (${error.message})`);
   }
-  if (error instanceof Ended && !error.lastLine) return;
+  if (error instanceof Ended && !error.lastLine) return link.finish("exit 0");
   if (!(error instanceof Ended)) link.write("log", Buffer.from(`${error}\n`));
   const lastLine = error instanceof Ended ? error.lastLine : `exit ${STATUS_TRAP}`;
   // The engine refuses memory beyond the limit, and the program then fails in its own way.
@@ -294,5 +292,7 @@ const moduleBytes = readFileSync(process.argv[2]);
 const environment = environmentOf(moduleBytes);
 /** @type {WebAssembly.Module | undefined} */
 let compiled;
-const pipes = new Pipes();
-for (;;) runInstance(() => (compiled ??= new WebAssembly.Module(moduleBytes)), pipes);
+const link = new Link((ended) => {
+  throw ended;
+});
+for (;;) runInstance(() => (compiled ??= new WebAssembly.Module(moduleBytes)), link);

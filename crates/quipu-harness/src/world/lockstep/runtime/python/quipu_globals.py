@@ -40,14 +40,38 @@ import_patches: dict[str, Callable[[Any], None]] = {}
 """Patches for modules that take too long to import for every program."""
 
 
+class Identity:
+    """The values that differ between nodes. In the fork server, they are placeholders."""
+
+    def __init__(self) -> None:
+        self.epoch = EPOCH
+        self.entropy = random.Random(0)
+        self.pid = 0
+        self.address = 0
+
+    def draw(self, link: Link) -> None:
+        """Derives the values from the seed of a node."""
+        self.epoch = EPOCH + link.random.randrange(MILLISECOND)
+        self.entropy.seed(link.random.getrandbits(64))
+        # Programs use the process id as a source of unique ids. This one is above the range of every kernel.
+        self.pid = self.entropy.randrange(5_000_000, 10_000_000)
+        self.address = self.entropy.getrandbits(48)
+        random.seed()
+
+
+identity = Identity()
+
+
 def replace_clocks(scheduler: Scheduler) -> None:
     link = scheduler.link
-    epoch = EPOCH + link.random.randrange(MILLISECOND)
 
-    def read(origin: int) -> int:
+    def monotonic() -> int:
         scheduler.spend(MICROSECOND)
         link.now += MICROSECOND
-        return origin + link.now
+        return UPTIME + link.now
+
+    def wall() -> int:
+        return monotonic() - UPTIME + identity.epoch
 
     def replace(name: str, nanoseconds: Callable[..., int]) -> None:
         vars(time).update({f"{name}_ns": Builtin(nanoseconds), name: Builtin(lambda *a: nanoseconds(*a) / 1e9)})
@@ -58,10 +82,10 @@ def replace_clocks(scheduler: Scheduler) -> None:
         scheduler.preempt()
         scheduler.sleep(seconds)
 
-    replace("time", lambda: read(epoch))
-    replace("clock_gettime", lambda clock: read(epoch if clock == time.CLOCK_REALTIME else UPTIME))
+    replace("time", wall)
+    replace("clock_gettime", lambda clock: wall() if clock == time.CLOCK_REALTIME else monotonic())
     for name in ("monotonic", "perf_counter", "process_time", "thread_time"):
-        replace(name, lambda: read(UPTIME))
+        replace(name, monotonic)
     vars(time).update(sleep=Builtin(sleep))
     vars(signal).update(pause=lambda: scheduler.sleep(None))
     # These modules have already imported the real clock.
@@ -112,27 +136,26 @@ def replace_calendar() -> None:
     vars(datetime).update(datetime=DateTime)
 
 
-def replace_randomness(link: Link) -> None:
-    entropy = random.Random(link.random.getrandbits(64))
+def replace_randomness() -> None:
+    entropy = identity.entropy
     generator: Any = random.Random
     real_seed, real_kill, real_pid = generator.seed, os.kill, os.getpid()
-    # Programs use the process id as a source of unique ids. This one is above the range of every kernel.
-    pid = entropy.randrange(5_000_000, 10_000_000)
-    address = entropy.getrandbits(48)
 
     def seed(self: random.Random, a: Any = None, version: int = 2) -> None:
         real_seed(self, entropy.getrandbits(64) if a is None else a, version)
 
     generator.seed = seed
     vars(random).update(seed=vars(random)["_inst"].seed, _urandom=entropy.randbytes)
-    random.seed()
     vars(os).update(
         urandom=entropy.randbytes,
         getrandom=lambda size, flags=0: entropy.randbytes(size),
-        getpid=lambda: pid,
-        kill=lambda target, number: real_kill(real_pid if target == pid else target, number),
+        getpid=lambda: identity.pid,
+        kill=lambda target, number: real_kill(real_pid if target == identity.pid else target, number),
     )
-    import_patches["uuid"] = lambda uuid: vars(uuid).update(_generate_time_safe=None, getnode=lambda: address)
+    import_patches["uuid"] = lambda uuid: vars(uuid).update(_generate_time_safe=None, getnode=lambda: identity.address)
+    if hasattr(os, "sched_getaffinity"):
+        # The simulator pins some runs to one core, which must not show.
+        vars(os).update(sched_getaffinity=lambda _: set(range(os.cpu_count() or 1)))
 
 
 def replace_address_hashes() -> None:
@@ -177,7 +200,8 @@ class PatchingFinder:
 
 def report_escapes(link: Link) -> None:
     def audit(event: str, args: tuple[Any, ...]) -> None:
-        if event in AUDITED_ESCAPES:
+        # The fork server has no identity.
+        if event in AUDITED_ESCAPES and identity.pid:
             link.escape(f"it {AUDITED_ESCAPES[event]} ({event})")
         if event == "import" and args[0] in NATIVE_EVENT_LOOPS:
             link.escape(f"it imports {args[0]}, whose event loop waits on the real clock")
@@ -206,7 +230,7 @@ def report_escapes(link: Link) -> None:
 
 def install(scheduler: Scheduler) -> None:
     replace_clocks(scheduler)
-    replace_randomness(scheduler.link)
+    replace_randomness()
     replace_address_hashes()
     report_escapes(scheduler.link)
     for name, patch in import_patches.items():

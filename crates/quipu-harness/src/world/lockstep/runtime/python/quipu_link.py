@@ -15,20 +15,25 @@ PARTIAL_BYTES_MAX = 1024
 
 
 class Link:
-    """The pipes to the simulator. The constructor waits for `start`, and changes to its directory."""
+    """The pipes to the simulator."""
 
     def __init__(self) -> None:
         self._commands = open(0, "rb", closefd=False)  # noqa: SIM115 (open until the process ends)
         self._unsent = bytearray()
         self._partial = {b"out": bytearray(), b"log": bytearray()}
         self._partial_has_grown = False
-        _, seed, time, directory = self._receive().split(b" ", 3)
-        os.chdir(directory[:-1])
-        self.random = random.Random(int(seed))
-        self.now = int(time)
+        self.random = random.Random(0)
+        self.now = 0
         """The program's time in nanoseconds. Clock readings can move it ahead of the simulator's time."""
         self.input = bytearray()
         """The unread bytes of the program's stdin."""
+
+    def start(self, command: bytes) -> None:
+        """Takes the seed and the time from the command `start`, and changes to its directory."""
+        _, seed, time, directory = command.split(b" ", 3)
+        os.chdir(directory[:-1])
+        self.random.seed(int(seed))
+        self.now = int(time)
 
     def write(self, stream: bytes, data: bytes) -> None:
         """Writes to the program's stdout (`out`) or stderr (`log`)."""
@@ -58,7 +63,7 @@ class Link:
             self._partial_has_grown = False
         self._unsent += b"wait\n" if deadline is None or deadline >= 1 << 63 else b"wait %d\n" % deadline
         self._flush()
-        _, time, *message = self._receive().split(b" ", 2)
+        _, time, *message = self.receive().split(b" ", 2)
         self.now = max(self.now, int(time))
         if message:
             self.input += message[0]
@@ -75,9 +80,10 @@ class Link:
         self._unsent += last_line
         self._flush()
 
-    def _receive(self) -> bytes:
+    def receive(self) -> bytes:
+        """Returns the next command. Ends the process at `stop`, and if the simulator has closed the pipe."""
         command = self._commands.readline()
-        if not command:
+        if command in (b"", b"stop\n"):
             _exit(0)
         return command
 

@@ -42,6 +42,11 @@ class Scheduler:
         self._sequence = itertools.count()
         self._conditions: dict[Wait, Callable[[], object]] = {}
         self._busy = 0
+        self._switching = True
+
+    def start(self) -> None:
+        """Begins to schedule a node. Until then, the process is the fork server, which must not end a step."""
+        self._busy = 0
         self._switching = False
 
     def spawn(self, function: Callable[[], None]) -> int:

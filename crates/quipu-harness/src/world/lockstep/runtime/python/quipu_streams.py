@@ -193,7 +193,7 @@ class Selector(selectors.SelectSelector):
 
 
 def flush_at_exit() -> None:
-    """Sends the last output. The simulator takes the exit status from the process."""
+    """Sends the last output. The fork server reports the exit status."""
     for stream in (sys.stdout, sys.stderr):
         if stream and not getattr(stream, "closed", False):
             stream.flush()

@@ -60,7 +60,8 @@ class Lock:
         self.release()
 
     def _at_fork_reinit(self) -> None:
-        """Does nothing. The standard library refers to this method when it is imported."""
+        """Unlocks. The standard library calls this in a new child of the fork server."""
+        self._locked = False
 
 
 class SimpleQueue:

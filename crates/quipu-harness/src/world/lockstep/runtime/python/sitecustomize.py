@@ -5,11 +5,15 @@ import importlib.util
 import os
 import sys
 
+import quipu_fork
 import quipu_globals
 import quipu_streams
 import quipu_threads
 from quipu_link import Link
 from quipu_scheduler import Scheduler
+
+FORK_HOOK = "quipu_become_node"
+"""A script that contains this name calls that function of `sys` itself, after the work that all nodes share."""
 
 
 def run_hidden_sitecustomize() -> None:
@@ -31,6 +35,18 @@ def install() -> None:
     except Exception as error:  # noqa: BLE001
         # Python would print the error and run the program in real time.
         link.escape(f"Quipu's shim does not support Python {sys.version.split()[0]} ({error!r})")
+
+    def become_node() -> None:
+        quipu_fork.fork_nodes(link)
+        quipu_globals.identity.draw(link)
+        scheduler.start()
+
+    script = quipu_fork.main_script()
+    if FORK_HOOK in quipu_fork.source_of(script):
+        setattr(sys, FORK_HOOK, become_node)
+    else:
+        quipu_fork.preload(script)
+        become_node()
 
 
 run_hidden_sitecustomize()
