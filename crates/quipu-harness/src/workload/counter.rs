@@ -64,7 +64,7 @@ impl Rules for Counter {
         }
     }
 
-    fn check_history(&self, _: &Incarnations, history: &[Operation]) -> Finding {
+    fn check_history(&self, incarnations: &Incarnations, history: &[Operation]) -> Finding {
         let adds = Adds::of(history);
         let acceptable = adds.acceptable();
         let finals: Vec<_> = history
@@ -123,7 +123,7 @@ impl Rules for Counter {
         let kinds = if wrong.is_empty() {
             Vec::new()
         } else {
-            vec![adds.kind(&values)]
+            vec![adds.kind(&values, incarnations.options().node_count)]
         };
         // Maelstrom looks only at the answered final reads.
         let maelstrom = Validity::of(wrong.is_empty());
@@ -238,7 +238,7 @@ impl Adds {
     }
 
     /// The kind of failure, determined by whether missing or repeated adds explain the wrong final reads.
-    pub(super) fn kind(&self, finals: &[i128]) -> &'static str {
+    pub(super) fn kind(&self, finals: &[i128], node_count: u16) -> &'static str {
         let acceptable = self.acceptable();
         let all = [&self.acknowledged[..], &self.unanswered, &self.refused].concat();
         let if_lost = AcceptableSums::new(0, &all);
@@ -252,7 +252,8 @@ impl Adds {
                 .all(|value| acceptable.contains(*value) || sums.contains(*value))
         };
         // A single read does not show whether the other nodes lack the same adds.
-        let agree = finals.len() > 1 && finals.windows(2).all(|pair| pair[0] == pair[1]);
+        let agree = (finals.len() > 1 || node_count == 1)
+            && finals.windows(2).all(|pair| pair[0] == pair[1]);
         match (explains(&if_lost), explains(&if_repeated), agree) {
             (true, false, true) => LOST,
             (true, false, false) => STALE,

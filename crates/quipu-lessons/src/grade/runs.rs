@@ -10,7 +10,7 @@ use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{MistakeKind, Options, Plan, Run};
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::{results, summary};
-use quipu_harness::run::shrink::{Effort, ScriptedRun, shrink, shrink_program};
+use quipu_harness::run::shrink::{Budget, Effort, ScriptedRun, shrink, shrink_program};
 use quipu_harness::run::world_seed;
 use serde::Serialize;
 use serde_json::Value as Json;
@@ -26,9 +26,6 @@ use crate::lab::trim::shorten;
 const SHRINK_RUNS: u64 = 6_000;
 /// The maximum number of operations in all runs of one shrinking together.
 const SHRINK_OPERATIONS: usize = 200_000;
-
-/// The number of runs for shrinking the failure of a program, each of which starts its nodes anew.
-const PROGRAM_SHRINK_RUNS: u64 = 40;
 
 /// One test with its explanation.
 #[derive(Clone, Debug, Serialize)]
@@ -251,7 +248,7 @@ fn shrink_within_limits(
         |options: &Options, plan: &Plan, seed| subject.run(options, plan, seed, false).ok();
     match subject.constructor() {
         Some(make) => shrink(failing, make, SHRINK_RUNS, &mut watch).0,
-        None => shrink_program(failing, &attempt, PROGRAM_SHRINK_RUNS, &mut watch).0,
+        None => shrink_program(failing, &attempt, Budget::QUICK, &mut watch).0,
     }
 }
 

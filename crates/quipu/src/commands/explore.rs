@@ -9,7 +9,7 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{MistakeKind, NemesisKind, Options, Plan, Run};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::explore::{Exploration, SeedResult, explore};
-use quipu_harness::run::shrink::{Effort, ScriptedRun, shrink, shrink_program};
+use quipu_harness::run::shrink::{Budget, Effort, ScriptedRun, shrink, shrink_program};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::statistics::wilson_interval;
 use quipu_harness::text::counted;
@@ -381,7 +381,7 @@ impl ExploreCommand {
                     .run_unsaved(options, plan, world_seed, Repeat::Once);
                 result.ok().filter(|(run, _)| !run.interrupted)
             };
-            shrink_program(failing, &attempt, budget, &mut watch)
+            shrink_program(failing, &attempt, Budget::of_runs(budget), &mut watch)
         } else {
             shrink(
                 failing,

@@ -7,6 +7,7 @@ mod linearizable;
 mod logs;
 mod replicated;
 mod safeguards;
+mod shrinking;
 mod versioned;
 
 use std::ops::ControlFlow;
