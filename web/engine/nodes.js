@@ -57,7 +57,8 @@ export class Nodes {
   #last = new Map();
   #count = 0;
   #steps = 0;
-  #window = 0;
+  /** The window of each node's last step. Their clocks may differ. */
+  #windows = new Map();
 
   /**
    * `program` creates members; see `runtime.js`. With `watches`, the memory of each node is recorded. With `forgets`, an
@@ -191,7 +192,8 @@ export class Nodes {
     if (!member || this.problem) return;
     this.#guard(member.me, () => {
       const window = Math.floor(now / WINDOW);
-      if (window !== this.#window) [this.#window, this.#steps] = [window, 0];
+      if (window !== this.#windows.get(member.me)) this.#steps = 0;
+      this.#windows.set(member.me, window);
       if (++this.#steps > STEPS_MAX) throw new Error("The nodes send ever more messages. Does each message cause several others?");
       step(member);
     });

@@ -74,6 +74,11 @@ export const calls = {
     return (await run(program, (builtIn) => module.shrink(builtIn, JSON.stringify(options)))).result;
   },
 
+  async replay(program, options, replay) {
+    const { result, nodes, problem } = await run(program, () => module.replay(JSON.stringify(options), replay));
+    return { messages: result ?? [], console: nodes?.console ?? [], problem };
+  },
+
   async cluster(program, setup) {
     const call = (builtIn) => module.cluster(builtIn, JSON.stringify(setup));
     const { result, nodes, problem } = await run(program, call, { watches: true });

@@ -16,7 +16,7 @@ import { wholeRun } from "./results.js";
 const CONTEXT = 14;
 const MARK = "here it goes wrong";
 
-const isOutcome = (/** @type {Line} */ { text }) => /^(Result|Cause|Possible cause)\b/.test(text);
+const isOutcome = (/** @type {Line} */ { outcome }) => outcome;
 
 /**
  * The story of the run.
@@ -60,7 +60,7 @@ function withoutRepetition(story) {
   let repeats = 0;
   for (const line of story) {
     const isBetweenNodes = line.messages.length > 0 && line.messages.every(({ from, to }) => isNode(from) && isNode(to));
-    const content = JSON.stringify([line.text, line.messages]);
+    const content = JSON.stringify([line.text, line.messages.map(({ value }) => value)]);
     repeats = isBetweenNodes && !line.guilty && said.has(content) ? repeats + 1 : 0;
     said.add(content);
     const at = repeats > 1 ? lines.pop()?.at : undefined;
@@ -85,7 +85,7 @@ function aroundTheError(steps) {
  * @param {string} text
  * @returns {Line}
  */
-const note = (at, text) => ({ at, text, guilty: false, messages: [] });
+const note = (at, text) => ({ at, text, guilty: false, messages: [], outcome: false });
 
 const isNode = (/** @type {string} */ name) => /^n\d+$/.test(name);
 /** All clients share one lane. */

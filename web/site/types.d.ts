@@ -135,6 +135,8 @@ export interface Arrow {
   from: string;
   to: string;
   label: string;
+  sent: number;
+  ended: number;
   lost: boolean;
   value: string | null;
 }
@@ -145,6 +147,7 @@ export interface Line {
   text: string;
   guilty: boolean;
   messages: Arrow[];
+  outcome: boolean;
 }
 
 export interface Story {

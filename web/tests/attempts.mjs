@@ -471,8 +471,87 @@ function node(event, { state, me, nodes, peers, send, reply }) {
   ["tick-only", "pushes, and ticks once a minute", changed("tick-only/solution", ["10_000", "60_000"])],
 ];
 
+/**
+ * A text whose letters are sorted by position. `positions` defines `compare(a, b)` and `between(low, high, cx)`; a missing bound is an
+ * end of the text.
+ */
+const positioned = (/** @type {string} */ positions) => `${changed("text/solution",
+  ["{ text, after: last, deleted: false }", "{ text, place: placeAfter(s.letters, last, cx), deleted: false }"], ["function inOrder(", "function unused("])}
+const sorted = (letters) => Object.keys(letters).sort((a, b) => compare(letters[a].place, letters[b].place));
+const inOrder = (letters) => sorted(letters).filter((name) => !letters[name].deleted);
+function placeAfter(letters, name, cx) {
+  const all = sorted(letters);
+  return between(letters[name]?.place, letters[all[all.indexOf(name) + 1]]?.place, cx);
+}
+${positions}`;
+
+/** An OR-Set that keeps the name of a removed add for `lifetime` milliseconds, and its elements as the keys of an object. */
+const withTombstones = (/** @type {number} */ lifetime) => `const [adds, gone] = [{}, {}];
+let made = 0;
+const live = (element) => Object.keys(adds[element] ?? {}).filter((name) => !(name in gone));
+function node(event, cx) {
+  for (const name in gone) {
+    for (const names of Object.values(adds)) delete names[name];
+    if (cx.now - gone[name] > ${lifetime}) delete gone[name];
+  }
+  if (event.type === "start") setInterval(() => cx.peers.forEach((peer) => cx.send(peer, { type: "merge", adds, gone })), 200);
+  if (event.type === "merge") {
+    for (const element in event.adds) adds[element] = { ...adds[element], ...event.adds[element] };
+    for (const name in event.gone) gone[name] ??= cx.now;
+  }
+  if (event.type === "add") {
+    const name = cx.me + "-" + ++made;
+    (adds[event.element] ??= {})[name] = true;
+    cx.reply(event, { type: "add_ok", added: [name], removed: [] });
+  }
+  if (event.type === "remove") {
+    const removed = live(event.element);
+    for (const name of removed) gone[name] = cx.now;
+    cx.reply(event, { type: "remove_ok", added: [], removed });
+  }
+  if (event.type === "read") cx.reply(event, { type: "read_ok", value: Object.keys(adds).filter((element) => live(element).length > 0).map(Number) });
+}`;
+
+const HYBRID_CLOCK = "s.newest = Math.max(s.newest + 1, Math.floor(cx.now * 1000));";
+
+/**
+ * Nodes that differ from a solution only at the edges of their task. A wrong one has the reason that it must be told.
+ * @type {[task: string, does: string, source: string, reason?: RegExp][]}
+ */
+export const AT_THE_EDGES = [
+  ["text", "has floats as positions", positioned(`const compare = (a, b) => a - b;
+const between = (low = 0, high = 1, cx) => low + (high - low) * (0.4 + 0.2 * cx.random());`), /forwards in the middle.* is not where it was typed/],
+  ["text", "has positions of 128 bits", positioned(`const compare = (a, b) => Number(BigInt(a) - BigInt(b));
+const between = (low = 0n, high = 1n << 128n, cx) =>
+  String(BigInt(low) + ((BigInt(high) - BigInt(low)) * BigInt(Math.floor(4e8 + 2e8 * cx.random()))) / 1000000000n);`), /between the two newest/],
+  ["text", "has exact decimal fractions as positions", positioned(`const compare = (a, b) => (a < b ? -1 : 1);
+function between(low = "0", high = "9", cx) {
+  const digits = Math.max(low.length, high.length) + 1;
+  const middle = (BigInt(low.padEnd(digits, "0")) + BigInt(high.padEnd(digits, "0"))) / 2n;
+  return String(middle).padStart(digits, "0") + (cx.nodes.indexOf(cx.me) + 1);
+}`)],
+  ["text", "orders letters by the wall clock", changed("text/solution", ["s.newest += 1;", HYBRID_CLOCK], ["s.newest = Math.max(s.newest, event.newest);", ""]),
+    /passes with equal clocks/],
+  ["text", "orders letters by a hybrid logical clock", changed("text/solution", ["s.newest += 1;", HYBRID_CLOCK])],
+  ["or-set", "forgets a removal after a minute", withTombstones(60_000), /cut off for 2 minutes/],
+  ["or-set", "holds only numbers", withTombstones(Infinity)],
+  ["or-set", "removes without regard to case", changed("or-set/solution",
+    ["s.adds[name] === event.element", "String(s.adds[name]).toLowerCase() === String(event.element).toLowerCase()"]), /instead of `\["Tea","teapot"\]`/],
+  ["or-set", "names adds by its own clock", changed("or-set/solution", ["(s.seen[me] ?? 0) + 1", "Math.max((s.seen[me] ?? 0) + 1, Date.now())"])],
+  ["mv-register", "ignores messages that look old", changed("mv-register/solution",
+    ["seen: s.seen }", "seen: s.seen, at: cx.now }"], ['case "merge":', 'case "merge":\n      if (cx.now - event.at > 1000) break;']), /passes with equal clocks/],
+  ["cart", "removes all products that begin alike", changed("cart/solution", [".product === product", ".product.startsWith(product)"]), /teapot/],
+  ["cart", "keeps products in lower case", changed("cart/solution", ["event.product", "event.product.toLowerCase()"]), /"Tea"/],
+  ["three-laws", "breaks a tie without regard to case", changed("three-laws/solution", ["b.text > a.text", "b.text.toLowerCase() > a.text.toLowerCase()"]),
+    /`title` is not commutative/],
+  ["three-laws", "breaks a tie as a dictionary does", changed("three-laws/solution", ["b.text > a.text", "b.text.localeCompare(a.text) > 0"])],
+  ["locks", "keeps all stored counters under one key", changed("locks/solution", ["read(counter", 'read("sum"'], ["write(counter", 'write("sum"'], ["cas(counter", 'cas("sum"']),
+    /also shows in the counter `invoices`/],
+];
+
 /** @type {Attempt[]} */
 export const attempts = [
   ...[...WRONG, ...BESIDE_THE_TASK].map(([task, does, source]) => ({ task, does, source, solves: false })),
   ...RIGHT.map(([task, does, source]) => ({ task, does, source, solves: true })),
+  ...AT_THE_EDGES.map(([task, does, source, reason]) => ({ task, does, source, solves: !reason })),
 ];

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { readTasks } from "../site/tasks.mjs";
-import { attempts } from "./attempts.mjs";
+import { AT_THE_EDGES, attempts } from "./attempts.mjs";
 import { calls, startPython } from "./engine.mjs";
 
 const tasks = readTasks();
@@ -46,6 +46,12 @@ for (const [name, does, reason] of REASONS) {
     const { unmet } = await assess(name, attempt(does));
     assert.equal(unmet.length, 1, unmet.join("\n"));
     assert.match(unmet[0], reason);
+  });
+}
+
+for (const [name, does, source, reason] of AT_THE_EDGES) {
+  test(`${name}: a node that ${does} ${reason ? "is told where it fails" : "meets the requirements"}`, async () => {
+    assert.match((await assess(name, source)).unmet.join("\n"), reason ?? /^$/);
   });
 }
 
@@ -126,6 +132,18 @@ test("a text must survive a long uptime, and refuse edits beyond its end", async
   assert.match(adding.unmet.join("\n"), /grows with every message/);
   const unchecked = await assess("text", mutated("text", "end > shown.length", "false"));
   assert.match(unchecked.unmet.join("\n"), /"delete".*beyond the end/);
+});
+
+/** @type {(name: string, source: string) => Promise<string>} */
+const causeOf = async (name, source) => (await calls.shrink({ language: "javascript", source }, task(name).options)).story.at(-1).text;
+
+test("an RGA without a Lamport clock is told which character is misplaced", async () => {
+  assert.match(await causeOf("text", mutated("text", "Math.max(s.newest, event.newest)", "s.newest")), /^Cause.* '.' is misplaced/u);
+});
+
+test("a merge is not blamed for what a timer did, nor with certainty for what a message lacked", async () => {
+  assert.match(await causeOf("or-set", mutated("or-set", 'case "timer":', 'case "timer":\n s.adds = {};')), /^Cause.* in a timer/);
+  assert.match(await causeOf("or-set", mutated("or-set", "adds: s.adds, seen: s.seen", "adds: {}, seen: {}")), /^Possible cause.* sends all changes/);
 });
 
 test("a slow node is told so, and a wrong one is not", async () => {

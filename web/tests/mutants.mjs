@@ -6,7 +6,8 @@ import { parse } from "acorn";
 /**
  * @typedef {any} Syntax A node of Acorn's syntax tree.
  * @typedef {(node: Syntax, text: (node: Syntax) => string) => string[]} Operator Returns the replacements of a node.
- * @typedef {{ operator: string, name: string, source: string }} Mutant `name` shows the change, and is unique in its solution.
+ * @typedef {{ operator: string, name: string, source: string, logging: string }} Mutant `name` shows the change, and is unique in its
+ *   solution. `logging` is the same program, but prints a line at each moment at which the changed code runs.
  */
 
 /**
@@ -17,6 +18,14 @@ const COMPARISONS = { "===": ["!=="], "!==": ["==="], ">": ["<=", ">="], "<": ["
 
 /** @type {Record<string, string[]>} */
 const ARITHMETIC = { "+": ["-"], "-": ["+"], "+=": ["-=", "="], "-=": ["+=", "="], "??=": ["="], "||=": ["="] };
+
+/** The function that a logging mutant calls. */
+const LOGGER = `
+var loggedAt;
+function logChange() {
+  if (loggedAt !== performance.now()) console.log("changed");
+  loggedAt = performance.now();
+}`;
 
 const STATEMENTS = new Set(["ExpressionStatement", "IfStatement", "ForInStatement", "ForOfStatement"]);
 
@@ -84,6 +93,8 @@ export function mutantsOf(source) {
       uses.set(name, use);
       // Parentheses keep the precedence.
       const code = node.type.endsWith("Expression") ? `(${replacement})` : replacement;
-      return { operator, name: use > 1 ? `${name} (${use})` : name, source: source.slice(0, node.start) + code + source.slice(node.end) };
+      const logged = node.type.endsWith("Expression") ? `(logChange(), ${code})` : `{ logChange(); ${code} }`;
+      const around = (/** @type {string} */ middle) => source.slice(0, node.start) + middle + source.slice(node.end);
+      return { operator, name: use > 1 ? `${name} (${use})` : name, source: around(code), logging: around(logged) + LOGGER };
     })));
 }

@@ -6,6 +6,7 @@ import { test } from "node:test";
 
 import { readTasks } from "../site/tasks.mjs";
 import { checkMutants } from "./correct-mutants.mjs";
+import { checkCulprits } from "./culprits.mjs";
 import { OPERATORS, mutantsOf } from "./mutants.mjs";
 
 const tasks = readTasks();
@@ -17,4 +18,8 @@ test("each kind of change applies to some solution", () => {
 
 for (const task of tasks) {
   test(`${task.name}: a solution that lacks an await, a retry or a maximum is refused`, () => checkMutants(task, ["await", "retry", "maximum"]));
+}
+
+for (const task of tasks.filter(({ name }) => ["compare-and-swap", "one-per-node", "or-set"].includes(name))) {
+  test(`${task.name}: the story of a mutant marks a step of its bug`, () => checkCulprits(task, ["retry", "maximum", "condition"]));
 }

@@ -10,24 +10,28 @@
 //! | `rules` | the rules in `task.json`, and their description |
 //! | `subject` | the node under test, and its world |
 //! | `runs`, `story` | test runs, the shortest failure, and its sentences |
+//! | `replay` | repeats a run, and probes each node's value |
 //! | `error` | the reasons why a run has no verdict |
 //! | `deadline` | distinguishes a slow node from a wrong one |
 //! | [`scene`] | plays a script, and records all messages |
-//! | `stage`, `updates` | the building blocks of scenes |
-//! | `requirements`, `redelivery`, `rare` | the scenes that check the requirements |
+//! | `stage`, `session`, `updates` | the building blocks of scenes |
+//! | `requirements`, `redelivery`, `rare`, `edges` | the scenes that check the requirements |
 //! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
 //! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
 //! | `verdict` | the result, and its text |
 
 mod deadline;
+mod edges;
 mod error;
 mod merges;
 mod rare;
 mod redelivery;
+mod replay;
 mod requirements;
 mod rules;
 mod runs;
 pub mod scene;
+mod session;
 mod stage;
 mod story;
 mod subject;
@@ -45,7 +49,9 @@ use serde::Serialize;
 use crate::stats::Table;
 pub use deadline::Lateness;
 pub use error::SubjectError;
+pub use replay::Replay;
 pub use rules::{Rules, RulesError, conditions, parse_options};
+use runs::FailedRun;
 pub use runs::{Explained, Explored, Failure, many, shortest_failure, test};
 use stage::Stage;
 pub use story::{Arrow, Line};
@@ -87,12 +93,13 @@ pub struct Assessment {
 /// progress reports.
 ///
 /// `watch` receives the progress. A `Break` before a test run or before the first scene interrupts the grading; between
-/// scenes it is ignored.
+/// scenes it is ignored. `on_failure` receives a sentence about the first run that fails, before any further run.
 pub fn grade(
     subject: &Subject,
     rules: &Rules,
     runs: u64,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+    on_failure: &dyn Fn(&str),
 ) -> Grade {
     let mut grade = Grade {
         runs: 0,
@@ -101,7 +108,8 @@ pub fn grade(
         unmet: Vec::new(),
         table: None,
     };
-    grade.verdict = decide(subject, rules, runs, watch, &mut grade).unwrap_or_else(Verdict::Broken);
+    grade.verdict =
+        decide(subject, rules, runs, watch, on_failure, &mut grade).unwrap_or_else(Verdict::Broken);
 
     // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
     if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
@@ -121,6 +129,7 @@ fn decide(
     rules: &Rules,
     runs: u64,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+    on_failure: &dyn Fn(&str),
     grade: &mut Grade,
 ) -> Result<Verdict, SubjectError> {
     // The options of the first run that failed only because the nodes converged after the quiet time.
@@ -140,24 +149,25 @@ fn decide(
             seed: rules.options.seed.wrapping_add(done),
             ..rules.options.clone()
         };
-        if runs::seed_passes(subject, &options)? {
+        let Some(failed) = FailedRun::find(subject, &options)? else {
             continue;
+        };
+        if first_late_run.is_none() {
+            on_failure(&format!("Run {} fails: {}.", grade.runs, failed.symptom()));
         }
-        if runs::is_late(subject, &options) {
+        if failed.is_late(subject) {
             first_late_run.get_or_insert(options);
             continue;
         }
 
-        let failure = shortest_failure(subject, &options, &mut |effort| {
+        let failure = failed.shortest(subject, None, &mut |effort| {
             watch(Progress {
                 stage: SHRINKING,
                 done: effort.runs,
                 total: 0,
             })
         })?;
-        return Ok(Verdict::Wrong(Box::new(
-            failure.ok_or(SubjectError::Unrepeatable)?,
-        )));
+        return Ok(Verdict::Wrong(Box::new(failure)));
     }
 
     let progress = |done| Progress {
@@ -172,27 +182,22 @@ fn decide(
     let on_scene = |done| _ = watch.borrow_mut()(progress(done));
     let Assessment {
         unmet,
-        techniques,
         table,
         scenes,
+        ..
     } = run_scenes(subject, rules, &on_scene, check_all);
     grade.scenes = scenes;
     grade.table = table;
 
     let Some(options) = first_late_run else {
         return Ok(if unmet.is_empty() {
-            Verdict::Solved { techniques }
+            Verdict::Solved
         } else {
             Verdict::Unmet(unmet)
         });
     };
 
-    let late = Lateness::measure(
-        subject,
-        &options,
-        quipu_harness::run::world_seed(options.seed),
-    );
-    let late = late.ok_or(SubjectError::Unrepeatable)?;
+    let late = Lateness::measure(subject, &options);
     // "Too slow" implies that the node is otherwise correct, so it applies only if all requirements are met.
     Ok(if unmet.is_empty() {
         Verdict::TooSlow(late)
@@ -203,7 +208,13 @@ fn decide(
 
 /// Checks all requirements of a task on a node that has passed its test runs, and recognizes its techniques.
 pub fn assess(subject: &Subject, rules: &Rules) -> Assessment {
-    run_scenes(subject, rules, &|_| {}, check_all)
+    run_scenes(subject, rules, &|_| {}, |stage, rules| {
+        let mut assessment = check_all(stage, rules)?;
+        if assessment.unmet.is_empty() {
+            assessment.techniques = techniques::detect(stage);
+        }
+        Ok(assessment)
+    })
 }
 
 /// Checks only the merge laws and the trials of a task. Their results help a learner even while the test runs fail.
@@ -211,13 +222,10 @@ pub fn assess_laws_and_trials(subject: &Subject, rules: &Rules) -> Assessment {
     run_scenes(subject, rules, &|_| {}, check_laws_and_trials)
 }
 
-/// Checks laws, trials and requirements. Detects techniques only if all of them are met.
+/// Checks laws, trials and requirements.
 fn check_all(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
     let mut assessment = check_laws_and_trials(stage, rules)?;
     assessment.unmet.extend(requirements::unmet(stage, rules)?);
-    if assessment.unmet.is_empty() {
-        assessment.techniques = techniques::detect(stage);
-    }
     Ok(assessment)
 }
 

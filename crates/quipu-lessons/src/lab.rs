@@ -1,7 +1,7 @@
 //! Runs experiments: rates over seeds, shortest failing runs, and the same script with another node.
 
 pub(crate) mod culprit;
-mod probe;
+pub(crate) mod steps;
 pub(crate) mod trim;
 
 use std::fmt;

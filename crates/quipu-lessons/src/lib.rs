@@ -21,7 +21,7 @@
 //! - `lesson.rs`: [`Lesson`], [`LESSONS`], [`find`]. `lessons/`: one file per lesson.
 //! - `lab.rs`, `test_node.rs`: [`Lab`] and [`TestNode`]: rates over seeds, shortest failing runs, the same schedule with
 //!   another node.
-//! - `lab/culprit.rs`, `lab/probe.rs`: [`mark_culprit`] finds the step at which a run goes wrong.
+//! - `lab/steps.rs`, `lab/culprit.rs`: the steps of a run, and the one at which it goes wrong.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
 //! - `grade.rs`, `grade/`: the grader of a task, in the browser and in the terminal.
 //! - `task.rs`, `task/`: the tasks of the course, their texts, programs and runtimes.
@@ -41,8 +41,7 @@ pub mod task;
 mod test_node;
 mod toys;
 
-pub use lab::culprit::{Reading, mark_culprit};
-pub use lab::trim::{shorten, trim};
+pub use lab::trim::trim;
 pub use lab::{Lab, LessonError, Watch};
 pub use lesson::{LESSONS, Lesson, Part, find};
 pub use report::{Block, Claim, Extension, Question, Report, Story};

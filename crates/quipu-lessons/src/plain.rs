@@ -133,7 +133,7 @@ const NOT_SHOWN: &str = "  NOT SHOWN  ";
 
 /// Wraps `text` to `width` columns. The first line starts with `prefix`, and the others are indented by its length, but
 /// by at most half the width. All lines but the last end with `continuation`.
-fn wrapped(prefix: &str, text: &str, width: usize, continuation: &str) -> Vec<String> {
+pub(crate) fn wrapped(prefix: &str, text: &str, width: usize, continuation: &str) -> Vec<String> {
     // In a very narrow window, a full indent would leave one word per line.
     let indent = prefix.chars().count().min(width / 2);
     let mut lines = Vec::new();

@@ -2,13 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
 use quipu_harness::run::program::Scratch;
 use quipu_harness::world::lockstep::{Program, Runtime};
-use quipu_lessons::grade::{Rules, Subject, grade};
+use quipu_lessons::grade::{Progress, Rules, SHRINKING, Subject, grade};
 
 const COUNTER: &str = r#"
 const counts = {};
@@ -21,7 +22,7 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
     me = body.node_id;
     counts[me] = 0;
     const peers = body.node_ids.filter((node) => node !== me);
-    setInterval(() => peers.forEach((peer) => send(peer, { type: "count", count: counts[me] })), 200);
+    setInterval(() => peers.forEach((peer) => send(peer, { type: "count", count: counts[me], at: Date.now() })), 200);
     reply();
   }
   if (body.type === "count") counts[src] = Math.max(counts[src] ?? 0, body.count);
@@ -30,7 +31,7 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
 });
 "#;
 
-const TASK: &str = r#"{"requires": ["count-per-node"], "options": {
+const TASK: &str = r#"{"requires": ["count-per-node", "skewed-clocks"], "options": {
     "rate": 20, "timeLimit": 2, "quietTime": 2, "nemesis": ["partition", "no-store"], "strict": true}}"#;
 
 /// Grades `COUNTER` after replacing `from` by `to` in its source, and returns the grade as text.
@@ -47,11 +48,39 @@ fn grade_with_replacement(from: &str, to: &str) -> String {
     .unwrap();
 
     let subject = Subject::program(Program::new(runtime, Duration::from_secs(30)));
-    grade(&subject, &Rules::parse(TASK).unwrap(), 2, &mut |_| {
+    let announced = RefCell::new(Vec::new());
+    let mut watch = |progress: Progress| {
+        if progress.stage == SHRINKING {
+            assert_eq!(
+                announced.borrow().len(),
+                1,
+                "the failure comes before its shrinking"
+            );
+        }
         ControlFlow::Continue(())
-    })
-    .lines()
-    .join("\n")
+    };
+    let announce = |sentence: &str| announced.borrow_mut().push(sentence.to_owned());
+
+    let grade = grade(
+        &subject,
+        &Rules::parse(TASK).unwrap(),
+        2,
+        &mut watch,
+        &announce,
+    );
+    [announced.take(), grade.lines()].concat().join("\n")
+}
+
+#[test]
+#[ignore = "needs node"]
+fn the_story_of_a_program_has_values_and_marks_the_wrong_merge() {
+    let text = grade_with_replacement("body.count)", "2 * body.count)");
+    assert!(text.starts_with("Run 1 fails: "), "{text}");
+    assert!(text.contains("each node's value"), "{text}");
+    assert!(text.contains("\nCause: the marked step changes"), "{text}");
+
+    let marked = text.lines().find(|line| line.starts_with('>')).unwrap();
+    assert!(marked.contains("count"), "{text}");
 }
 
 #[test]
@@ -62,6 +91,11 @@ fn each_kind_of_program_gets_its_verdict() {
         (merge, merge, "Solved: correct in 2 runs"),
         ("200", "5000", "Correct, but too slow"),
         (merge, "body.count", "A message that arrives twice"),
+        (
+            "=== \"count\"",
+            "=== \"count\" && Date.now() - body.at < 60000",
+            "The same run passes with equal clocks",
+        ),
         (merge, "0", "Wrong: run 1 fails"),
         (merge, "missing()", "missing is not defined"),
     ] {

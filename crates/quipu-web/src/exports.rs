@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use quipu_harness::history::Options;
-use quipu_lessons::grade::{self, Rules, Subject, parse_options};
+use quipu_lessons::grade::{self, Replay, Rules, Subject, parse_options};
 use serde::Serialize;
 use serde_json::Value as Json;
 use wasm_bindgen::prelude::*;
@@ -61,6 +61,13 @@ pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> 
     to_json(&grade::shortest_failure(&subject, &options, &mut |_| {
         ControlFlow::Continue(())
     })?)
+}
+
+/// Runs the learner's node under the `replay` of a shortest failure, and returns all messages.
+#[wasm_bindgen]
+pub fn replay(given: &str, replay: &str) -> Result<String, JsError> {
+    let (subject, _) = prepare(None, given)?;
+    to_json(&serde_json::from_str::<Replay>(replay)?.messages(&subject)?)
 }
 
 /// Checks the requirements of a task on the learner's node.

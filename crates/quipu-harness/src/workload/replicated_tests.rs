@@ -63,7 +63,7 @@ impl History {
         Time::from_millis(10 * self.operations.len() as u64 + 1000 * self.faults.len() as u64)
     }
 
-    fn checked(&self, workload: Workload) -> Checked {
+    pub(crate) fn checked(&self, workload: Workload) -> Checked {
         let options = Options {
             workload,
             node_count: 2,

@@ -89,7 +89,8 @@ impl Rules for Text {
         };
 
         let mut history_anomalies = positions::anomalies(incarnations, &chars);
-        history_anomalies.extend(order::anomaly(history));
+        // The order comes first, because its sentence names the misplaced character.
+        history_anomalies.splice(0..0, order::anomaly(history));
         finals::finding(
             history,
             |op| shown(op).map(String::from),

@@ -2,10 +2,11 @@
 //!
 //! The *quiet time* lies between the end of the load and the final reads. It is the task's deadline for convergence.
 
-use quipu_harness::check::{Cause, CauseKind, Validity};
-use quipu_harness::history::{Options, Plan};
+use quipu_harness::check::{Cause, CauseKind, Checked, Validity};
+use quipu_harness::history::{Options, Run};
 use serde::Serialize;
 
+use super::replay::Replay;
 use super::subject::Subject;
 
 /// The quiet time in seconds after which nodes that still disagree count as wrong. It allows twelve rounds of gossip at
@@ -27,12 +28,8 @@ pub struct Lateness {
 }
 
 impl Lateness {
-    /// Bisects for the quiet time that a failed run needs. `seed` is its world seed. `None` if more time does not help.
-    pub(super) fn measure(subject: &Subject, options: &Options, seed: u64) -> Option<Self> {
-        if !passes_later(subject, options, &Plan::Random, seed) {
-            return None;
-        }
-
+    /// Bisects for the quiet time that the late run of the options' seed needs.
+    pub(super) fn measure(subject: &Subject, options: &Options) -> Self {
         let mut too_short = options.quiet_time;
         let mut needed = with_long_quiet_time(options).quiet_time;
         for _ in 0..BISECTIONS {
@@ -42,7 +39,7 @@ impl Lateness {
                 quiet_time,
                 ..options.clone()
             };
-            if passes(subject, &attempt, &Plan::Random, seed) {
+            if passes(subject, &Replay::of_seed(&attempt)) {
                 needed = quiet_time;
             } else {
                 too_short = quiet_time;
@@ -51,11 +48,11 @@ impl Lateness {
 
         let deadline = options.quiet_time;
         let sentence = format!("Correct, but too slow: {}.", describe(needed, deadline));
-        Some(Self {
+        Self {
             needed,
             deadline,
             sentence,
-        })
+        }
     }
 
     /// The missed deadline as one of several reasons why a task is not solved.
@@ -102,14 +99,27 @@ pub(super) fn with_long_quiet_time(options: &Options) -> Options {
 ///
 /// An error during that time counts as a failed run, and is not reported. A counter that adds up its merges overflows
 /// there, and its wrong result in the task's own run explains more than the overflow.
-pub(super) fn passes_later(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
-    passes(subject, &with_long_quiet_time(options), plan, seed)
+pub(super) fn is_late(subject: &Subject, failed: &Replay, run: &Run, checked: &Checked) -> bool {
+    let longer = Replay {
+        options: with_long_quiet_time(&failed.options),
+        ..failed.clone()
+    };
+    longer.options != failed.options
+        && !fails_under_load(&failed.options, run, checked)
+        && passes(subject, &longer)
+}
+
+/// True if a run has failed before its quiet time, so that a longer one cannot help.
+fn fails_under_load(options: &Options, run: &Run, checked: &Checked) -> bool {
+    let mut wrong_reads = checked.reads.iter().flat_map(|check| &check.examples);
+    let is_under_load = |index: usize| run.history.get(index).is_some_and(|op| !op.is_final);
+    options.strict && wrong_reads.any(|example| is_under_load(example.operation))
 }
 
 /// True if a run is valid. An error of the node counts as a failure, and is cleared.
-fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
+fn passes(subject: &Subject, replay: &Replay) -> bool {
     let run = subject
-        .run(options, plan, seed, false)
+        .run(&replay.options, &replay.plan(), replay.world_seed, false)
         .inspect_err(|_| subject.forget_error());
     run.is_ok_and(|(_, checked)| checked.verdict == Validity::Valid)
 }

@@ -25,7 +25,7 @@ pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, S
             player.request(at, 0, update(workload, index));
         }
         let reader = player.request(later + 1000.0, 0, read());
-        player.run_until(later + 2000.0);
+        player.await_replies(&[reader], later + 2000.0);
         reader
     })?;
 
@@ -48,7 +48,7 @@ pub(super) fn position_beyond_end(stage: &Stage<'_>) -> Result<Option<String>, S
     ];
     let (clients, recording) = stage.play(stage.cluster(LATENCY), |player| {
         let clients = requests.clone().map(|body| player.request(100.0, 0, body));
-        player.run_until(1100.0);
+        player.await_replies(&clients, 1100.0);
         clients
     })?;
 
@@ -79,7 +79,7 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, S
         }
         stage.set_all_links(player, 500.0, Action::Heal);
         let reads = stage.read_all(player, read_at);
-        player.run_until(read_at + 1000.0);
+        player.await_replies(&reads, read_at + 1000.0);
         reads
     })?;
 

@@ -37,7 +37,8 @@ pub(super) fn find_changed_read(
     redelivery: Redelivery,
 ) -> Result<Option<String>, SubjectError> {
     let scene = stage.play(stage.cluster(1.0), |player| {
-        let (mut at, converged) = converge(stage, player, redelivery)?;
+        let converged = converge(stage, player, redelivery)?;
+        let mut at = player.now();
         let before = read_result(player.run_until(at).reply_body(converged.reader));
 
         let mut deliveries = Vec::new();
@@ -57,7 +58,8 @@ pub(super) fn find_changed_read(
             at += SPACING;
         }
 
-        let recording = player.run_until(at + 1000.0);
+        let readers: Vec<_> = deliveries.iter().map(|(client, _)| *client).collect();
+        let recording = player.await_replies(&readers, at + 1000.0);
         let reads = deliveries
             .into_iter()
             .map(|(client, message)| (read_result(recording.reply_body(client)), message));
@@ -95,7 +97,7 @@ struct Converged {
     reader: u32,
 }
 
-/// Updates each node in two rounds and waits for convergence. Returns the time then, and the messages to deliver again.
+/// Updates each node in two rounds and waits for convergence. Returns the messages to deliver again.
 /// For delayed messages, the links are cut during the first round, and the lost messages are the old ones.
 ///
 /// Returns `None` if a request fails or the nodes do not converge, which other checks report.
@@ -103,7 +105,7 @@ fn converge(
     stage: &Stage<'_>,
     player: &mut Player<'_>,
     redelivery: Redelivery,
-) -> Option<(f64, Converged)> {
+) -> Option<Converged> {
     let workload = stage.options.workload;
     let round = 1000.0 * stage.options.quiet_time.max(3.0);
     if redelivery == Redelivery::Delayed {
@@ -126,8 +128,7 @@ fn converge(
     }
 
     let reads = stage.read_all(player, 2.0 * round + 200.0);
-    let end = 2.0 * round + 1200.0;
-    let recording = player.run_until(end);
+    let recording = player.await_replies(&reads, 2.0 * round + 1200.0);
 
     let has_succeeded = |client: &u32| {
         recording.reply_body(*client)["type"]
@@ -160,11 +161,8 @@ fn converge(
         .iter()
         .rev()
         .step_by(messages.len().div_ceil(MAX_MESSAGES).max(1));
-    Some((
-        end,
-        Converged {
-            old_messages: sample.map(|message| (*message).clone()).collect(),
-            reader: *reads.first()?,
-        },
-    ))
+    Some(Converged {
+        old_messages: sample.map(|message| (*message).clone()).collect(),
+        reader: *reads.first()?,
+    })
 }

@@ -11,7 +11,6 @@ use quipu_sim::Distribution;
 use serde::Deserialize;
 
 use super::SubjectError;
-use super::rare;
 use super::redelivery::{Redelivery, find_changed_read};
 use super::rules::Rules;
 use super::scene::{Action, Link, Player};
@@ -19,6 +18,7 @@ use super::stage::{LATENCY, Stage, add, read};
 use super::subject::Cluster;
 use super::techniques::{replicated, stored};
 use super::updates::{includes_update, update};
+use super::{edges, rare};
 
 /// A requirement, with its name in `task.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -60,6 +60,14 @@ pub(super) enum Requirement {
     Positions,
     /// The largest of concurrently set quantities wins.
     LargerSetting,
+    /// Updates take effect although the nodes' clocks differ.
+    SkewedClocks,
+    /// A node that was cut off for minutes brings nothing back.
+    LongAbsence,
+    /// Values that are nearly or exactly equal are not confused.
+    SimilarValues,
+    /// Many characters that are typed at one place keep their order.
+    LongTyping,
 }
 
 /// The reason why a node misses a requirement, if it does.
@@ -121,6 +129,10 @@ impl Requirement {
             Self::Uptime => rare::update_after_uptime(stage),
             Self::Positions => rare::position_beyond_end(stage),
             Self::LargerSetting => rare::concurrent_settings(stage),
+            Self::SkewedClocks => edges::skewed_clocks(stage),
+            Self::LongAbsence => edges::long_absence(stage),
+            Self::SimilarValues => edges::similar_values(stage),
+            Self::LongTyping => edges::long_typing(stage),
             Self::CompareAndSwap => unless(
                 stored::swaps_sum(stage)?,
                 "The store never refused an outdated sum, although twelve adds arrived at once. Keep the sum in the \
@@ -176,7 +188,7 @@ fn observe_visibility(
             player.request(100.0 + f64::from(node), node, update(workload, node));
         }
         let reads = stage.read_all(player, 1000.0 * seconds);
-        player.run_until(1000.0 * seconds + 2000.0);
+        player.await_replies(&reads, 1000.0 * seconds + 2000.0);
         reads
     })?;
 
@@ -216,13 +228,13 @@ fn shared_memory(stage: &Stage<'_>) -> Reason {
 
 /// The length of the partition in `unrepeated_message`, in seconds.
 const PARTITION: f64 = 15.0;
-/// The seconds that nodes get to recover at the first attempt.
-const RECOVERY: f64 = 6.0;
-/// The seconds that they get at the second attempt.
+/// The seconds that nodes get to recover at the first attempts.
+const RECOVERIES: [f64; 2] = [1.5, 12.0];
+/// The seconds that they get at the last attempt.
 const SLOW_RECOVERY: f64 = 180.0;
 
 /// Finds a relevant pair of nodes in which the reader still misses the writer's update long after the time
-/// `healed_at`, which is in seconds. A short wait is tried first, because most nodes pass it.
+/// `healed_at`, which is in seconds. Short waits are tried first, because most nodes pass them.
 fn find_missing_update(
     stage: &Stage<'_>,
     faults: &dyn Fn(&mut Player<'_>),
@@ -235,11 +247,12 @@ fn find_missing_update(
             .into_iter()
             .find(|observation| is_relevant(observation) && !observation.is_visible))
     };
-    if missing_after(RECOVERY)?.is_some() {
-        missing_after(SLOW_RECOVERY)
-    } else {
-        Ok(None)
+    for seconds in RECOVERIES {
+        if missing_after(seconds)?.is_none() {
+            return Ok(None);
+        }
     }
+    missing_after(SLOW_RECOVERY)
 }
 
 /// Fails a node that never recovers from the messages lost in a partition.

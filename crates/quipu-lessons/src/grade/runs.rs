@@ -13,13 +13,15 @@ use quipu_harness::report::{results, summary};
 use quipu_harness::run::shrink::{Budget, Effort, ScriptedRun, shrink, shrink_program};
 use quipu_harness::run::world_seed;
 use serde::Serialize;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::SubjectError;
-use super::deadline::{Lateness, passes_later, with_long_quiet_time};
+use super::deadline::{Lateness, is_late, with_long_quiet_time};
+use super::replay::{Replay, Traced};
 use super::story::{Line, MAX_SENTENCES, lines};
 use super::subject::Subject;
 use crate::lab::culprit::mark_culprit;
+use crate::lab::steps::Steps;
 use crate::lab::trim::shorten;
 
 /// The maximum number of runs for shrinking a failure in the simulator. They take a few seconds.
@@ -76,6 +78,8 @@ pub struct Failure {
     pub story: Vec<Line>,
     /// Its page, a whole HTML document.
     pub page: String,
+    /// Its [`Replay`] as JSON text, in which JavaScript cannot round the seeds.
+    pub replay: String,
 }
 
 /// Runs the test with the options' seed, and explains its result. The page of the run mentions `command` and `files`.
@@ -88,11 +92,8 @@ pub fn test(
     let seed = world_seed(options.seed);
     let (run, mut checked) = subject.run(options, &Plan::Random, seed, true)?;
     let valid = checked.verdict == Validity::Valid;
-    let late = if valid {
-        None
-    } else {
-        Lateness::measure(subject, options, seed)
-    };
+    let late = (!valid && is_late(subject, &Replay::of_seed(options), &run, &checked))
+        .then(|| Lateness::measure(subject, options));
     blame_deadline(&mut checked, late.as_ref());
 
     let sentences = narrate(&run, &checked);
@@ -114,7 +115,7 @@ pub fn test(
         summary: summary::lines(options, &run, &checked),
         results: results::to_json(options, &subject.label, &run, &checked),
         page: page::render(&PageData::from_run(options, labels, &run, &checked, shown)),
-        story: lines(&run, &checked, sentences, &[]),
+        story: lines(&run, &checked, sentences, &Steps::default(), None),
     })
 }
 
@@ -133,14 +134,14 @@ pub fn many(
             ..options.clone()
         };
         explored.done += 1;
-        if seed_passes(subject, &options)? {
+        let Some(failed) = FailedRun::find(subject, &options)? else {
             continue;
-        }
+        };
 
         explored.failed += 1;
         explored.first_failure.get_or_insert(seed);
         if may_be_slow && explored.first_wrong.is_none() {
-            if is_late(subject, &options) {
+            if failed.is_late(subject) {
                 explored.late += 1;
             } else {
                 explored.first_wrong = Some(seed);
@@ -150,81 +151,137 @@ pub fn many(
     Ok(explored)
 }
 
-/// True if the run of the options' seed is valid. A crash or a malformed reply of a program is an error, as it is for
-/// a learner's source that runs in an interpreter inside the simulator.
-pub(super) fn seed_passes(subject: &Subject, options: &Options) -> Result<bool, SubjectError> {
-    let (run, checked) = subject.run(options, &Plan::Random, world_seed(options.seed), false)?;
-    let is_error = |kind| matches!(kind, MistakeKind::Exited | MistakeKind::MalformedReply);
-    match run.mistakes.iter().find(|mistake| is_error(mistake.kind)) {
-        Some(mistake) => Err(SubjectError::Mistake(Box::new(mistake.clone()))),
-        None => Ok(checked.verdict == Validity::Valid),
-    }
-}
-
-/// True if the failed run of the options' seed only needs more time.
-pub(super) fn is_late(subject: &Subject, options: &Options) -> bool {
-    passes_later(subject, options, &Plan::Random, world_seed(options.seed))
-}
-
 /// Shrinks the run of the options' seed, and describes the result. `None` if the run is valid. `watch` can end the
 /// shrinking early.
-///
-/// If a wrong run shrinks to one that is only late, it starts again with a longer quiet time. It describes the original
-/// run if the failure has no kind to preserve, or if the short run passes when it is repeated.
 pub fn shortest_failure(
     subject: &Subject,
     options: &Options,
     watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
 ) -> Result<Option<Failure>, SubjectError> {
-    let seed = world_seed(options.seed);
-    let (run, checked) = subject.run(options, &Plan::Random, seed, true)?;
-    if checked.verdict == Validity::Valid {
+    let Some(failed) = FailedRun::find(subject, options)? else {
         return Ok(None);
+    };
+    let late = failed
+        .is_late(subject)
+        .then(|| Lateness::measure(subject, options));
+    failed.shortest(subject, late, watch).map(Some)
+}
+
+/// A test run that is not valid.
+pub(super) struct FailedRun {
+    replay: Replay,
+    run: Run,
+    checked: Checked,
+}
+
+impl FailedRun {
+    /// Runs the options' seed. `None` if the run is valid. A crash or a malformed reply of a program is an error, as it
+    /// is for a learner's source that runs in an interpreter inside the simulator.
+    pub(super) fn find(subject: &Subject, options: &Options) -> Result<Option<Self>, SubjectError> {
+        let replay = Replay::of_seed(options);
+        let (run, checked) = subject.run(options, &Plan::Random, replay.world_seed, false)?;
+
+        let is_error = |kind| matches!(kind, MistakeKind::Exited | MistakeKind::MalformedReply);
+        if let Some(mistake) = run.mistakes.iter().find(|mistake| is_error(mistake.kind)) {
+            return Err(SubjectError::Mistake(Box::new(mistake.clone())));
+        }
+        Ok((checked.verdict != Validity::Valid).then_some(Self {
+            replay,
+            run,
+            checked,
+        }))
     }
 
-    let late = Lateness::measure(subject, options, seed);
-    let Some(kind) = checked.kinds.first().copied() else {
-        return Ok(Some(describe_failure(
-            subject,
-            options,
-            options.seed,
-            (run, checked),
-            late,
-            None,
-        )));
-    };
-
-    let failing = ScriptedRun {
-        options: options.clone(),
-        script: run.script(),
-        world_seed: seed,
-        kind,
-    };
-    let short = shrink_within_limits(subject, failing, watch);
-    let plan = Plan::Script(short.script.clone());
-    let with_long_quiet_time = with_long_quiet_time(options);
-    // A node can be both wrong and slow. Its shortest run must show that it is wrong.
-    if late.is_none()
-        && *options != with_long_quiet_time
-        && passes_later(subject, &short.options, &plan, short.world_seed)
-    {
-        return shortest_failure(subject, &with_long_quiet_time, watch);
+    /// The first wrong result, as a sentence without a full stop.
+    pub(super) fn symptom(&self) -> &str {
+        let checked = &self.checked;
+        let findings = std::iter::once(checked.workload()).chain(&checked.findings);
+        let mut failed = findings.filter(|finding| finding.validity != Validity::Valid);
+        let mut wrong_reads = checked.reads.iter().flat_map(|check| &check.examples);
+        failed
+            .find_map(|finding| finding.sentence.as_deref())
+            .or_else(|| wrong_reads.next().map(|example| example.text.as_str()))
+            .or_else(|| checked.kinds.first().copied())
+            .unwrap_or("its results cannot be checked")
     }
 
-    let rerun = subject.run(&short.options, &plan, short.world_seed, true)?;
-    // A program that does not depend on the seed alone may pass this time.
-    Ok(Some(if rerun.1.verdict == Validity::Valid {
-        describe_failure(subject, options, options.seed, (run, checked), late, None)
-    } else {
-        describe_failure(
+    /// True if the run only needs more time.
+    pub(super) fn is_late(&self, subject: &Subject) -> bool {
+        is_late(subject, &self.replay, &self.run, &self.checked)
+    }
+
+    /// Shrinks the run, and describes the result. It describes the whole run if the failure has no kind to preserve, if
+    /// `watch` breaks at once, or if the short run passes when it is repeated.
+    pub(super) fn shortest(
+        &self,
+        subject: &Subject,
+        late: Option<Lateness>,
+        watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
+    ) -> Result<Failure, SubjectError> {
+        let options = &self.replay.options;
+        if let Some(short) = self.shrink(subject, watch) {
+            let traced = short.trace(subject)?;
+            let fails = traced.checked.verdict != Validity::Valid;
+            if fails && (late.is_some() || !is_late(subject, &short, &traced.run, &traced.checked))
+            {
+                return Ok(describe_failure(
+                    subject,
+                    &short,
+                    options.seed,
+                    traced,
+                    late,
+                ));
+            }
+
+            // A node can be both wrong and slow. Its shortest run must show that it is wrong.
+            let longer = with_long_quiet_time(options);
+            if fails
+                && longer != *options
+                && let Some(wrong) = Self::find(subject, &longer)?
+            {
+                return wrong.shortest(subject, None, watch);
+            }
+        }
+
+        let traced = self.replay.trace(subject)?;
+        if traced.checked.verdict == Validity::Valid {
+            return Err(SubjectError::Unrepeatable);
+        }
+        Ok(describe_failure(
             subject,
-            &short.options,
+            &self.replay,
             options.seed,
-            rerun,
+            traced,
             late,
-            Some(&short),
-        )
-    }))
+        ))
+    }
+
+    fn shrink(
+        &self,
+        subject: &Subject,
+        watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
+    ) -> Option<Replay> {
+        watch(Effort {
+            runs: 0,
+            exhausted: false,
+        })
+        .continue_value()?;
+        let failing = ScriptedRun {
+            options: self.replay.options.clone(),
+            script: self.run.script(),
+            world_seed: self.replay.world_seed,
+            kind: self.checked.kinds.first()?,
+        };
+
+        let short = shrink_within_limits(subject, failing, watch);
+        // A candidate may have crashed the node. The shortest run so far has not.
+        subject.forget_error();
+        Some(Replay {
+            options: short.options,
+            script: Some(short.script),
+            world_seed: short.world_seed,
+        })
+    }
 }
 
 /// Shrinks a run until a limit is reached, the node's code raises an error, or `watch` breaks.
@@ -252,22 +309,25 @@ fn shrink_within_limits(
     }
 }
 
-/// Describes a failed run. If it was shrunk, `script` is its script, which is replayed to find the step that goes
-/// wrong.
+/// Describes a failed run, and marks the step that goes wrong. `seed` is that of the test run.
 fn describe_failure(
     subject: &Subject,
-    options: &Options,
+    replay: &Replay,
     seed: u64,
-    (mut run, mut checked): (Run, Checked),
+    traced: Traced,
     late: Option<Lateness>,
-    script: Option<&ScriptedRun>,
 ) -> Failure {
-    let probed = script.zip(subject.constructor());
-    let readings = probed.map(|(script, make)| mark_culprit(script, make, &run, &mut checked));
+    let options = &replay.options;
+    let Traced {
+        mut run,
+        mut checked,
+        steps,
+    } = traced;
+    let culprit_at = mark_culprit(options, &run, &steps, &mut checked);
     blame_deadline(&mut checked, late.as_ref());
     let summary = summary::lines(options, &run, &checked);
 
-    shorten(&mut run, &checked);
+    shorten(&mut run, &checked, &steps);
     let sentences = narrate(&run, &checked);
     let labels = RunLabels {
         node: &subject.label,
@@ -282,8 +342,9 @@ fn describe_failure(
         seed,
         late,
         summary,
-        story: lines(&run, &checked, sentences, &readings.unwrap_or_default()),
+        story: lines(&run, &checked, sentences, &steps, culprit_at),
         page,
+        replay: json!(replay).to_string(),
     }
 }
 
@@ -292,5 +353,62 @@ fn describe_failure(
 fn blame_deadline(checked: &mut Checked, late: Option<&Lateness>) {
     if let Some(late) = late {
         checked.causes = vec![late.cause()];
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_harness::history::Workload;
+
+    use super::*;
+    use crate::test_node::TestNode;
+    use crate::toys::{Gossiping, LastWriter, OneNumber, ROUND};
+
+    /// Shrinks the run of `seed`, and returns the marked line.
+    fn culprit(node: &TestNode, workload: Workload, seed: u64) -> Line {
+        let options = Options {
+            workload,
+            seed,
+            node_count: 3,
+            rate: 50.0,
+            time_limit: 1,
+            quiet_time: 1.0,
+            ..Options::default()
+        };
+        let subject = Subject::simulated("", std::sync::Arc::clone(&node.make));
+        let failure = shortest_failure(&subject, &options, &mut |_| ControlFlow::Continue(()));
+        let story = failure.unwrap().unwrap().story;
+        story.into_iter().find(|line| line.guilty).unwrap()
+    }
+
+    #[test]
+    fn the_merge_that_loses_an_update_is_marked() {
+        let maximum = TestNode::gossiping("", || Gossiping::in_rounds(OneNumber::default(), ROUND));
+        let last_writer =
+            TestNode::gossiping("", || Gossiping::in_rounds(LastWriter::default(), ROUND));
+        for (node, workload) in [
+            (maximum, Workload::GCounter),
+            (last_writer, Workload::MvRegister),
+        ] {
+            for seed in 0..3 {
+                let line = culprit(&node, workload, seed);
+                let message = &line.messages[0];
+                assert!(message.from.starts_with('n'), "{line:?}");
+                assert_eq!(message.value.as_ref(), Some(&line.values[&message.to]));
+            }
+        }
+    }
+
+    #[test]
+    fn an_add_that_never_leaves_its_node_is_marked() {
+        let silent = TestNode::gossiping("", || {
+            Gossiping::in_rounds(OneNumber::default(), ROUND * 100_000)
+        });
+        let line = culprit(&silent, Workload::GCounter, 0);
+        let message = &line.messages[0];
+        assert!(
+            message.from.starts_with('c') && message.label.starts_with("add"),
+            "{line:?}"
+        );
     }
 }

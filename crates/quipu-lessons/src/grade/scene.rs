@@ -54,6 +54,8 @@ pub enum Action {
     Kill(u16),
     /// Starts a stopped node again.
     Restart(u16),
+    /// Sets a node's clock ahead.
+    AdvanceClock(u16, Duration),
 }
 
 /// A message of a scene.
@@ -260,6 +262,33 @@ impl Player<'_> {
         &self.recording
     }
 
+    /// Like [`Self::run_until`], but stops as soon as all of `clients` have their replies.
+    pub fn await_replies(&mut self, clients: &[u32], until: f64) -> &Recording {
+        let mut at = self
+            .script
+            .iter()
+            .map(|(at, _)| *at)
+            .fold(self.now(), f64::max);
+        let mut pause = 1.0;
+        loop {
+            at = until.min(at + pause);
+            pause *= 2.0;
+            let recording = self.run_until(at);
+            if at >= until
+                || clients
+                    .iter()
+                    .all(|client| recording.reply(*client).is_some())
+            {
+                return &self.recording;
+            }
+        }
+    }
+
+    /// The current time.
+    pub fn now(&self) -> f64 {
+        1000.0 * self.world.now().since(self.began).as_secs_f64()
+    }
+
     fn advance_to(&mut self, until: f64) {
         while self.world.run_until(self.began + duration(until)).is_some() {}
     }
@@ -286,6 +315,7 @@ impl Player<'_> {
                     .into_iter()
                     .for_each(|cut| self.cut_link(cut));
             }
+            Action::AdvanceClock(node, by) => self.world.advance_clock(node, by),
             Action::Kill(node) => self.world.inject(&Fault::Kill(vec![node])),
             Action::Restart(node) => self.world.inject(&Fault::Restart(vec![node])),
         }

@@ -1,12 +1,16 @@
 //! Converts a run into the story that the course shows: its sentences, with a mark on the step that goes wrong.
 
+use std::collections::BTreeMap;
+
 use quipu_harness::cause::story::{Sentence, SentenceKind};
-use quipu_harness::check::{Checked, Validity};
-use quipu_harness::history::{Answer, Operation, Run};
-use quipu_sim::TraceKind;
+use quipu_harness::check::Checked;
+use quipu_harness::history::{Answer, Run};
+use quipu_node::Time;
+use quipu_sim::{TraceEvent, TraceKind};
 use serde::Serialize;
 
-use crate::lab::culprit::Reading;
+use crate::lab::culprit::wrong_answer;
+use crate::lab::steps::Steps;
 
 /// The maximum number of sentences of a story that is shown in full. A longer one is reduced to its cause.
 pub(super) const MAX_SENTENCES: usize = 80;
@@ -22,6 +26,10 @@ pub struct Line {
     pub guilty: bool,
     /// The messages that it describes: none, one, or a request to a store and its answer.
     pub messages: Vec<Arrow>,
+    /// True for the result and the cause, which follow the steps.
+    pub outcome: bool,
+    /// The value that each node shows afterwards, by the node's name. Empty if the nodes were not probed.
+    pub values: BTreeMap<String, String>,
 }
 
 /// A message in the picture of a story.
@@ -33,58 +41,68 @@ pub struct Arrow {
     pub to: String,
     /// The content in a few words.
     pub label: String,
+    /// The time of sending, in milliseconds since the start.
+    pub sent: f64,
+    /// The time of its arrival or loss.
+    pub ended: f64,
     /// True if it never arrived.
     pub lost: bool,
     /// The value that the receiver shows after it, if that is known.
     pub value: Option<String>,
 }
 
-/// The lines of a story, followed by the cause of the failure if one is known. A long story with a cause is reduced to
-/// the messages that show it.
+/// The lines of a story, followed by the cause of the failure if one is known. `culprit_at` is the time of the delivery
+/// to mark. A long story without values is reduced to the messages that show its cause.
 pub(super) fn lines(
     run: &Run,
     checked: &Checked,
     mut sentences: Vec<Sentence>,
-    readings: &[Reading],
+    steps: &Steps,
+    culprit_at: Option<Time>,
 ) -> Vec<Line> {
     let cause = checked.causes.first();
     if sentences.len() > MAX_SENTENCES
+        && !steps.has_values()
         && let Some(cause) = cause
     {
         sentences.retain(|sentence| sentence.at.is_none());
         sentences.splice(0..0, cause.story(run));
     }
 
-    let message = cause.and_then(|cause| cause.message);
     // A request without an answer is itself the sign of the failure.
-    let wrong = wrong_answer(run, checked).map(|operation| match operation.answer {
+    let wrong = wrong_answer(run, checked).and_then(|index| run.history.get(index));
+    let wrong = wrong.map(|operation| match operation.answer {
         Answer::Missing => (operation.invoked, SentenceKind::Request),
         _ => (operation.completed, SentenceKind::Reply),
     });
-    let is_guilty = |sentence: &Sentence| match message {
-        Some(message) => sentence.messages.contains(&message),
+    let is_guilty = |sentence: &Sentence, at| match cause.and_then(|cause| cause.message) {
+        Some(message) => {
+            sentence.messages.contains(&message) && culprit_at.is_none_or(|culprit| culprit == at)
+        }
         None => wrong.is_some_and(|(at, kind)| sentence.at == Some(at) && sentence.kind == kind),
     };
 
-    let mut at = 0.0;
     let mut lines = Vec::new();
+    let mut outcomes = Vec::new();
     for sentence in sentences {
-        at = sentence
-            .at
-            .map_or(at, |moment| 1000.0 * moment.as_secs_f64());
-        let guilty = is_guilty(&sentence);
-        let messages = sentence
+        let Some(at) = time_of_effect(&sentence, steps) else {
+            outcomes.push(sentence.text);
+            continue;
+        };
+        let arrows = sentence
             .messages
             .iter()
-            .filter_map(|id| arrow(run, *id, readings))
-            .collect();
+            .filter_map(|id| arrow(run, steps, *id, at));
         lines.push(Line {
-            at,
+            at: millis(at),
+            guilty: is_guilty(&sentence, at),
+            messages: arrows.collect(),
             text: sentence.text,
-            guilty,
-            messages,
+            outcome: false,
+            values: values_at(steps, at),
         });
     }
+    lines.sort_by(|one, other| one.at.total_cmp(&other.at));
 
     if let Some(cause) = cause {
         let label = if cause.sure {
@@ -92,63 +110,82 @@ pub(super) fn lines(
         } else {
             "Possible cause"
         };
-        lines.push(Line {
-            at,
-            text: format!("{label}: {}.", cause.sentence),
-            guilty: false,
-            messages: Vec::new(),
-        });
+        outcomes.push(format!("{label}: {}.", cause.sentence));
     }
+    let at = lines.last().map_or(0.0, |line| line.at);
+    lines.extend(outcomes.into_iter().map(|text| Line {
+        at,
+        text,
+        guilty: false,
+        messages: Vec::new(),
+        outcome: true,
+        values: BTreeMap::new(),
+    }));
     lines
 }
 
-fn arrow(run: &Run, message: u64, readings: &[Reading]) -> Option<Arrow> {
+/// Every arrival and loss of a message in a run.
+pub(super) fn arrows(run: &Run, steps: &Steps) -> Vec<Arrow> {
+    let ends = run.trace.iter().filter(|event| is_end(event));
+    ends.filter_map(|event| arrow(run, steps, event.id, event.at))
+        .collect()
+}
+
+/// The time of a sentence. A request to a probed node counts at its arrival, where it changes the node's value.
+fn time_of_effect(sentence: &Sentence, steps: &Steps) -> Option<Time> {
+    let arrival = steps.all.iter().find(|step| {
+        step.event.from.is_client()
+            && step.after.value.is_some()
+            && sentence.messages == [step.event.id]
+    });
+    arrival.map(|step| step.event.at).or(sentence.at)
+}
+
+/// The value of each node after its last step up to a time, or else before its first step.
+fn values_at(steps: &Steps, at: Time) -> BTreeMap<String, String> {
+    let value = |node: &u16| {
+        let own = || {
+            steps
+                .all
+                .iter()
+                .filter(|step| step.node == *node && step.after.value.is_some())
+        };
+        let state = match own().rfind(|step| step.event.at <= at) {
+            Some(last) => &last.after,
+            None => &own().next()?.before,
+        };
+        Some((format!("n{node}"), state.text()?))
+    };
+    steps.last.keys().filter_map(value).collect()
+}
+
+/// The arrow of a message, up to its first arrival or loss from the time `at` on.
+fn arrow(run: &Run, steps: &Steps, message: u64, at: Time) -> Option<Arrow> {
     let mut events = run.trace.iter().filter(|event| event.id == message);
     let sent = events.next()?;
+    let end = events
+        .find(|event| is_end(event) && event.at >= at)
+        .unwrap_or(sent);
+    let step = steps.all.iter().find(|step| step.event == *end);
+
     Some(Arrow {
         from: sent.from.to_string(),
         to: sent.to.to_string(),
         label: sent.label.clone(),
-        lost: events.any(|event| matches!(event.kind, TraceKind::Lost(_))),
-        value: readings
-            .iter()
-            .find(|reading| reading.message == message)
-            .map(|reading| reading.value.clone()),
+        sent: millis(sent.at),
+        ended: millis(end.at),
+        lost: matches!(end.kind, TraceKind::Lost(_)),
+        value: step.and_then(|step| step.after.text()),
     })
 }
 
-/// The operation to blame in an invalid run: a wrong final read, or else the first one that a check blames, or else the
-/// last successful one.
-fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
-    if checked.verdict != Validity::Invalid {
-        return None;
-    }
+const fn is_end(event: &TraceEvent) -> bool {
+    matches!(
+        event.kind,
+        TraceKind::Received | TraceKind::Duplicated | TraceKind::Lost(_)
+    )
+}
 
-    let finding = checked.workload();
-    let is_wrong =
-        |op: &&Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
-    let wrong_reads = checked
-        .reads
-        .iter()
-        .flat_map(|check| &check.examples)
-        .map(|example| example.operation);
-    let blamed_by_any_check = checked
-        .findings
-        .iter()
-        .flat_map(|finding| &finding.blamed)
-        .copied();
-    let first_blamed = finding
-        .blamed
-        .iter()
-        .copied()
-        .chain(blamed_by_any_check)
-        .chain(wrong_reads)
-        .next();
-
-    let culprit = run
-        .history
-        .iter()
-        .find(is_wrong)
-        .or_else(|| run.history.get(first_blamed?));
-    culprit.or_else(|| run.history.iter().rfind(|op| op.is_ok()))
+fn millis(time: Time) -> f64 {
+    1000.0 * time.as_secs_f64()
 }

@@ -12,7 +12,8 @@ use quipu_harness::run::run;
 #[cfg(not(target_family = "wasm"))]
 use quipu_harness::world::lockstep::Program;
 use quipu_harness::world::{MakeNode, VirtualWorld, World, network_config, seq_kv_model};
-use quipu_sim::{NetworkConfig, SimConfig};
+use quipu_maelstrom::ReplyShape;
+use quipu_sim::{NetworkConfig, Probes, SimConfig};
 
 /// A node under test.
 #[derive(Clone)]
@@ -126,6 +127,19 @@ impl Subject {
         seed: u64,
         trace: bool,
     ) -> Result<(Run, Checked), SubjectError> {
+        let (run, checked, _) = self.run_probed(options, plan, seed, trace, None)?;
+        Ok((run, checked))
+    }
+
+    /// Like [`Self::run`]. With `read`, the shape of a read's reply, it also probes the nodes of a traced run.
+    pub(super) fn run_probed(
+        &self,
+        options: &Options,
+        plan: &Plan,
+        seed: u64,
+        trace: bool,
+        read: Option<ReplyShape>,
+    ) -> Result<(Run, Checked, Probes), SubjectError> {
         let network = network_config(options, Duration::from_secs_f64(options.hop / 1000.0));
         let cluster = Cluster {
             node_count: options.node_count,
@@ -134,8 +148,12 @@ impl Subject {
             seed,
             trace,
         };
-        let run = self.with_world(cluster, |world| {
-            run(options, plan, world, &mut |_| self.break_on_error())
+        let (run, probes) = self.with_world(cluster, |world| {
+            if let Some(shape) = read {
+                world.start_probing(shape);
+            }
+            let run = run(options, plan, world, &mut |_| self.break_on_error());
+            (run, world.take_probes())
         })?;
         let run = run.map_err(|error| SubjectError::Setup(Box::new(error)))?;
 
@@ -144,7 +162,7 @@ impl Subject {
         if self.constructor().is_none() {
             checked.apply_mistakes(&run.mistakes);
         }
-        Ok((run, checked))
+        Ok((run, checked, probes))
     }
 
     /// Starts a cluster of this node, and passes it to `body`. Fails if the node does not start or cannot be simulated,

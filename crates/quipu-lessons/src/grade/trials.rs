@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::SubjectError;
+use super::session::Session;
 use super::stage::{Stage, calls};
 use crate::stats::{Table, median};
 
@@ -103,11 +104,40 @@ pub(super) fn run(
         ]);
     }
 
+    if unmet.is_empty() {
+        unmet.extend(
+            trials
+                .iter()
+                .find_map(|trial| trial.find_shared_count(stage, trials)),
+        );
+    }
+
     let table = if trials.is_empty() { None } else { Some(table) };
     Ok((unmet, table))
 }
 
 impl Trial {
+    /// Adds to this counter, and describes another one that shows the add: that of another trial, or the one with this
+    /// name in capitals. A node may refuse, or fail on, a name that the task does not list.
+    fn find_shared_count(&self, stage: &Stage<'_>, trials: &[Self]) -> Option<String> {
+        let name = &self.name;
+        let listed = trials.iter().map(|trial| trial.name.clone());
+        let mut others = listed
+            .chain([name.to_uppercase()])
+            .filter(|other| other != name);
+
+        let (shared, _) = stage
+            .play(stage.cluster(1.0), |player| {
+                let mut session = Session::new(player);
+                session.ask(0, json!({ "type": "add", "counter": name, "delta": 1 }));
+                others.find(|other| {
+                    session.ask(0, json!({ "type": "read", "counter": other }))["value"] == 1
+                })
+            })
+            .ok()?;
+        shared.map(|other| format!("`{name}`: its add also shows in the counter `{other}`. Each name is a counter of its own."))
+    }
+
     fn measure(&self, stage: &Stage<'_>) -> Result<TrialResult, SubjectError> {
         let read_at = self.times.iter().copied().fold(0.0, f64::max) + QUIET;
         let ((initial, adds, reads), recording) =
@@ -126,7 +156,7 @@ impl Trial {
                     .nodes()
                     .map(|node| player.request(read_at, node, read.clone()))
                     .collect();
-                player.run_until(read_at + 1000.0);
+                player.await_replies(&reads, read_at + 1000.0);
                 (initial, adds, reads)
             })?;
 

@@ -47,8 +47,11 @@ pub(super) fn read_result(reply: &Json) -> Json {
     } else {
         Json::Null
     };
-    if let Json::Array(items) = &mut data {
-        items.sort_by_cached_key(ToString::to_string);
+    match &mut data {
+        Json::Array(items) => items.sort_by_cached_key(ToString::to_string),
+        // A quantity of 0 is the same as no line.
+        Json::Object(lines) => lines.retain(|_, quantity| *quantity != 0),
+        _ => {}
     }
     data
 }

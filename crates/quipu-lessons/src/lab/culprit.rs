@@ -1,285 +1,347 @@
 //! Finds the step at which a short failing run goes wrong.
 //!
 //! The harness finds mistakes that are visible in messages, such as an overwritten key. A wrong merge is invisible
-//! there. To find it, the receiver is read after each delivery ([`super::probe`]), and the workload's checker tests
-//! that value against the node's *causal past*: the operations that a sequence of messages can have carried to it. The
-//! culprit is the earliest delivery after which a node stays wrong. An error that a later message repairs is ignored.
+//! there. To find it, the workload's checker tests a node's value after each [step](super::steps) against the node's
+//! causal past. The search starts at the wrong read, and goes back while the node, or the sender of its message, was
+//! already wrong.
+//!
+//! A message need not carry the whole causal past. The step is therefore a certain cause only if no part of that past
+//! explains the new value.
 
-use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Validity};
+use std::collections::BTreeSet;
+
+use quipu_harness::check::{Cause, CauseKind, Checked, FINAL_READ_PREFIX, Finding, Validity};
 use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
-use quipu_harness::run::shrink::ScriptedRun;
+use quipu_harness::text::printable;
 use quipu_harness::workload::check;
-use quipu_harness::world::MakeNode;
-use quipu_node::Reply;
-use quipu_sim::{Endpoint, TraceEvent, TraceKind};
+use quipu_node::{Reply, Time};
+use quipu_sim::TraceKind;
 
-use super::probe;
+use super::steps::{Past, State, Step, Steps, value_text};
 
-/// A set of operations, one bit per index in the history. Shrunk runs have far fewer than 128.
-type Past = u128;
+/// The maximum number of changes whose subsets are tried as explanations of a value.
+const MAX_UNCERTAIN_CHANGES: usize = 7;
 
-/// The value of a node right after the delivery of a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reading {
-    /// The id of the message.
-    pub message: u64,
-    /// The result of a read, as text.
-    pub value: String,
-}
+/// The maximum length of a value in a sentence.
+const MAX_VALUE_CHARS: usize = 60;
 
-/// Finds the message at which a run goes wrong, and makes the first cause in `checked` point to it. A cause that
-/// already explains a message stays as it is, and nothing is marked unless the workload's check or a check of the reads
-/// has failed. `run` is the complete, traced run of `failing`.
+/// Makes the first cause in `checked` point to the message at which a run goes wrong. Returns the time of its delivery
+/// if it is a step that was found here, because a message can arrive twice.
 ///
-/// Returns the value of the receiver after each delivery, where it can be probed. Does nothing for a run of more than
-/// 128 operations.
-pub fn mark_culprit(
-    failing: &ScriptedRun,
-    make: &MakeNode,
+/// A cause of the harness that marks a message gives way only to a more certain one.
+pub(crate) fn mark_culprit(
+    options: &Options,
     run: &Run,
+    steps: &Steps,
     checked: &mut Checked,
-) -> Vec<Reading> {
-    if run.history.len() > Past::BITS as usize {
-        return Vec::new();
+) -> Option<Time> {
+    let ends_wrong = checked.workload().validity == Validity::Invalid;
+    if !ends_wrong && checked.reads.iter().all(|check| check.violations == 0) {
+        return None;
     }
 
-    let values = probe::values(failing, make, run);
     // An unexplained cause marks only the wrong reply.
     let is_explained = |cause: &Cause| cause.kind != CauseKind::Unexplained;
-    let is_marked = checked
+    let marked = checked
         .causes
         .first()
-        .is_some_and(|cause| is_explained(cause) && cause.message.is_some());
-    let ends_wrong = checked.workload().validity == Validity::Invalid;
-    if !is_marked && (ends_wrong || checked.reads.iter().any(|check| check.violations > 0)) {
-        let walk = Walk::through(&failing.options, run, &values);
-        if let Some(cause) = walk.wrong_step() {
-            checked.causes.insert(0, cause);
-        } else if let Some(cause) = checked
-            .causes
-            .first_mut()
-            .filter(|cause| is_explained(cause))
-        {
-            // The cause is a change that never left its node.
-            cause.message = cause.requests.first().map(|(_, request)| *request);
-        } else if ends_wrong {
-            checked.causes.splice(0..0, walk.missed_change());
-        }
+        .filter(|cause| is_explained(cause) && cause.message.is_some());
+    if marked.is_some_and(|cause| cause.sure) {
+        return None;
     }
 
-    let reading = |(event, value): (&TraceEvent, Option<Reply>)| {
-        Some(Reading {
-            message: event.id,
-            value: value_text(&value?),
-        })
+    let search = Search {
+        options,
+        run,
+        steps,
     };
-    run.trace.iter().zip(values).filter_map(reading).collect()
+    if let Some((cause, at)) = search.wrong_step(wrong_answer(run, checked))
+        && (cause.sure || marked.is_none())
+    {
+        checked.causes.insert(0, cause);
+        return Some(at);
+    }
+
+    if let Some(cause) = checked
+        .causes
+        .first_mut()
+        .filter(|cause| is_explained(cause))
+    {
+        // A cause without a message is a change that never left its node.
+        let request = cause.requests.first().map(|(_, request)| *request);
+        cause.message = cause.message.or(request);
+    } else if ends_wrong {
+        checked.causes.splice(0..0, search.missed_change());
+    }
+    None
 }
 
-/// The value in the reply to a read.
-fn value_text(reply: &Reply) -> String {
-    reply.to_string().trim_start_matches("read_ok ").to_owned()
+/// The index of the operation to blame in an invalid run: a wrong final read, or else the first one that a check
+/// blames, or else the last successful one.
+pub(crate) fn wrong_answer(run: &Run, checked: &Checked) -> Option<usize> {
+    if checked.verdict != Validity::Invalid {
+        return None;
+    }
+
+    let finding = checked.workload();
+    let is_wrong_final =
+        |op: &Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
+    let findings = std::iter::once(finding).chain(&checked.findings);
+    let mut blamed = findings.flat_map(|finding| &finding.blamed);
+    let mut wrong_reads = checked.reads.iter().flat_map(|check| &check.examples);
+
+    run.history
+        .iter()
+        .position(is_wrong_final)
+        .or_else(|| blamed.next().copied())
+        .or_else(|| wrong_reads.next().map(|example| example.operation))
+        .or_else(|| run.history.iter().rposition(Operation::is_ok))
 }
 
-/// One pass over a trace, which tracks the causal past of every node and message.
-struct Walk<'a> {
+/// A failing run whose culprit is wanted.
+struct Search<'a> {
     options: &'a Options,
     run: &'a Run,
-    nodes: Vec<Replica<'a>>,
-    /// The id and the causal past of each message.
-    messages: Vec<(u64, Past)>,
-    /// The id of the request of each operation that has begun.
-    requests: Vec<u64>,
+    steps: &'a Steps,
 }
 
-/// The state of a node during a [`Walk`].
-#[derive(Clone, Default)]
-struct Replica<'a> {
-    past: Past,
-    value: Option<&'a Reply>,
-    /// The trace index of the delivery since which the value has been wrong, and a description of the error.
-    wrong_since: Option<(usize, String)>,
+/// The reason why a node's value does not fit its causal past.
+struct Mismatch {
+    sentence: String,
+    /// True if it contradicts other replies, whichever changes the node has received.
+    is_contradiction: bool,
 }
 
-impl<'a> Walk<'a> {
-    /// Walks through the whole trace. `values` has the probed value, if any, for each of its events.
-    fn through(options: &'a Options, run: &'a Run, values: &'a [Option<Reply>]) -> Self {
-        let nodes = vec![Replica::default(); options.node_count.into()];
-        let mut walk = Self {
-            options,
-            run,
-            nodes,
-            messages: Vec::new(),
-            requests: Vec::new(),
-        };
-        for (index, (event, value)) in run.trace.iter().zip(values).enumerate() {
-            match (&event.kind, event.to) {
-                (TraceKind::Sent, _) => walk.on_send(event),
-                (TraceKind::Received | TraceKind::Duplicated, Endpoint::Node(node)) => {
-                    walk.on_delivery(index, node, value.as_ref());
-                }
-                _ => {}
-            }
+impl Search<'_> {
+    /// The step that led to the wrong reply to `operation`, or else the earliest one after which a node stays wrong.
+    fn wrong_step(&self, operation: Option<usize>) -> Option<(Cause, Time)> {
+        let Steps {
+            all,
+            requests,
+            last,
+            ..
+        } = self.steps;
+        let request = operation.and_then(|operation| requests.get(operation));
+        let read = all.iter().position(|step| Some(&step.event.id) == request);
+        let earliest = || last.values().filter_map(|step| self.origin(*step)).min();
+
+        let index = read.and_then(|read| self.origin(read)).or_else(earliest)?;
+        let (sentence, sure) = self.explain(index)?;
+        let event = &all[index].event;
+        let cause = self.cause(CauseKind::LostUpdate, "laws", event.id, sentence);
+        Some((Cause { sure, ..cause }, event.at))
+    }
+
+    /// Follows the wrong value after a step back to the step at which it arose. `None` if the value is right.
+    fn origin(&self, mut index: usize) -> Option<usize> {
+        let all = &self.steps.all;
+        let is_wrong = |index: &usize| self.mismatch_after(*index).is_some();
+        self.mismatch_after(index)?;
+
+        loop {
+            let step = &all[index];
+            let previous = step.previous.filter(is_wrong);
+            let Some(earlier) = previous.or_else(|| step.source.filter(is_wrong)) else {
+                return Some(index);
+            };
+            index = earlier;
         }
-        walk
     }
 
-    fn on_send(&mut self, event: &TraceEvent) {
-        // Requests are sent in the order of the history.
-        let next = self.requests.len();
-        let begins = |op: &Operation| op.invoked == event.at && event.to == Endpoint::Node(op.node);
-        let past = match event.from {
-            Endpoint::Node(node) => self.nodes[usize::from(node)].past,
-            Endpoint::Client(_) if self.run.history.get(next).is_some_and(begins) => {
-                self.requests.push(event.id);
-                1 << next
+    /// Describes a step after which its node is wrong. The flag is true if the run proves that the step is at fault.
+    fn explain(&self, index: usize) -> Option<(String, bool)> {
+        let step = &self.steps.all[index];
+        let node = step.node;
+        let quoted = |state: &State| Some(printable(&state.text()?, MAX_VALUE_CHARS));
+
+        if let Some(Mismatch { sentence, .. }) = self.mismatch(node, &step.before) {
+            let earlier = step
+                .previous
+                .and_then(|previous| quoted(&self.steps.all[previous].after));
+            let how = earlier.map_or_else(
+                || "is already wrong".to_owned(),
+                |earlier| {
+                    format!("has changed from {earlier} without a message, in a timer or a read")
+                },
+            );
+            return Some((
+                format!("before the marked step, n{node}'s value {how}: {sentence}"),
+                true,
+            ));
+        }
+
+        let Mismatch {
+            sentence,
+            is_contradiction,
+        } = self.mismatch_after(index)?;
+        let after = quoted(&step.after)?;
+        let effect = match quoted(&step.before) {
+            Some(before) if before != after => {
+                format!("changes n{node}'s value from {before} to {after}")
             }
-            Endpoint::Client(_) => 0,
-            // A store may pass on anything that it has received.
-            Endpoint::Service(_) => self.nodes.iter().fold(0, |all, node| all | node.past),
+            _ => format!("leaves n{node}'s value at {after}"),
         };
-        self.messages.push((event.id, past));
+        let seen = format!("the marked step {effect}, so {sentence}");
+
+        if is_contradiction || self.is_inexcusable(step) {
+            return Some((seen, true));
+        }
+        let sender = step.event.from;
+        let advice = if sender.is_client() {
+            String::new()
+        } else {
+            format!(
+                ". Check that {sender} sends all changes that it has, and that n{node} merges them"
+            )
+        };
+        Some((seen + &advice, false))
     }
 
-    /// Extends a node's causal past by the message at `index` of the trace, and checks the node's new value.
-    fn on_delivery(&mut self, index: usize, node: u16, value: Option<&'a Reply>) {
-        let message_past = self.past_of(self.run.trace[index].id);
-        let replica = &mut self.nodes[usize::from(node)];
-        replica.past |= message_past;
-        replica.value = value;
+    /// True if the values around a step are wrong whatever the messages have carried: no set of changes that explains
+    /// the earlier value can grow into one that explains the later value.
+    fn is_inexcusable(&self, step: &Step) -> bool {
+        let changes = &step.after.past & &self.steps.changes;
+        let uncertain: Vec<usize> = changes
+            .into_iter()
+            .filter(|change| !self.has_acknowledged(step, *change))
+            .collect();
+        if uncertain.len() > MAX_UNCERTAIN_CHANGES {
+            return false;
+        }
 
-        let error = value.and_then(|value| self.describe_error(node, value));
-        let wrong_since = &mut self.nodes[usize::from(node)].wrong_since;
-        *wrong_since = error.map(|error| wrong_since.take().unwrap_or((index, error)));
+        // The subsets of `uncertain` that explain a state, as bit masks.
+        let explanations = |state: &State| -> Vec<u32> {
+            let explains = |subset: &u32| {
+                let mut known = state.past.clone();
+                for (bit, change) in uncertain.iter().enumerate() {
+                    if (subset >> bit) & 1 == 0 {
+                        known.remove(change);
+                    }
+                }
+                let fits = |value| self.check(step.node, &known, value).wrong_finals.is_empty();
+                state.value.as_ref().is_none_or(fits)
+            };
+            (0..1 << uncertain.len()).filter(explains).collect()
+        };
+
+        let earlier = explanations(&step.before);
+        let is_reachable = |later: u32| earlier.iter().any(|earlier| earlier & !later == 0);
+        !explanations(&step.after).into_iter().any(is_reachable)
     }
 
-    fn past_of(&self, message: u64) -> Past {
-        self.messages
+    /// True if the step's node has itself answered an operation by the end of the step.
+    fn has_acknowledged(&self, step: &Step, operation: usize) -> bool {
+        let request = self.steps.requests[operation];
+        let mut events = self
+            .run
+            .trace
             .iter()
-            .rfind(|(id, _)| *id == message)
-            .map_or(0, |(_, past)| *past)
+            .skip_while(|event| event.id != request);
+        let client = events.next().map(|sent| sent.from);
+        let reply = events.find(|event| event.kind == TraceKind::Sent && Some(event.to) == client);
+        reply.is_some_and(|reply| reply.from == step.event.to && reply.at <= step.event.at)
     }
 
-    /// The operations of a set, with their indices.
-    fn operations(&self, past: Past) -> impl Iterator<Item = (usize, &'a Operation)> + use<'a> {
-        self.run
-            .history
-            .iter()
-            .enumerate()
-            .filter(move |(index, _)| past >> index & 1 == 1)
+    fn mismatch_after(&self, index: usize) -> Option<Mismatch> {
+        let step = &self.steps.all[index];
+        self.mismatch(step.node, &step.after)
+            .or_else(|| self.disagreement(index))
     }
 
-    /// The operations of a set that are not reads.
-    fn without_reads(&self, past: Past) -> Past {
-        let changes = self
-            .operations(past)
-            .filter(|(_, op)| op.action != Action::Read);
-        changes.fold(0, |all, (index, _)| all | 1 << index)
+    /// Tests a node's value against its causal past. `None` if it is right or unknown.
+    fn mismatch(&self, node: u16, state: &State) -> Option<Mismatch> {
+        let value = state.value.as_ref()?;
+        let finding = self.check(node, &state.past, value);
+        if finding.validity != Validity::Invalid {
+            return None;
+        }
+
+        let sentence = if let Some(sums) = &finding.acceptable {
+            format!(
+                "n{node} shows {}, but the adds that can have reached it come to {sums}",
+                value_text(value)
+            )
+        } else {
+            let first = finding.details["problems"][0].as_str();
+            let problem = first.or(finding.sentence.as_deref())?;
+            problem.trim_start_matches(FINAL_READ_PREFIX).to_owned()
+        };
+        Some(Mismatch {
+            sentence,
+            is_contradiction: finding.wrong_finals.is_empty(),
+        })
     }
 
-    /// Describes why `value` is wrong for the node's causal past. `None` if it is right.
-    fn describe_error(&self, node: u16, value: &Reply) -> Option<String> {
-        let past = self.nodes[usize::from(node)].past;
-        let causal_past = self.operations(past).filter(|(_, op)| !op.is_final);
-        let mut history: Vec<Operation> = causal_past.map(|(_, op)| op.clone()).collect();
+    /// Checks a history of the operations `known`, followed by a final read that returns `value`.
+    fn check(&self, node: u16, known: &Past, value: &Reply) -> Finding {
+        let operations = known.iter().map(|index| &self.run.history[*index]);
+        let mut history: Vec<_> = operations.filter(|op| !op.is_final).cloned().collect();
+        let end = self.run.ended + self.options.quiet_span();
         history.push(Operation {
             worker: u32::MAX,
             process: u32::MAX,
             node,
             action: Action::Read,
             is_final: true,
-            invoked: self.run.ended,
-            completed: self.run.ended,
+            invoked: end,
+            completed: end,
             answer: Answer::Given,
             outcome: Outcome::Ok(value.clone()),
         });
-
-        let checked = check(self.options, &history, &[]);
-        let finding = checked.workload();
-        let shows = format!("n{node} shows {}", value_text(value));
-        let error = match (finding.validity, &finding.acceptable) {
-            (Validity::Invalid, Some(sums)) => {
-                format!("{shows}, but the sum of the adds it could have heard about is {sums}")
-            }
-            (Validity::Invalid, None) => {
-                let detail = finding
-                    .sentence
-                    .as_deref()
-                    .and_then(|text| text.strip_prefix(FINAL_READ_PREFIX));
-                detail.map_or_else(
-                    || format!("{shows}, which is wrong"),
-                    |detail| format!("a read at {detail}"),
-                )
-            }
-            _ => format!("{shows}, but {}", self.disagreement(past, value)?),
-        };
-        Some(format!("after the marked step, {error}"))
+        check(self.options, &history, &[]).workload().clone()
     }
 
-    /// Names a node that knows the same changes and shows another text. Each text may be legal by itself, as with two
-    /// orders of concurrent insertions. Values of other types are not compared.
-    fn disagreement(&self, past: Past, value: &Reply) -> Option<String> {
-        self.nodes.iter().enumerate().find_map(|(node, other)| {
-            let theirs = other.value?;
-            let differs = matches!(theirs, Reply::Text(_)) && theirs != value;
-            (differs && self.without_reads(other.past) == self.without_reads(past)).then(|| {
-                format!(
-                    "n{node} shows {} after the same changes",
-                    value_text(theirs)
-                )
-            })
+    /// Finds an earlier text with the same characters as that after a step, but in another order. Each may be legal by
+    /// itself, as with two orders of concurrent insertions.
+    fn disagreement(&self, index: usize) -> Option<Mismatch> {
+        let characters = |step: &Step| match &step.after.value {
+            Some(Reply::Text(text)) => Some(text.chars().collect::<BTreeSet<_>>()),
+            _ => None,
+        };
+        let step = &self.steps.all[index];
+        let own = characters(step)?;
+        let first = self.steps.all[..index]
+            .iter()
+            .find(|other| characters(other).as_ref() == Some(&own))?;
+
+        let theirs = printable(&first.after.text()?, MAX_VALUE_CHARS);
+        (first.after.value != step.after.value).then(|| Mismatch {
+            sentence: format!(
+                "the order differs from {theirs}, which n{} has shown",
+                first.node
+            ),
+            is_contradiction: true,
         })
     }
 
-    /// The cause that marks the earliest delivery after which a node stays wrong.
-    fn wrong_step(&self) -> Option<Cause> {
-        let wrong = self
-            .nodes
-            .iter()
-            .filter_map(|node| node.wrong_since.as_ref());
-        let (index, error) = wrong.min_by_key(|(index, _)| *index)?;
-        Some(self.cause(
-            CauseKind::LostUpdate,
-            "laws",
-            self.run.trace[*index].id,
-            error.clone(),
-        ))
-    }
-
-    /// An acknowledged change that never reached a final read. Marks the first lost message that would have carried it
+    /// An acknowledged change that never reached a final read. Marks the first lost message that could have carried it
     /// there, or else the change itself.
     fn missed_change(&self) -> Option<Cause> {
-        let mut readers = self
-            .run
-            .history
-            .iter()
-            .filter(|op| op.is_final && op.is_ok());
-        let (reader, (index, change)) = readers.find_map(|read| {
-            let missed = self.without_reads(!self.nodes[usize::from(read.node)].past);
+        let history = &self.run.history;
+        let mut readers = history.iter().filter(|op| op.is_final && op.is_ok());
+        let (reader, index) = readers.find_map(|read| {
+            let missed = &self.steps.changes - &self.steps.past_of(read.node);
             Some((
                 read.node,
-                self.operations(missed).find(|(_, op)| op.is_ok())?,
+                missed.into_iter().find(|index| history[*index].is_ok())?,
             ))
         })?;
 
-        let lost = self.run.trace.iter().find(|event| {
-            let is_lost =
-                matches!(event.kind, TraceKind::Lost(_)) && event.to == Endpoint::Node(reader);
-            is_lost && self.past_of(event.id) >> index & 1 == 1
-        });
-
-        let (kind, message, why) = match lost {
-            Some(lost) => (
-                CauseKind::MessageLost,
-                lost.id,
-                "a message was lost, and no later one arrived",
-            ),
-            None => (
-                CauseKind::NeverSent,
-                *self.requests.get(index)?,
-                "no later message reached it",
-            ),
-        };
+        let mut losses = self.steps.losses.iter();
+        let (kind, message, why) =
+            match losses.find(|loss| loss.receiver == reader && loss.changes.contains(&index)) {
+                Some(loss) => (
+                    CauseKind::MessageLost,
+                    loss.message,
+                    "a message was lost, and no later one arrived",
+                ),
+                None => (
+                    CauseKind::NeverSent,
+                    *self.steps.requests.get(index)?,
+                    "no later message reached it",
+                ),
+            };
+        let change = &history[index];
         let sentence = format!(
             "n{reader} never received n{}'s {}: {why}",
             change.node,
@@ -288,7 +350,7 @@ impl<'a> Walk<'a> {
         Some(self.cause(kind, "gossip", message, sentence))
     }
 
-    /// A cause whose story consists of the marked message and all requests.
+    /// A certain cause whose story consists of the marked message and all requests.
     fn cause(
         &self,
         kind: CauseKind,
@@ -312,89 +374,7 @@ impl<'a> Walk<'a> {
                 .map(|event| event.id)
                 .chain([message])
                 .collect(),
-            requests: self.requests.iter().copied().enumerate().collect(),
+            requests: self.steps.requests.iter().copied().enumerate().collect(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use quipu_harness::history::{Plan, Workload};
-    use quipu_harness::run::simulate;
-
-    use super::*;
-    use crate::lab::Lab;
-    use crate::test_node::TestNode;
-    use crate::toys::{Gossiping, LastWriter, OneNumber, ROUND};
-
-    /// Shrinks the run of `seed`. Returns the trace event that sends the marked message, and the cause's sentence.
-    fn culprit(node: &TestNode, workload: Workload, seed: u64) -> (TraceEvent, String) {
-        let options = Options {
-            workload,
-            node_count: 3,
-            rate: 50.0,
-            time_limit: 1,
-            quiet_time: 1.0,
-            ..Options::default()
-        };
-        let failing = Lab::quiet(None)
-            .shortest(node, &options, seed)
-            .unwrap()
-            .unwrap();
-        let plan = Plan::Script(failing.script.clone());
-        let (run, mut checked) = simulate(
-            &failing.options,
-            &plan,
-            failing.world_seed,
-            &node.make,
-            true,
-        )
-        .unwrap();
-        mark_culprit(&failing, &node.make, &run, &mut checked);
-        let cause = checked
-            .causes
-            .first()
-            .unwrap_or_else(|| panic!("seed {seed}: no cause"));
-        let sent = run
-            .trace
-            .iter()
-            .find(|event| Some(event.id) == cause.message)
-            .unwrap();
-        (sent.clone(), cause.sentence.clone())
-    }
-
-    #[test]
-    fn the_merge_that_loses_an_update_is_marked() {
-        let maximum = TestNode::gossiping("", || Gossiping::in_rounds(OneNumber::default(), ROUND));
-        let last_writer =
-            TestNode::gossiping("", || Gossiping::in_rounds(LastWriter::default(), ROUND));
-        for (node, workload) in [
-            (maximum, Workload::GCounter),
-            (last_writer, Workload::MvRegister),
-        ] {
-            for seed in 0..3 {
-                let (sent, sentence) = culprit(&node, workload, seed);
-                assert!(
-                    !sent.from.is_client() && !sent.to.is_client(),
-                    "{workload}, seed {seed}: {sent:?}"
-                );
-                assert!(
-                    sentence.contains(&sent.to.to_string()),
-                    "{workload}, seed {seed}: {sentence}"
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn an_add_that_never_leaves_its_node_is_marked() {
-        let silent = TestNode::gossiping("", || {
-            Gossiping::in_rounds(OneNumber::default(), ROUND * 100_000)
-        });
-        let (sent, _) = culprit(&silent, Workload::GCounter, 0);
-        assert!(
-            sent.from.is_client() && sent.label.starts_with("add"),
-            "{sent:?}"
-        );
     }
 }

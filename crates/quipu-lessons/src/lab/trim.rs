@@ -6,6 +6,8 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::Run;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
+use super::steps::Steps;
+
 /// The maximum number of messages in a story that still includes repeated ones.
 const MAX_MESSAGES: usize = 40;
 
@@ -16,15 +18,42 @@ pub fn trim(run: &mut Run, remove_repeats: bool) -> usize {
     remove(run, remove_repeats, None)
 }
 
-/// Trims a run for a story: always the messages before the first request, and repeated ones if the run is long. The
-/// message of the first cause stays.
-pub fn shorten(run: &mut Run, checked: &Checked) {
+/// Trims a run for a story. The message of the first cause stays.
+///
+/// If the nodes' values are known, a message between nodes stays only if it changes a value, or is the first that could
+/// tell its receiver of a change. Otherwise the messages before the first request go, and in a long run repeated ones.
+pub(crate) fn shorten(run: &mut Run, checked: &Checked, steps: &Steps) {
     let keep = checked.causes.first().and_then(|cause| cause.message);
+    if steps.has_values() {
+        let mut kept = informative_messages(steps);
+        // Faults and crashes have the id 0.
+        kept.extend(keep.into_iter().chain([0]));
+        run.trace
+            .retain(|event| !is_between_nodes(event) || kept.contains(&event.id));
+        return;
+    }
+
     remove(run, false, keep);
     // A message has two events: its sending, and its arrival or loss.
     if run.trace.len() > 2 * MAX_MESSAGES {
         remove(run, true, keep);
     }
+}
+
+fn informative_messages(steps: &Steps) -> BTreeSet<u64> {
+    let delivered = steps.all.iter().filter(|step| {
+        step.before.text() != step.after.text() || !steps.new_changes(step).is_empty()
+    });
+
+    let mut seen = BTreeSet::new();
+    let lost = steps
+        .losses
+        .iter()
+        .filter(|loss| seen.insert((loss.receiver, &loss.changes)));
+    delivered
+        .map(|step| step.event.id)
+        .chain(lost.map(|loss| loss.message))
+        .collect()
 }
 
 /// Like [`trim`], but never removes the message with the id `keep`.

@@ -1,5 +1,6 @@
 //! Builds a project, and checks it against its task or challenge.
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -82,7 +83,8 @@ pub(crate) fn check(
     Ok(outcome)
 }
 
-/// Grades the program against a task. After a wrong run, writes its diagram to `.quipu/failure.html`.
+/// Grades the program against a task. Prints the first failure at once, and writes the diagram of the shortest one
+/// to `.quipu/failure.html`.
 fn check_task(
     project: &Project,
     task: &Task,
@@ -94,22 +96,29 @@ fn check_task(
     let subject = Subject::program(Program::new(runtime, settings.step_timeout));
     let seeds = settings.seeds.unwrap_or(grade::PROGRAM_RUNS);
 
-    let mut line = ProgressLine::new();
-    let grade = grade::grade(&subject, &rules, seeds, &mut |progress| {
+    let line = RefCell::new(ProgressLine::new());
+    let on_failure = |sentence: &str| {
+        if !settings.as_json {
+            line.replace(ProgressLine::new()).finish();
+            print_line(format!("{sentence}\n"));
+        }
+    };
+    let mut watch = |progress| {
         let grade::Progress { stage, done, total } = progress;
-        line.update(|| match (done, total) {
+        line.borrow_mut().update(|| match (done, total) {
             (0, 0) => stage.to_owned(),
             (_, 0) => format!("{stage}: run {done}"),
             _ => format!("{stage}: {done} of {total}"),
         });
-        let skips_shrinking = !settings.should_shrink && progress.stage == grade::SHRINKING;
+        let skips_shrinking = !settings.should_shrink && stage == grade::SHRINKING;
         if skips_shrinking || stop() {
             ControlFlow::Break(())
         } else {
             interrupt::break_if_requested()
         }
-    });
-    line.finish();
+    };
+    let grade = grade::grade(&subject, &rules, seeds, &mut watch, &on_failure);
+    line.borrow().finish();
 
     if interrupt::is_requested() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
         return Ok(Outcome::new(Status::Interrupted, Vec::new()));

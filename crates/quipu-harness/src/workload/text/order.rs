@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_node::Reply;
 
+use super::shown;
 use crate::check::finals::Anomaly;
 use crate::history::{Action, Operation, Outcome};
 
@@ -42,10 +43,47 @@ pub(super) fn anomaly(history: &[Operation]) -> Option<Anomaly> {
     pairs.sort_unstable();
     pairs.dedup();
     let (one, other) = find_cycle(&pairs)?;
-    let text = format!(
-        "{one:?} comes both before and after {other:?}, directly or through other characters"
-    );
+    let text = misplaced_character(history).unwrap_or_else(|| {
+        format!(
+            "{one:?} comes both before and after {other:?}, directly or through other characters"
+        )
+    });
     Some(Anomaly { kind: ORDER, text })
+}
+
+/// Describes the first read that shows a character on the wrong side of a neighbour that it had when it was inserted.
+fn misplaced_character(history: &[Operation]) -> Option<String> {
+    let mut neighbours = BTreeMap::new();
+    for op in history {
+        if let (Action::Insert { text, .. }, Outcome::Ok(Reply::Inserted { after, before })) =
+            (&op.action, &op.outcome)
+        {
+            let mut left = *after;
+            for char in text.chars() {
+                neighbours.insert(char, (left.replace(char), *before));
+            }
+        }
+    }
+
+    history.iter().find_map(|read| {
+        let text = shown(read)?;
+        let places: BTreeMap<char, usize> = text.chars().zip(0..).collect();
+        text.chars().enumerate().find_map(|(place, char)| {
+            let (left, right) = *neighbours.get(&char)?;
+            let place_of = |neighbour: Option<char>| places.get(&neighbour?).copied();
+            let (neighbour, typed, found) = if place_of(left).is_some_and(|left| left > place) {
+                (left?, "after", "before")
+            } else if place_of(right)? < place {
+                (right?, "before", "after")
+            } else {
+                return None;
+            };
+            Some(format!(
+                "{char:?} is misplaced: it was inserted {typed} {neighbour:?}, but n{} shows it {found} {neighbour:?}",
+                read.node
+            ))
+        })
+    })
 }
 
 /// Finds a pair whose second character leads back to the first. `pairs` must be sorted.

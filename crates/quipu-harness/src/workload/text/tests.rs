@@ -76,6 +76,17 @@ fn a_text_has_every_character_once_and_in_one_order() {
 }
 
 #[test]
+fn the_misplaced_character_is_named() {
+    let history = typed()
+        .inserts(1, 250, "x", (Some('a'), Some('b')))
+        .final_read(0, shown("abcdx"));
+    assert_eq!(
+        history.checked(TEXT).workload().sentence.as_deref(),
+        Some("'x' is misplaced: it was inserted before 'b', but n0 shows it after 'b'")
+    );
+}
+
+#[test]
 fn deleted_characters_stay_deleted_and_indeterminate_deletions_are_bounded() {
     let gone = || typed().deletes(1, 250, 2, deleted("bc"));
     gone().final_read(0, shown("ad")).assert_valid(TEXT);
