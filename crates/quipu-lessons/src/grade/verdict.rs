@@ -144,6 +144,7 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
             row(&str::to_owned)
         ));
     }
+    let mut printed = BTreeMap::new();
     for step in shown {
         let mark = if step.guilty { '>' } else { ' ' };
         let values = row(&|node| step.values.get(node).cloned().unwrap_or_default());
@@ -157,6 +158,7 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
         if columns.is_empty()
             && let Some(message) = step.messages.first()
             && let Some(value) = &message.value
+            && printed.insert(&message.to, value) != Some(value)
         {
             lines.push(format!(
                 "{:17}{} now shows {}",

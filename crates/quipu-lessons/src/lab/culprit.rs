@@ -181,7 +181,7 @@ impl Search<'_> {
             }
             _ => format!("leaves n{node}'s value at {after}"),
         };
-        let seen = format!("the marked step {effect}, so {sentence}");
+        let seen = format!("the marked step {effect}. Now {sentence}");
 
         if is_contradiction || self.is_inexcusable(step) {
             return Some((seen, true));
