@@ -35,7 +35,7 @@
 //! | [`check`] | the parts of a verdict that several workloads share |
 //! | [`workload`] | for each workload, the mix of operations, their requests, and its own check |
 //! | [`cause`] | the verdict on a run, the causes of a failure, and its story |
-//! | [`run`] | running one test or many seeds, shrinking, replay, and exhaustive search |
+//! | [`run`] | running one test or many seeds, placing faults, shrinking, replay, and exhaustive search |
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, HTML report, results, and the directory with all of them |
 //!

@@ -16,6 +16,7 @@
 //! | [`scene`] | plays a script, and records all messages |
 //! | `stage`, `session`, `updates` | the building blocks of scenes |
 //! | `requirements`, `redelivery`, `rare`, `edges` | the scenes that check the requirements |
+//! | `placement` | short runs with a fault at each message in turn |
 //! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
 //! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
 //! | `verdict` | the result, and its text |
@@ -24,6 +25,7 @@ mod deadline;
 mod edges;
 mod error;
 mod merges;
+mod placement;
 mod rare;
 mod redelivery;
 mod replay;
@@ -222,10 +224,13 @@ pub fn assess_laws_and_trials(subject: &Subject, rules: &Rules) -> Assessment {
     run_scenes(subject, rules, &|_| {}, check_laws_and_trials)
 }
 
-/// Checks laws, trials and requirements.
+/// Checks laws, trials and requirements. If all are met, places faults in short runs.
 fn check_all(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, SubjectError> {
     let mut assessment = check_laws_and_trials(stage, rules)?;
     assessment.unmet.extend(requirements::unmet(stage, rules)?);
+    if assessment.unmet.is_empty() {
+        assessment.unmet.extend(placement::unmet(stage, rules));
+    }
     Ok(assessment)
 }
 

@@ -26,7 +26,7 @@ impl fmt::Display for UnknownName {
             ),
             Self::SeqKvModel(name) => write!(
                 f,
-                "`{name}` is not a model of seq-kv: maelstrom, strict or adversary"
+                "`{name}` is not a model of seq-kv: maelstrom, strict, adversary or lazy"
             ),
         }
     }

@@ -68,7 +68,7 @@
 //!   clock of its own, so the runtime for child processes uses it too. `inbox.rs`: the queue of one destination.
 //!   `latency.rs`: distributions.
 //! - `faults.rs`: faults as values; [`Partition`] selects the links to cut. `disk.rs`: the records that survive a
-//!   crash.
+//!   crash. `placed.rs`: [`PlacedFault`], which strikes at one message.
 //! - `services.rs`: [`Services`], the four key-value services; [`SeqKvModel`] selects how old the answers of `seq-kv`
 //!   may be. `services/versions.rs` models Maelstrom's store, `services/adversary.rs` gives the least helpful answer
 //!   that sequential consistency allows, and `services/replicas.rs` is `lww-kv`.
@@ -88,6 +88,7 @@ mod latency;
 mod message;
 mod network;
 mod network_stats;
+mod placed;
 mod probe;
 mod services;
 mod trace;
@@ -100,6 +101,7 @@ pub use latency::{Distribution, Latency};
 pub use message::Message;
 pub use network::{DeliveryOutcome, Envelope, LossCause, Network, NetworkConfig};
 pub use network_stats::{MessageCounts, NetworkStats};
+pub use placed::{PlacedFault, PlacedKind, Recipient};
 pub use probe::{Probe, Probes};
 pub use services::{Intent, Observation, SeqKvModel, Served, Services, StoreChange};
 pub use trace::{TraceEvent, TraceKind};

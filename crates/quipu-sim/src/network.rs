@@ -23,6 +23,7 @@ use crate::endpoint::Endpoint;
 use crate::inbox::{Inbox, Queued};
 use crate::latency::Latency;
 use crate::network_stats::NetworkStats;
+use crate::placed::{PlacedFault, PlacedKind, Recipient, Trigger};
 
 /// The properties of a network without active faults.
 #[derive(Clone, Debug, PartialEq)]
@@ -96,7 +97,7 @@ pub enum DeliveryOutcome<P> {
 pub enum LossCause {
     /// A partition existed when the message was picked up.
     Partition,
-    /// Random loss ([`NetworkConfig::loss`]).
+    /// Random loss ([`NetworkConfig::loss`]), or a [`PlacedFault`].
     Loss,
     /// The destination was dead, or died with the message in its queue.
     Down,
@@ -129,6 +130,7 @@ pub struct Network<P> {
     /// The last order number. These numbers break ties between equal times.
     order: u64,
     stats: NetworkStats,
+    trigger: Trigger,
 }
 
 /// A scheduled action of the network. The order number sorts simultaneous actions by their creation.
@@ -176,6 +178,7 @@ impl<P: Clone> Network<P> {
             last_id: 0,
             order: 0,
             stats: NetworkStats::default(),
+            trigger: Trigger::default(),
         }
     }
 
@@ -183,6 +186,7 @@ impl<P: Clone> Network<P> {
     pub fn send(&mut self, now: Time, from: Endpoint, to: Endpoint, payload: P) -> u64 {
         self.last_id += 1;
         self.stats.count_sent(from, to);
+        let placed = self.trigger.on_send(now, from, to);
         let envelope = Envelope {
             id: self.last_id,
             from,
@@ -204,6 +208,46 @@ impl<P: Clone> Network<P> {
             return self.last_id;
         }
 
+        match placed {
+            Some(PlacedKind::Drop) => self.lost.push_back((now, envelope, LossCause::Loss)),
+            Some(PlacedKind::Delay) => self.hold(now, envelope),
+            Some(PlacedKind::Duplicate) => {
+                let copy = Envelope {
+                    copy: true,
+                    ..envelope.clone()
+                };
+                self.hold(now, copy);
+                self.transmit(now, envelope);
+            }
+            Some(PlacedKind::Kill | PlacedKind::KillAll) | None => self.transmit(now, envelope),
+        }
+        self.last_id
+    }
+
+    /// Places a fault, whose messages are counted from now on. It replaces any earlier one.
+    pub fn place(&mut self, fault: PlacedFault) {
+        self.trigger = Trigger::new(fault);
+    }
+
+    /// The time at which the placed fault struck, if it has.
+    pub const fn struck_at(&self) -> Option<Time> {
+        self.trigger.struck_at
+    }
+
+    /// True from a node's placed kill until its restart. The caller must discard the node's output meanwhile.
+    pub fn is_silenced(&self, sender: Endpoint) -> bool {
+        self.trigger.is_silenced(sender)
+    }
+
+    /// Holds a message for the delay of a placed fault.
+    fn hold(&mut self, now: Time, envelope: Envelope<P>) {
+        let until = now + Recipient::from(envelope.to).delay();
+        let queued = self.draw_deadline(now, envelope);
+        self.enqueue_at(until, queued);
+    }
+
+    /// Puts a message on its way, with the configured latency and random faults.
+    fn transmit(&mut self, now: Time, envelope: Envelope<P>) {
         if self.rng.chance(self.config.duplicate) {
             let copy = Envelope {
                 copy: true,
@@ -224,7 +268,6 @@ impl<P: Clone> Network<P> {
                 self.enqueue(now, queued);
             }
         }
-        self.last_id
     }
 
     /// The time at which to call [`Network::poll`] next; it may already have passed. None if nothing is in transit
@@ -309,6 +352,10 @@ impl<P: Clone> Network<P> {
     pub fn set_down(&mut self, node: u16, down: bool) {
         if down {
             self.drop_queue(node);
+        } else if self.is_silenced(Endpoint::Node(node)) {
+            // No message of a peer may reach the new process before `init`.
+            self.drop_queue(node);
+            self.trigger.on_restart(node);
         }
         self.inbox(Endpoint::Node(node)).is_down = down;
     }
@@ -349,6 +396,10 @@ impl<P: Clone> Network<P> {
         let envelope = inbox.pop_arriving()?;
         if down {
             self.lost.push_back((now, envelope, LossCause::Down));
+            return None;
+        }
+        if self.trigger.is_lost_with_sender(envelope.from, envelope.to) {
+            self.lost.push_back((now, envelope, LossCause::Loss));
             return None;
         }
         Some(envelope)

@@ -3,7 +3,7 @@
 //! `lin-kv` and `lin-tso` are linearizable. `lww-kv` has two replicas that exchange data only when they are asked
 //! something. `seq-kv` is sequentially consistent: *some* total order of all operations keeps each caller's own order
 //! and explains every answer, but it need not follow real time. A [`SeqKvModel`] selects how `seq-kv` uses this
-//! freedom: like the original, bugs included; randomly; or as unhelpfully as allowed.
+//! freedom: like the original, bugs included; randomly; lazily; or as unhelpfully as allowed.
 
 mod adversary;
 mod evaluate;
@@ -42,6 +42,8 @@ pub enum SeqKvModel {
     Strict,
     /// The least helpful answer that is allowed, not a random one. A loop that retries a swap still makes progress.
     Adversary,
+    /// Maelstrom's store without luck: a caller advances only by a request that would change its own or the newest state.
+    Lazy,
 }
 
 impl fmt::Display for SeqKvModel {
@@ -50,6 +52,7 @@ impl fmt::Display for SeqKvModel {
             Self::Maelstrom => "maelstrom",
             Self::Strict => "strict",
             Self::Adversary => "adversary",
+            Self::Lazy => "lazy",
         })
     }
 }
@@ -58,7 +61,7 @@ impl FromStr for SeqKvModel {
     type Err = UnknownName;
 
     fn from_str(name: &str) -> Result<Self, UnknownName> {
-        [Self::Maelstrom, Self::Strict, Self::Adversary]
+        [Self::Maelstrom, Self::Strict, Self::Adversary, Self::Lazy]
             .into_iter()
             .find(|model| model.to_string() == name)
             .ok_or_else(|| UnknownName::SeqKvModel(name.into()))
@@ -174,6 +177,7 @@ impl Services {
             SeqKvModel::Maelstrom => SeqKv::Versions(Versions::new(Lookback::Wraps)),
             SeqKvModel::Strict => SeqKv::Versions(Versions::new(Lookback::Clamped)),
             SeqKvModel::Adversary => SeqKv::Adversary(Adversary::new()),
+            SeqKvModel::Lazy => SeqKv::Versions(Versions::new(Lookback::Unlimited)),
         };
         Self {
             rng,

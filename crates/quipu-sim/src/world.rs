@@ -28,6 +28,7 @@ use crate::faults::Fault;
 use crate::message::Message;
 use crate::network::{DeliveryOutcome, Envelope, LossCause, Network, NetworkConfig};
 use crate::network_stats::NetworkStats;
+use crate::placed::PlacedFault;
 use crate::probe::{Probe, Probes};
 use crate::services::{SeqKvModel, Services};
 use crate::trace::{TraceEvent, TraceKind};
@@ -240,6 +241,16 @@ impl Sim {
             Fault::Pause(nodes) => self.for_each_node(nodes, Self::pause),
             Fault::Resume(nodes) => self.for_each_node(nodes, Self::resume),
         }
+    }
+
+    /// Places a fault: see [`Network::place`].
+    pub fn place(&mut self, fault: PlacedFault) {
+        self.network.place(fault);
+    }
+
+    /// The time at which the placed fault struck, if it has.
+    pub const fn struck_at(&self) -> Option<Time> {
+        self.network.struck_at()
     }
 
     /// Deletes the durable records of a dead node. Does nothing to a node that is alive.
@@ -495,6 +506,10 @@ impl Sim {
 
     /// Hands a message to the network and traces it. A message to a node that does not exist is traced as lost.
     fn send(&mut self, from: Endpoint, to: Endpoint, message: Message) {
+        if self.network.is_silenced(from) {
+            return;
+        }
+
         let label = if self.config.trace {
             message.to_string()
         } else {

@@ -42,6 +42,13 @@ impl Exit {
         }
     }
 
+    /// Prints the message as a warning, after its consequence for a command that continues.
+    pub(crate) fn warn(self, consequence: &str) {
+        if let Self::Usage(message) | Self::Crash(message) = self {
+            eprint_line(format!("warning: {consequence}: {message}"));
+        }
+    }
+
     /// Prints the message to stderr, and returns the exit code.
     fn report(self) -> ExitCode {
         match self {

@@ -149,7 +149,8 @@ pub(crate) struct TestFlags {
     /// Behaviour of the store seq-kv
     ///
     /// `maelstrom` behaves like Maelstrom's store. `strict` returns old values at random, as far as sequential consistency
-    /// allows. `adversary` always returns the worst value that sequential consistency allows.
+    /// allows. `adversary` always returns the worst value that sequential consistency allows. `lazy` never advances a node
+    /// that only reads.
     #[arg(long, default_value = "maelstrom", value_parser = name_parser::<SeqKv>())]
     pub seq_kv: SeqKv,
     /// Also fail on a wrong read during the load, or a missing final read; uses two clients per node

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LatencyDistribution, Named, NemesisKind, Options, UnknownName, Workload, named};
+use super::{
+    LatencyDistribution, Named, NemesisKind, Options, ShortRun, UnknownName, Workload, named,
+};
 
 /// A challenge of Gossip Glomers. It is stored under its number, such as `3d`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +55,10 @@ pub enum ExtraRun {
     StaleReads,
     /// Transactions: all use one register, and messages overtake each other.
     DirtyReads,
+    /// Counters: in rounds, one node adds and another one is read. It shows which stores the counter is correct on.
+    IdleReader,
+    /// A few updates with at most one fault. The course's tasks have such runs too.
+    Short(ShortRun),
 }
 
 impl Challenge {

@@ -10,6 +10,7 @@ mod operation;
 mod options;
 mod run;
 mod scripted_fault;
+mod short_run;
 mod topology;
 mod workload;
 
@@ -30,5 +31,7 @@ pub use options::{
 pub use run::{Phase, Plan, Progress, Run, Script, ScriptedOperation, TimedFault};
 pub(crate) use run::{first_client, per_operation};
 pub use scripted_fault::{ParseFaultError, ScriptedFault};
+pub use short_run::ShortRun;
+pub(crate) use short_run::{Place, places};
 pub use topology::Topology;
 pub use workload::{ConsistencyModels, Workload};

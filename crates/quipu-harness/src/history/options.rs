@@ -300,12 +300,20 @@ impl Options {
         let is_counter = matches!(self.workload, Workload::GCounter | Workload::PnCounter);
         let has_rounds = matches!(
             self.extra_run,
-            Some(ExtraRun::Restarts | ExtraRun::StaleReads)
+            Some(ExtraRun::Restarts | ExtraRun::StaleReads | ExtraRun::IdleReader)
         );
         check(
             is_counter || !has_rounds,
             "workload",
             "must be a counter in a run with rounds",
+        )?;
+
+        let is_short = matches!(self.extra_run, Some(ExtraRun::Short(_)));
+        check(
+            !is_short
+                || (self.idle_nodes == 0 && self.concurrency == 2 * u32::from(self.node_count)),
+            "concurrency",
+            "must be 2n in a short run, without idle nodes",
         )?;
 
         let is_share = |share: Option<f64>| share.is_none_or(|share| (0.0..=1.0).contains(&share));
@@ -322,6 +330,8 @@ impl Options {
             Some(ExtraRun::Restarts) => ", with restarts",
             Some(ExtraRun::StaleReads) => ", with overlapping requests and stale reads",
             Some(ExtraRun::DirtyReads) => ", with one register and reordered messages",
+            Some(ExtraRun::Short(_)) => ", with a fault at each step in turn",
+            Some(ExtraRun::IdleReader) => ", with a node that only reads",
             None if challenge.runs(0).len() == 1 => "",
             None if self.nemesis.contains(&NemesisKind::Partition) => ", with partitions",
             None => ", without partitions",
@@ -392,6 +402,8 @@ pub enum SeqKv {
     Strict,
     /// The most inconvenient answer that sequential consistency allows.
     Adversary,
+    /// Maelstrom's store without luck: a node that only reads never advances.
+    Lazy,
 }
 
 /// The delivery guarantee of a queue. It determines how workers take jobs, and which anomalies are errors.
@@ -481,7 +493,7 @@ macro_rules! named {
 pub(crate) use named;
 
 named!(LatencyDistribution { "constant" => Self::Constant, "uniform" => Self::Uniform, "exponential" => Self::Exponential });
-named!(SeqKv { "maelstrom" => Self::Maelstrom, "strict" => Self::Strict, "adversary" => Self::Adversary });
+named!(SeqKv { "maelstrom" => Self::Maelstrom, "strict" => Self::Strict, "adversary" => Self::Adversary, "lazy" => Self::Lazy });
 
 named!(NemesisKind {
     "partition" => Self::Partition,

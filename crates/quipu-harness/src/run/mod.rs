@@ -3,8 +3,10 @@
 pub mod explore;
 mod fault_nodes;
 mod nemesis;
+pub mod placement;
 #[cfg(not(target_family = "wasm"))]
 pub mod program;
+pub mod reliance;
 mod runner;
 pub mod saved;
 pub mod search;

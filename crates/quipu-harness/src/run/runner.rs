@@ -5,6 +5,7 @@
 //! *probe* is an additional final operation of a thorough run ([`Options::thorough`]).
 
 mod rounds;
+mod short_run;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -68,7 +69,7 @@ pub fn run(
 
     runner.run_load();
     runner.recover(matches!(plan, Plan::Random));
-    // The extra runs of challenge 4 end with rounds of adds and reads, whose last reads are the final reads.
+    // Most extra runs end with rounds of updates and reads, whose last reads are the final reads.
     if !matches!(plan, Plan::Script(_)) && runner.run_rounds(&mut rng) {
         return Ok(runner.finish());
     }
@@ -339,7 +340,7 @@ impl<'a> Runner<'a> {
         self.phase = phase;
         let until = self.world.now() + span;
         while self.world.now() < until && !self.interrupted {
-            // Only late answers can arrive now, for clients that have given up.
+            self.time_out_due(self.world.now());
             self.advance([Some(until), None, None]);
         }
     }

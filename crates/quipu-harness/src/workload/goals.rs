@@ -3,11 +3,12 @@
 //! A [`Goal`] pairs a demand with a measurement of the run. Some goals only report a number, and have no verdict.
 
 mod counter;
+mod short_run;
 
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 use super::kafka::{COMMITS_KEPT, COMMITS_SHARED, COMMITTED_OFFSETS};
-use super::transactions::{ABSENT_REGISTERS, REPLICATION, WRITE_CYCLES};
+use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES};
 use crate::check::reads::FINAL_READS_PRESENT;
 use crate::check::{Checked, Goal, Validity};
 use crate::history::{Challenge, ExtraRun, Options, Run, Workload};
@@ -37,6 +38,11 @@ pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
         Some(ExtraRun::Restarts) => vec![meter.restart_goal()],
         Some(ExtraRun::StaleReads) => meter.stale_read_goals(),
         Some(ExtraRun::DirtyReads) => vec![meter.committed_reads()],
+        Some(ExtraRun::IdleReader) => return,
+        Some(ExtraRun::Short(_)) => {
+            let goals = meter.short_run_goals();
+            return checked.apply_goals(goals);
+        }
     };
     goals.extend(meter.workload_goals());
     goals.extend(meter.challenge_goals(challenge));
@@ -205,10 +211,13 @@ impl Meter<'_> {
                         "a missing key reads as null",
                         "wrong read",
                     ),
+                    self.own_writes(),
                     self.write_cycles(),
                 ]
             }
-            Challenge::ReadUncommitted | Challenge::ReadCommitted => vec![self.write_cycles()],
+            Challenge::ReadUncommitted | Challenge::ReadCommitted => {
+                vec![self.own_writes(), self.write_cycles()]
+            }
             _ => Vec::new(),
         }
     }
@@ -262,6 +271,14 @@ impl Meter<'_> {
             demand,
             counted(finding.kinds.len(), "violation"),
             Some(finding.validity),
+        )
+    }
+
+    fn own_writes(&self) -> Goal {
+        self.goal_from_violations(
+            OWN_WRITES,
+            "a transaction reads its own writes",
+            "wrong read",
         )
     }
 

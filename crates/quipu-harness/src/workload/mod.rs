@@ -27,6 +27,7 @@ mod queue;
 mod replicated_tests;
 mod rules;
 mod set;
+pub(crate) mod short_run;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -1,6 +1,7 @@
 //! `txn-list-append` and `txn-rw-register`: transactions over lists or registers, checked against consistency models.
 
 mod maelstrom;
+mod own_writes;
 mod replication;
 
 use quipu_histories::transaction::{
@@ -16,6 +17,7 @@ use super::{ClientView, Generator, Rules, with_type_mismatch};
 use crate::check::reads::MIN_ANSWERS;
 use crate::check::{Finding, Incarnations, Link, Proof, ReadCheck, Validity};
 use crate::history::{Action, Operation, Options, Outcome};
+pub(super) use own_writes::OWN_WRITES;
 pub(super) use replication::REPLICATION;
 
 /// The name of the check that an absent register reads as null.
@@ -151,11 +153,15 @@ impl Rules for Transactions {
                 check.record(index, (*value != Value::Null).then(text));
             }
         }
-        [check, self.write_cycles(incarnations.options(), history)]
-            .into_iter()
-            .filter(|check| check.violations > 0)
-            .chain(replication::check(incarnations, history))
-            .collect()
+        [
+            check,
+            self.write_cycles(incarnations.options(), history),
+            own_writes::check(history),
+        ]
+        .into_iter()
+        .filter(|check| check.violations > 0)
+        .chain(replication::check(incarnations, history))
+        .collect()
     }
 
     fn probes(&self, options: &Options, history: &[Operation], node: u16) -> Vec<Action> {

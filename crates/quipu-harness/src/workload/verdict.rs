@@ -7,7 +7,7 @@ use quipu_sim::Fault;
 
 use super::kafka::{COMMITS_KEPT, COMMITS_SHARED};
 use super::lin_kv::CAS_REFUSALS;
-use super::transactions::{ABSENT_REGISTERS, REPLICATION, WRITE_CYCLES};
+use super::transactions::{ABSENT_REGISTERS, OWN_WRITES, REPLICATION, WRITE_CYCLES};
 use super::{COMMITTED_OFFSETS, RELEASED, counter, rules};
 use crate::check::{Checked, Finding, Incarnations, ReadCheck, Stats, Validity, reads, stats};
 use crate::history::{Operation, Options};
@@ -84,6 +84,7 @@ fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'
                 "final-reads-agree" => "final reads differ",
                 "every-node-answers" => "a node never answers",
                 ABSENT_REGISTERS => "an absent register has a value",
+                OWN_WRITES => "a transaction does not see its own operations",
                 WRITE_CYCLES => "transactions mixed their writes (G0)",
                 "well-formed-replies" => "a reply has the wrong form",
                 "requests-served" => "a node refuses nearly all requests",

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Node, Reply, Request, Time};
-use quipu_sim::{Fault, NetworkStats, Probes, TraceEvent};
+use quipu_sim::{Fault, NetworkStats, PlacedFault, Probes, TraceEvent};
 
 use crate::history::{Bodies, Mistake, ReplyError, StderrTail};
 pub use hash_seeds::HashSeeds;
@@ -46,6 +46,15 @@ pub trait World {
 
     /// Injects a fault now.
     fn inject(&mut self, fault: &Fault);
+
+    /// Places a fault at a later message. A kill only silences its nodes, and the caller injects the crash. It has no
+    /// effect on servers.
+    fn place(&mut self, _fault: PlacedFault) {}
+
+    /// The time at which the placed fault struck, if it has.
+    fn struck_at(&self) -> Option<Time> {
+        None
+    }
 
     /// Sends a JSON body in the name of the node `from`, which does not learn of it. A scene of the course's grader
     /// uses this to repeat or delay a message. It has no effect on servers, which do not exchange JSON.

@@ -9,8 +9,8 @@ use quipu_maelstrom::{
 };
 use quipu_node::{PeerMessage, Request, RpcId, Time, Value};
 use quipu_sim::{
-    Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, Probes, SeqKvModel, Sim,
-    SimConfig, TraceEvent,
+    Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, PlacedFault, Probes,
+    SeqKvModel, Sim, SimConfig, TraceEvent,
 };
 
 use super::{Arrival, MakeNode, World, label};
@@ -72,6 +72,7 @@ pub const fn seq_kv_model(seq_kv: SeqKv) -> SeqKvModel {
         SeqKv::Maelstrom => SeqKvModel::Maelstrom,
         SeqKv::Strict => SeqKvModel::Strict,
         SeqKv::Adversary => SeqKvModel::Adversary,
+        SeqKv::Lazy => SeqKvModel::Lazy,
     }
 }
 
@@ -106,6 +107,14 @@ impl World for VirtualWorld {
 
     fn inject(&mut self, fault: &Fault) {
         self.sim.inject(fault);
+    }
+
+    fn place(&mut self, fault: PlacedFault) {
+        self.sim.place(fault);
+    }
+
+    fn struck_at(&self) -> Option<Time> {
+        self.sim.struck_at()
     }
 
     fn send_as(&mut self, from: u16, to: u16, body: &str) {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_harness::history::NemesisKind;
+use quipu_harness::history::{NemesisKind, SeqKv};
 use quipu_sim::Distribution;
 use serde::Deserialize;
 
@@ -73,9 +73,9 @@ pub(super) enum Requirement {
 /// The reason why a node misses a requirement, if it does.
 type Reason = Result<Option<String>, SubjectError>;
 
-/// The reasons why a node misses the requirements that a task lists. A task with several nodes also implies separate
+/// The requirements that a task lists or implies. A task with several nodes also implies separate
 /// memory and, depending on its faults and stores, tolerance of lost, duplicated and reordered messages.
-pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, SubjectError> {
+pub(super) fn of_task(stage: &Stage<'_>, rules: &Rules) -> BTreeSet<Requirement> {
     let options = &rules.options;
     let implied = [
         (Requirement::SeparateMemory, true),
@@ -93,11 +93,15 @@ pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, Sub
     let implied = implied
         .into_iter()
         .filter(|(_, applies)| *applies && options.node_count > 1);
-    let mut all: BTreeSet<_> = implied
+    implied
         .map(|(name, _)| name)
         .chain(rules.requires.iter().copied())
-        .collect();
+        .collect()
+}
 
+/// The reasons why a node misses the requirements of a task.
+pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, SubjectError> {
+    let mut all = of_task(stage, rules);
     let mut reasons = Vec::new();
     while let Some(requirement) = all.pop_first() {
         let Some(reason) = requirement.check(stage)? else {
@@ -231,7 +235,7 @@ const PARTITION: f64 = 15.0;
 /// The seconds that nodes get to recover at the first attempts.
 const RECOVERIES: [f64; 2] = [1.5, 12.0];
 /// The seconds that they get at the last attempt.
-const SLOW_RECOVERY: f64 = 180.0;
+pub(super) const SLOW_RECOVERY: f64 = 180.0;
 
 /// Finds a relevant pair of nodes in which the reader still misses the writer's update long after the time
 /// `healed_at`, which is in seconds. Short waits are tried first, because most nodes pass them.
@@ -327,9 +331,15 @@ fn stale_read(stage: &Stage<'_>) -> Reason {
             is_cut,
             expected: Expected::All,
         };
-        if let Some(read) = load.missed_add(stage, stage.cluster(1.0))? {
+        // On Maelstrom's own store, a node that reads often enough is almost always lucky.
+        let cluster = Cluster {
+            seq_kv: SeqKv::Lazy,
+            ..stage.cluster(1.0)
+        };
+        if let Some(read) = load.missed_add(stage, cluster)? {
             return Ok(Some(format!(
-                "{read}. A read must also include the adds of other nodes."
+                "{read}. A read must also include the adds of other nodes. In this run, the store showed a node \
+                 nothing new until that node changed something, so reading again does not help."
             )));
         }
     }

@@ -10,7 +10,9 @@ use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use quipu_harness::history::{NemesisKind, Options};
+use quipu_harness::check::Checked;
+use quipu_harness::history::{NemesisKind, Options, Plan, Run};
+use quipu_harness::run::world_seed;
 use quipu_node::Service;
 use quipu_sim::Endpoint;
 use serde_json::{Value as Json, json};
@@ -85,14 +87,26 @@ impl<'a> Stage<'a> {
         cluster: Cluster,
         script_fn: impl FnOnce(&mut Player<'_>) -> T,
     ) -> Result<(T, Recording), SubjectError> {
-        self.scenes.set(self.scenes.get() + 1);
-        (self.on_scene)(self.scenes.get());
+        self.count_scene();
         scene::play(self.subject, cluster, |player| {
             if !self.has_stores() {
                 self.cut_stores(player);
             }
             script_fn(player)
         })
+    }
+
+    /// Runs and checks a short test with a trace. It counts as a scene. Further runs are possible after an error.
+    pub(super) fn run(&self, options: &Options) -> Result<(Run, Checked), SubjectError> {
+        self.count_scene();
+        self.subject
+            .run(options, &Plan::Random, world_seed(options.seed), true)
+            .inspect_err(|_| self.subject.forget_error())
+    }
+
+    fn count_scene(&self) {
+        self.scenes.set(self.scenes.get() + 1);
+        (self.on_scene)(self.scenes.get());
     }
 
     /// Schedules `action`, which is [`Action::Cut`] or [`Action::Heal`], for every link between nodes.

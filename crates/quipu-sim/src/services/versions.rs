@@ -9,7 +9,7 @@
 //! an old state and, later, an even older state.
 //!
 //! States are not stored as maps. Each key has a list of its versions with the states that created them, pruned to what
-//! the last 32 states need. A request costs a logarithm of the number of keys and at most 32 steps back.
+//! the kept states need. A request takes logarithmic time.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,6 +29,8 @@ pub(super) enum Lookback {
     Wraps,
     /// States that are no longer kept are not picked: sequentially consistent.
     Clamped,
+    /// All states are kept, and the caller stays on its own instead of drawing one: sequentially consistent.
+    Unlimited,
 }
 
 /// The store.
@@ -72,9 +74,12 @@ impl Versions {
             };
         };
 
-        // First try the request on a random state. The modulo is Maelstrom's ring; it matters only with `Wraps`.
-        let picked = self.pick_state(caller, rng);
-        let state = self.newest - (self.newest - picked) % STATES;
+        // First try the request on a random state. The modulo is Maelstrom's ring.
+        let picked = self.pick_state(caller, key, request, rng);
+        let state = match self.lookback {
+            Lookback::Wraps => self.newest - (self.newest - picked) % STATES,
+            Lookback::Clamped | Lookback::Unlimited => picked,
+        };
         let held = self.value_in(key, state);
         let evaluation = evaluate(held, request);
         if evaluation.changed_value(held).is_none() {
@@ -118,27 +123,37 @@ impl Versions {
     }
 
     /// Draws a state between the one that the caller saw last and the newest.
-    fn pick_state(&self, caller: Endpoint, rng: &mut Rng) -> u64 {
+    fn pick_state(&self, caller: Endpoint, key: &Value, request: &KvRequest, rng: &mut Rng) -> u64 {
         let seen = self.callers.get(&caller).copied().unwrap_or(0);
         let oldest = match self.lookback {
             Lookback::Wraps => seen,
             Lookback::Clamped => seen.max(self.oldest_kept()),
+            Lookback::Unlimited if self.is_blocked_in(seen, key, request) => self.newest,
+            Lookback::Unlimited => return seen,
         };
         oldest + rng.below(self.newest - oldest + 1)
     }
 
+    /// True if `state` refuses a swap that would change the newest state. A caller that waits for a lock by repeating
+    /// such a swap must get it eventually.
+    fn is_blocked_in(&self, state: u64, key: &Value, request: &KvRequest) -> bool {
+        let latest = self.value_in(key, self.newest);
+        evaluate(self.value_in(key, state), request).answer.is_err()
+            && evaluate(latest, request).changed_value(latest).is_some()
+    }
+
     const fn oldest_kept(&self) -> u64 {
-        (self.newest + 1).saturating_sub(STATES)
+        match self.lookback {
+            Lookback::Wraps | Lookback::Clamped => (self.newest + 1).saturating_sub(STATES),
+            Lookback::Unlimited => 0,
+        }
     }
 
     /// The value of a key in a state.
     fn value_in(&self, key: &Value, state: u64) -> Option<&Value> {
         let versions = self.keys.get(key)?;
-        versions
-            .iter()
-            .rev()
-            .find(|(since, _)| *since <= state)
-            .map(|(_, value)| value)
+        let count = versions.partition_point(|(since, _)| *since <= state);
+        versions.get(count.checked_sub(1)?).map(|(_, value)| value)
     }
 
     /// Adds a version of a key for the newest state, and prunes the versions that no kept state needs.

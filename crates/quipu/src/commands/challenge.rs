@@ -2,7 +2,11 @@
 
 mod attempt;
 mod progress;
+mod reliance;
+mod search;
 mod seeds;
+mod shrink;
+mod story;
 
 use std::path::PathBuf;
 
@@ -27,7 +31,8 @@ use seeds::Tally;
 /// Runs your program with the challenge's official options. Besides Maelstrom's checks, it enforces what the
 /// challenge's text demands, such as the limits on messages and latency, and prints each goal beside the
 /// measured value. A challenge with partitions always gets one under load. Challenge 4 has two more runs: one
-/// restarts the nodes, and one provokes overlapping requests and stale reads.
+/// restarts the nodes, and one provokes overlapping requests and stale reads. Short runs then place each of the
+/// challenge's faults at each message in turn. Challenge 4 ends by saying what the counter relies on.
 ///
 /// Without --bin, it runs Quipu's own solution. Without a number, it lists the challenges with their last
 /// results.
@@ -122,9 +127,16 @@ impl ChallengeCommand {
         subject.check(workload)?;
 
         interrupt::listen();
-        let (attempt, outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
+        let (attempt, mut outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
+        let reliance = reliance::find(&attempt, &outcome);
+        if interrupt::is_requested() && outcome.code == 0 {
+            outcome.code = INTERRUPTED;
+        }
 
         let mut report = attempt.report(&outcome);
+        if challenge == Challenge::Counter {
+            reliance::add_to_report(reliance.as_ref(), &mut report);
+        }
         if let Some(tally) = &tally {
             report["seeds"] = tally.to_json();
         }
@@ -161,8 +173,9 @@ impl ChallengeCommand {
                 directory.unwrap_or(".")
             ));
         }
+        let remarks = reliance.iter().flat_map(reliance::Finding::lines).collect();
         outcome
-            .conclusion(challenge)
+            .conclusion(challenge, remarks)
             .into_iter()
             .for_each(print_line);
         Ok(outcome.code)

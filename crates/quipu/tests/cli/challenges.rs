@@ -154,6 +154,59 @@ fn the_rounds_of_challenge_4_replay() {
 }
 
 #[test]
+fn challenge_4_says_what_a_counter_relies_on_with_a_run_that_replays() {
+    let dir = TempDir::new();
+    let report = dir.quipu("challenge 4 --node slots --seed 1 --json").json();
+    assert_eq!(report["result"], "passed");
+    assert_eq!(report["relies_on"], "maelstrom-store");
+    assert!(
+        dir.read("store/latest/results.edn")
+            .ends_with(":valid? true}\n")
+    );
+
+    let command = report["relies_on_run"]["command"].as_str().unwrap();
+    assert_eq!(
+        dir.quipu(command.strip_prefix("quipu").unwrap()).code,
+        Some(1)
+    );
+}
+
+#[test]
+fn a_failure_is_followed_by_a_short_one_that_replays() {
+    let dir = TempDir::new();
+    let outcome = dir.quipu("challenge 4 --seed 1 --node lossy");
+    assert!(
+        outcome.stdout.contains("The same kind of failure in"),
+        "{outcome:?}"
+    );
+
+    let replayed = dir.quipu(outcome.line("replay").strip_prefix("quipu").unwrap());
+    assert_eq!(replayed.code, Some(1), "{replayed:?}");
+}
+
+#[test]
+#[ignore = "needs node"]
+fn a_program_that_acknowledges_before_it_stores_is_killed_in_between() {
+    let dir = TempDir::new();
+    dir.quipu("new 4 --lang js counter");
+    let solution = dir.quipu("check counter --solution").stdout;
+    let hasty = solution.replace("await change(cx, event.delta)", "change(cx, event.delta)");
+    fs::write(dir.path("counter/node.js"), hasty).unwrap();
+
+    let outcome = dir.quipu("challenge 4 --seed 1 --virtual --bin counter/runtime/main.js");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert!(
+        outcome
+            .line("fails when")
+            .starts_with("n0 is killed right after it sends `add_ok`"),
+        "{outcome:?}"
+    );
+
+    let replayed = dir.quipu(outcome.line("replay").strip_prefix("quipu").unwrap());
+    assert_eq!(replayed.line("missed"), outcome.line("missed"));
+}
+
+#[test]
 fn a_write_cycle_fails_only_where_quipu_is_stricter_than_maelstrom() {
     let dir = TempDir::new();
     let history = "\

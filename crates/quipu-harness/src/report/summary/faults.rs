@@ -33,7 +33,14 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
             TraceKind::Lost(LossCause::Down),
             "sent to a node that was down",
         ),
-        (TraceKind::Lost(LossCause::Loss), "lost at random"),
+        (
+            TraceKind::Lost(LossCause::Loss),
+            if options.placed_fault().is_some() {
+                "lost"
+            } else {
+                "lost at random"
+            },
+        ),
         (TraceKind::Duplicated, "duplicated"),
     ] {
         let count = run.trace.iter().filter(|event| event.kind == kind).count();

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quipu_node::Rng;
-use quipu_sim::Fault;
+use quipu_sim::{Fault, Partition};
 
 use super::Runner;
 use crate::history::{Action, ExtraRun, Operation, Phase};
@@ -39,6 +39,31 @@ const WAITS: [(f64, u32); 4] = [(0.0, 30), (0.1, 15), (0.3, 15), (1.0, 12)];
 /// ends, so these rounds are no harder for it.
 const BURST: u32 = 4;
 
+/// The rounds of [`ExtraRun::IdleReader`]: the worker that adds, the one that reads, and the obstacle between them.
+///
+/// The first pair repeats, because a fence with a constant value works once.
+const IDLE_READER_ROUNDS: [(u32, u32, Obstacle); 9] = [
+    (0, 1, Obstacle::None),
+    (0, 1, Obstacle::None),
+    (0, 1, Obstacle::None),
+    (1, 2, Obstacle::None),
+    (1, 0, Obstacle::None),
+    (2, 0, Obstacle::None),
+    (2, 1, Obstacle::None),
+    (0, 2, Obstacle::Partition),
+    (0, 1, Obstacle::Restart),
+];
+
+/// A fault that keeps a reader from learning of an add from its peers, so that it may have to ask the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    None,
+    /// The reader is cut off during the add.
+    Partition,
+    /// All nodes restart after the add.
+    Restart,
+}
+
 /// The reads of all nodes at one time, as indices into the history.
 type Reading = Range<usize>;
 
@@ -48,6 +73,11 @@ impl Runner<'_> {
         let last = match self.options.extra_run {
             Some(ExtraRun::Restarts) => self.restart_rounds(rng),
             Some(ExtraRun::StaleReads) => self.stale_rounds(rng),
+            Some(ExtraRun::IdleReader) => self.idle_reader_rounds(rng),
+            Some(ExtraRun::Short(plan)) => {
+                self.run_short(plan);
+                return true;
+            }
             Some(ExtraRun::DirtyReads) | None => return false,
         };
         if !self.interrupted {
@@ -109,6 +139,55 @@ impl Runner<'_> {
         reading
     }
 
+    /// Adds at one node and reads another, for each of [`IDLE_READER_ROUNDS`]. Stops at the first read that is not
+    /// correct after the quiet time. Returns the last read.
+    ///
+    /// The other nodes are not read, because their requests to the store could bring the reader up to date.
+    fn idle_reader_rounds(&mut self, rng: &mut Rng) -> Reading {
+        let workers = self.options.workers();
+        let quiet = self.options.quiet_span();
+        let mut waits = WAITS.iter().skip(1).map(|(share, _)| quiet.mul_f64(*share));
+        let mut wait = Duration::ZERO;
+
+        let mut reading = 0..0;
+        for (writer, reader, obstacle) in IDLE_READER_ROUNDS {
+            let reader = reader % workers;
+            self.add_behind(obstacle, writer % workers, reader, rng);
+            self.wait(Phase::Quiet, wait);
+            reading = self.read(&[reader]);
+
+            if !self.is_correct(&reading) && wait < quiet {
+                self.wait(Phase::Quiet, quiet.saturating_sub(wait));
+                reading = self.read(&[reader]);
+                wait = waits.next().unwrap_or(quiet);
+            }
+            if !self.is_correct(&reading) || self.interrupted {
+                break;
+            }
+        }
+        reading
+    }
+
+    /// Lets `writer` add, with an obstacle between its node and that of `reader`.
+    fn add_behind(&mut self, obstacle: Obstacle, writer: u32, reader: u32, rng: &mut Rng) {
+        if obstacle == Obstacle::Partition {
+            let node = self.options.node_of(reader);
+            let partition = Partition::isolating(&[node], self.options.node_count);
+            self.inject(Fault::Partition(partition));
+        }
+        self.add(writer, rng);
+
+        match obstacle {
+            Obstacle::None => {}
+            Obstacle::Partition => {
+                self.wait(Phase::Load, DOWNTIME);
+                self.inject(Fault::Heal);
+                self.healed = self.world.now();
+            }
+            Obstacle::Restart => self.restart_all(),
+        }
+    }
+
     /// Kills all nodes, erases their disks, and starts them again.
     fn restart_all(&mut self) {
         self.wait(Phase::Load, DELAY_BEFORE_KILL);
@@ -118,6 +197,11 @@ impl Runner<'_> {
 
         let nodes: Vec<_> = (0..self.options.node_count).collect();
         self.inject(Fault::Kill(nodes.clone()));
+        self.restart_empty(nodes);
+    }
+
+    /// Starts killed nodes again after [`DOWNTIME`], with empty disks, and waits until they are initialized.
+    pub(super) fn restart_empty(&mut self, nodes: Vec<u16>) {
         self.wait(Phase::Recovery, DOWNTIME);
         for node in &nodes {
             self.world.erase_disk(*node);
@@ -160,11 +244,15 @@ impl Runner<'_> {
     }
 
     fn read_all(&mut self) -> Reading {
+        self.read(&self.readers())
+    }
+
+    fn read(&mut self, workers: &[u32]) -> Reading {
         let first = self.history.len();
         if !self.interrupted {
             self.phase = Phase::FinalReads;
-            for worker in self.readers() {
-                self.invoke(worker, Action::Read, false);
+            for worker in workers {
+                self.invoke(*worker, Action::Read, false);
             }
             self.drain();
         }

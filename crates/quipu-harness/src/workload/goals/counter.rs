@@ -75,10 +75,15 @@ impl Meter<'_> {
         }
 
         let when = format!("after {}", counted(restarts, "restart"));
+        self.stateless_goal(&when)
+    }
+
+    /// The goal that the final reads are right despite restarts, which `when` describes.
+    pub(super) fn stateless_goal(&self, when: &str) -> Goal {
         self.goal_from_final_reads(
             "stateless",
             "nodes are stateless: a restart loses no add",
-            &when,
+            when,
         )
     }
 

@@ -48,7 +48,7 @@ impl ProcessWorld {
 
         let state = &mut self.nodes[usize::from(node)].incarnations[incarnation];
         state.lines += 1;
-        if state.is_ignored {
+        if state.is_ignored || self.network.is_silenced(Endpoint::Node(node)) {
             return;
         }
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use quipu_maelstrom::{Init, ReplyShape, encode_init, encode_request};
 use quipu_node::{NodeId, Request, Rng, Time};
-use quipu_sim::{Endpoint, Fault, Network, NetworkStats, Probes, Services, TraceEvent, TraceKind};
+use quipu_sim::{
+    Endpoint, Fault, Network, NetworkStats, PlacedFault, Probes, Services, TraceEvent, TraceKind,
+};
 
 use super::budget::Budget;
 use super::children::{ChildEvent, ChildEventKind};
@@ -488,6 +490,14 @@ impl World for ProcessWorld {
             Fault::Slow => self.network.set_slow(true),
             Fault::Fast => self.network.set_slow(false),
         }
+    }
+
+    fn place(&mut self, fault: PlacedFault) {
+        self.network.place(fault);
+    }
+
+    fn struck_at(&self) -> Option<Time> {
+        self.network.struck_at()
     }
 
     fn send_as(&mut self, from: u16, to: u16, body: &str) {

@@ -46,7 +46,7 @@ fn missed_goals(number: &str, make: &MakeNode) -> Vec<&'static str> {
     missed
 }
 
-fn built_in(kind: NodeKind, change: fn(&mut Settings)) -> MakeNode {
+pub(crate) fn built_in(kind: NodeKind, change: fn(&mut Settings)) -> MakeNode {
     let mut settings = Settings::default();
     change(&mut settings);
     Arc::new(move || BuiltIn::from(kind).build(&settings))

@@ -68,6 +68,35 @@ fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
 }
 
 #[test]
+fn missing_an_own_write_fails_challenge_6_although_maelstrom_allows_it() {
+    for challenge in [
+        Challenge::SingleNodeTransactions,
+        Challenge::ReadUncommitted,
+        Challenge::ReadCommitted,
+    ] {
+        let options = Options {
+            time_limit: 1,
+            ..challenge.runs(1).swap_remove(0)
+        };
+        let (_, checked) = simulate(
+            &options,
+            &Plan::Random,
+            world_seed(1),
+            &node(reads_first),
+            false,
+        )
+        .expect("a run");
+
+        let goal = checked.goals.iter().find(|goal| goal.name == "own-writes");
+        assert_eq!(
+            (goal.and_then(|goal| goal.validity), checked.maelstrom),
+            (Some(Validity::Invalid), Validity::Valid),
+            "{challenge}"
+        );
+    }
+}
+
+#[test]
 fn a_write_that_is_not_replicated_is_followed_to_its_message() {
     let options = Options {
         time_limit: 2,

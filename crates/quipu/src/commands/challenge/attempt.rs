@@ -5,11 +5,13 @@
 
 use std::path::{Path, PathBuf};
 
-use quipu_harness::check::{Goal, Validity};
-use quipu_harness::history::{Challenge, ExtraRun, Options};
+use quipu_harness::check::{Checked, Goal, Validity};
+use quipu_harness::history::{Challenge, ExtraRun, Options, Run};
 use quipu_harness::report::results;
+use quipu_harness::run::placement::FaultSearch;
 use serde_json::{Value as Json, json};
 
+use super::{search, shrink};
 use crate::commands::report::{CRASH, Style, run_dir_path};
 use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
 use crate::exit::Exit;
@@ -49,10 +51,15 @@ pub(super) struct Outcome {
     pub unmet: Vec<Goal>,
     /// The results of the runs.
     results: Vec<Json>,
+    /// The directory whose subdirectories hold the short runs. They stay out of `store/latest`, which scripts read.
+    pub directory: PathBuf,
+    /// The result of the search with placed faults, or null if there was none.
+    search: Json,
 }
 
 impl Attempt<'_> {
     /// Executes the runs, until one crashes or is interrupted. Skips the extra runs once a history was not valid.
+    /// If all are valid, the search with placed faults follows.
     ///
     /// `out` replaces the default directory. `repeat` applies only to the first run.
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
@@ -62,6 +69,8 @@ impl Attempt<'_> {
             maelstrom: None,
             unmet: Vec::new(),
             results: Vec::new(),
+            directory: out.map_or_else(|| self.directory(None, 0), Path::to_owned),
+            search: Json::Null,
         };
         let mut worst = Validity::Valid;
         let mut has_invalid_history = false;
@@ -91,15 +100,53 @@ impl Attempt<'_> {
             if code != checked.verdict.exit_code() {
                 return Outcome { code, ..outcome };
             }
+            if output == Output::Summary && !has_invalid_history {
+                shrink::print_shortest(self.subject, &tested, &outcome.directory.join("shrunk"));
+            }
             worst = worst.max(checked.verdict);
             has_invalid_history |=
                 checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
 
-        Outcome {
-            code: worst.exit_code(),
-            ..outcome
+        outcome.code = worst.exit_code();
+        if worst == Validity::Valid
+            && let Err(error) = self.place_faults(output, &mut outcome)
+        {
+            outcome.code = CRASH;
+            outcome.error = Some(error);
         }
+        outcome
+    }
+
+    /// Searches with placed faults if the challenge has faults, and adds the result to `outcome`.
+    fn place_faults(&self, output: Output, outcome: &mut Outcome) -> Result<(), Exit> {
+        let Some(plan) = FaultSearch::of_challenge(&self.runs, self.subject.is_real_time()) else {
+            return Ok(());
+        };
+
+        let directory = outcome.directory.join("placed-fault");
+        let found = search::run(self, &plan, &directory, output)?;
+        outcome.search = found.report;
+        if let Some((options, tested)) = found.failure {
+            outcome.record_run(&options, &tested);
+            outcome.code = tested.report(&options).exit_code();
+        }
+        Ok(())
+    }
+
+    /// Executes one of several short runs that share a directory. `last` keeps it for its report.
+    pub(super) fn run_short(
+        &self,
+        options: &Options,
+        directory: &Path,
+        last: &mut Option<(Options, CompletedTest)>,
+    ) -> Result<(Run, Checked), Exit> {
+        let tested =
+            self.subject
+                .run_as(self.command.clone(), options, Some(directory), Repeat::Once)?;
+        let result = (tested.run.clone(), tested.checked.clone());
+        *last = Some((options.clone(), tested));
+        Ok(result)
     }
 
     /// The report of the attempt, as `--json` prints it.
@@ -114,6 +161,7 @@ impl Attempt<'_> {
             "seed": self.seed,
             "command": self.command,
             "runs": outcome.results,
+            "placed-faults": outcome.search,
         })
     }
 
@@ -143,8 +191,8 @@ impl Attempt<'_> {
                     if index > 0 { "\n" } else { "" },
                     Paint::of_stdout().bold(&heading)
                 ));
-                if let Some(extra_run) = options.extra_run {
-                    print_line(description(extra_run));
+                if let Some(text) = options.extra_run.and_then(description) {
+                    print_line(text);
                 }
                 print_line("");
             }
@@ -172,7 +220,7 @@ impl Attempt<'_> {
             Some(ExtraRun::StaleReads) => "stale-reads",
             Some(ExtraRun::DirtyReads) => "dirty-reads",
             None if index > 0 => "partition",
-            None => "",
+            Some(ExtraRun::IdleReader | ExtraRun::Short(_)) | None => "",
         };
         let official_count = self
             .runs
@@ -194,8 +242,8 @@ impl Attempt<'_> {
 }
 
 impl Outcome {
-    /// Returns the last lines of the output: both verdicts, the unmet goals with advice, and the result.
-    pub(super) fn conclusion(&self, challenge: Challenge) -> Vec<String> {
+    /// Returns the last lines of the output: both verdicts, the unmet goals with advice, `remarks`, and the result.
+    pub(super) fn conclusion(&self, challenge: Challenge, remarks: Vec<String>) -> Vec<String> {
         let (validity, result) = match self.code {
             0 => (Validity::Valid, "passed"),
             1 => (Validity::Invalid, "failed"),
@@ -234,6 +282,7 @@ impl Outcome {
                 lines.push(format!("{:13}{advice}", ""));
             }
         }
+        lines.extend(remarks);
         lines.push(
             Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {result}.")),
         );
@@ -292,8 +341,8 @@ pub(super) const fn result_name(code: u8) -> &'static str {
 }
 
 /// Describes a run that Maelstrom does not have.
-const fn description(run: ExtraRun) -> &'static str {
-    match run {
+const fn description(run: ExtraRun) -> Option<&'static str> {
+    Some(match run {
         ExtraRun::Restarts => {
             "Between adds, all nodes are killed. They start with empty directories, and receive `init` again."
         }
@@ -303,7 +352,8 @@ const fn description(run: ExtraRun) -> &'static str {
         ExtraRun::DirtyReads => {
             "Transactions often write the same register twice, and messages overtake each other."
         }
-    }
+        ExtraRun::IdleReader | ExtraRun::Short(_) => return None,
+    })
 }
 
 /// Returns the usual fix for a missed goal, unless the goal's own text implies it.
@@ -311,13 +361,22 @@ fn advice(goal: &str) -> Option<&'static str> {
     Some(match goal {
         "seq-kv-requests" => "Keep the count in seq-kv, not in memory or in another store.",
         "stateless" => {
-            "Store each add before `add_ok`. Do not overwrite a key at `init`, or with a total from memory."
+            "Store each add, and await the store's answer, before `add_ok`. Do not overwrite a key at `init`, or with a total from memory."
         }
         "overlapping-requests" => {
             "A node may receive an add while it still waits for the store on behalf of another."
         }
         "fresh-reads" => {
             "seq-kv may return an old value at any time, until the node changes something in the store."
+        }
+        "own-writes" => {
+            "Execute the operations of a transaction in order, each on the result of those before it."
+        }
+        "single-fault" => {
+            "Repeat a message until it is acknowledged, and make a repeated or late message harmless."
+        }
+        "recovery" => {
+            "Never wait without a timeout: an answer may be lost, and a killed node releases no lock."
         }
         "committed-reads" => {
             "Send all writes of a transaction in one message, and apply them in one step."

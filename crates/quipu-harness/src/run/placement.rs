@@ -1,0 +1,304 @@
+//! Places a fault at each message of a short run in turn, so that a verdict does not depend on lucky timing.
+//!
+//! A run without faults lists the messages. Each further run repeats it with one [`PlacedFault`]. A kill follows a
+//! message, because a step that sends nothing leaves no trace of a node that restarts empty. Runs of a single update
+//! come first, so the first failure is short without shrinking.
+
+use std::collections::BTreeSet;
+
+use quipu_node::Rng;
+use quipu_sim::{PlacedFault, PlacedKind, Recipient};
+
+use crate::check::{Checked, Validity};
+use crate::history::{
+    Action, Challenge, ExtraRun, LatencyDistribution, MistakeKind, NemesisKind, Options, Place,
+    Run, ShortRun, places,
+};
+use crate::workload::short_run;
+
+/// The latency in milliseconds. A request that a node sends just before a reply is still in transit at the kill.
+const LATENCY: u64 = 10;
+
+/// The seconds that the nodes of a challenge get to recover from a fault, enough for a long lease to expire.
+const CHALLENGE_QUIET_TIME: f64 = 30.0;
+
+/// A kind of fault that a task or a challenge requires its nodes to tolerate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Promise {
+    /// Nodes restart at any time, without their memory and their files.
+    Kills,
+    /// Messages between nodes are lost, as in a short partition.
+    Drops,
+    /// Messages between nodes arrive twice.
+    Duplicates,
+    /// Messages between nodes overtake each other.
+    Delays,
+    /// Requests to stores overtake each other.
+    StoreDelays,
+}
+
+impl Promise {
+    /// The fault that it allows at a message to this recipient.
+    const fn fault_at(self, to: Recipient) -> Option<PlacedKind> {
+        match (self, to) {
+            (Self::Kills, _) => Some(PlacedKind::Kill),
+            (Self::Drops, Recipient::Node(_)) => Some(PlacedKind::Drop),
+            (Self::Duplicates, Recipient::Node(_)) => Some(PlacedKind::Duplicate),
+            (Self::Delays, Recipient::Node(_)) | (Self::StoreDelays, Recipient::Store) => {
+                Some(PlacedKind::Delay)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Runs and checks a test with a trace. The seed of the world must be the same in each call.
+pub type Execute<'a, E> = &'a mut dyn FnMut(&Options) -> Result<(Run, Checked), E>;
+
+/// The parameters of a search.
+#[derive(Clone, Debug)]
+pub struct FaultSearch {
+    /// The options of the full test. Short runs keep its workload, its checks and its quiet time. Only a failing run
+    /// takes all of that time.
+    pub options: Options,
+    /// The faults to place.
+    pub promises: Vec<Promise>,
+    /// The preferred number of nodes. A program that fails with so few, even without a fault, gets those of `options`.
+    pub node_count: u16,
+    /// The limit on the number of runs times their nodes. Beyond it, the seed selects a sample of the faults.
+    pub max_starts: usize,
+    /// True if equal options give equal runs, as in virtual time.
+    pub is_repeatable: bool,
+}
+
+/// The result of a search.
+#[derive(Clone, Debug, Default)]
+pub struct Searched {
+    /// The number of faults that were tried.
+    pub tried: usize,
+    /// The number of faults that the limit excluded.
+    pub skipped: usize,
+    /// The run that failed or was interrupted. It is the last one that was executed.
+    pub failure: Option<Trial>,
+}
+
+/// An executed run.
+#[derive(Clone, Debug)]
+pub struct Trial {
+    /// The options, which include the placed fault.
+    pub options: Options,
+    /// The record.
+    pub run: Run,
+    /// The verdict.
+    pub checked: Checked,
+}
+
+impl Trial {
+    /// True if the run ends the search. A fault may hit the only operation of its kind, so `stats` does not count.
+    fn has_failed(&self) -> bool {
+        let Self {
+            options,
+            run,
+            checked,
+        } = self;
+        let mut findings = checked.findings.iter();
+
+        run.interrupted
+            || run.mistakes.iter().any(|it| it.kind == MistakeKind::Exited)
+            || findings.any(|it| it.validity == Validity::Invalid && it.name != "stats")
+            || (options.strict && checked.reads.iter().any(|check| check.violations > 0))
+    }
+}
+
+impl FaultSearch {
+    /// The search of a challenge with these runs. `None` if none of them has a fault.
+    pub fn of_challenge(runs: &[Options], is_real_time: bool) -> Option<Self> {
+        let is_partitioned = |run: &&Options| run.nemesis.contains(&NemesisKind::Partition);
+        let official = runs.iter().find(is_partitioned)?;
+        if short_run::rounds(official.workload).is_empty() {
+            return None;
+        }
+
+        let promises = match official.challenge? {
+            Challenge::Counter => vec![Promise::Kills, Promise::Drops],
+            Challenge::ReadCommitted => vec![Promise::Drops, Promise::Delays],
+            _ => vec![Promise::Drops],
+        };
+        Some(Self {
+            options: Options {
+                quiet_time: CHALLENGE_QUIET_TIME,
+                strict: false,
+                ..official.clone()
+            },
+            promises,
+            node_count: official.node_count.min(3),
+            max_starts: if is_real_time { 60 } else { 225 },
+            is_repeatable: !is_real_time,
+        })
+    }
+
+    /// Tries the faults until a run fails.
+    pub fn run<E>(&self, execute: Execute<'_, E>) -> Result<Searched, E> {
+        let mut searched = Searched::default();
+        if self.promises.is_empty() || short_run::rounds(self.options.workload).is_empty() {
+            return Ok(searched);
+        }
+
+        let mut node_count = self.node_count.min(self.options.node_count);
+        for is_minimal in [true, false] {
+            let plan = ShortRun {
+                is_minimal,
+                ends_early: true,
+                fault: None,
+            };
+            let baseline = self.baseline(node_count, plan, execute)?;
+            node_count = baseline.options.node_count;
+            if baseline.has_failed() {
+                searched.failure = Some(self.simplify(baseline, plan, execute)?);
+                break;
+            }
+
+            let runs = self.max_starts / usize::from(node_count);
+            let limit = if is_minimal {
+                runs / 4
+            } else {
+                runs.saturating_sub(searched.tried)
+            };
+            let (faults, skipped) = self.select_faults(&baseline, limit);
+            searched.skipped += skipped;
+
+            for fault in faults {
+                searched.tried += 1;
+                let plan = ShortRun {
+                    fault: Some(fault),
+                    ..plan
+                };
+                let trial = self.trial(node_count, plan, execute)?;
+                if trial.has_failed() {
+                    searched.failure = Some(self.simplify(trial, plan, execute)?);
+                    return Ok(searched);
+                }
+            }
+        }
+        Ok(searched)
+    }
+
+    /// Executes the run without a fault: on `node_count` nodes if it passes there, and otherwise on the full cluster.
+    fn baseline<E>(
+        &self,
+        node_count: u16,
+        plan: ShortRun,
+        execute: Execute<'_, E>,
+    ) -> Result<Trial, E> {
+        if node_count < self.options.node_count
+            && let Ok(small) = self.trial(node_count, plan, execute)
+            && !small.has_failed()
+        {
+            return Ok(small);
+        }
+        self.trial(self.options.node_count, plan, execute)
+    }
+
+    /// Selects up to `limit` faults at the messages of a run, and counts the others. The kills after acknowledgements
+    /// come first, and are never left out.
+    fn select_faults(&self, baseline: &Trial, limit: usize) -> (Vec<PlacedFault>, usize) {
+        let mut selected = Vec::new();
+        let mut others = Vec::new();
+        for place in distinct_places(baseline) {
+            for kind in self.promises.iter().filter_map(|it| it.fault_at(place.to)) {
+                if kind.is_kill() && acknowledges_add(&place) {
+                    selected.extend([place.fault(kind), place.fault(PlacedKind::KillAll)]);
+                } else {
+                    others.push(place.fault(kind));
+                }
+            }
+        }
+
+        let room = limit.saturating_sub(selected.len());
+        let skipped = others.len().saturating_sub(room);
+        if skipped > 0 {
+            Rng::new(self.options.seed).shuffle(&mut others);
+        }
+        selected.extend(others.into_iter().take(room));
+        (selected, skipped)
+    }
+
+    /// Removes the repeated reads from a run that never converged, if it fails in the same way without them.
+    fn simplify<E>(
+        &self,
+        failed: Trial,
+        plan: ShortRun,
+        execute: Execute<'_, E>,
+    ) -> Result<Trial, E> {
+        let is_brief = failed.run.ended.since(failed.run.began) < self.options.quiet_span();
+        if is_brief || !self.is_repeatable || failed.run.interrupted {
+            return Ok(failed);
+        }
+
+        let node_count = failed.options.node_count;
+        let patient = ShortRun {
+            ends_early: false,
+            ..plan
+        };
+        match self.trial(node_count, patient, execute) {
+            Ok(simple)
+                if simple.has_failed()
+                    && simple.checked.kinds.first() == failed.checked.kinds.first() =>
+            {
+                Ok(simple)
+            }
+            // The caller may keep files of the last run.
+            _ => self.trial(node_count, plan, execute),
+        }
+    }
+
+    /// Executes a short run on a network without random faults.
+    fn trial<E>(
+        &self,
+        node_count: u16,
+        plan: ShortRun,
+        execute: Execute<'_, E>,
+    ) -> Result<Trial, E> {
+        let mut options = Options {
+            node_count,
+            concurrency: 2 * u32::from(node_count),
+            idle_nodes: 0,
+            time_limit: 0,
+            latency: LATENCY,
+            latency_dist: LatencyDistribution::Constant,
+            loss: 0.0,
+            duplicate: 0.0,
+            faults: Vec::new(),
+            node_availability: None,
+            extra_run: Some(ExtraRun::Short(plan)),
+            ..self.options.clone()
+        };
+        options.nemesis.retain(|kind| *kind == NemesisKind::NoStore);
+
+        let (run, checked) = execute(&options)?;
+        Ok(Trial {
+            options,
+            run,
+            checked,
+        })
+    }
+}
+
+/// The messages of a run, without those that only repeat an earlier one since the last update, as gossip and polls do.
+fn distinct_places(trial: &Trial) -> impl Iterator<Item = Place<'_>> {
+    let Trial { options, run, .. } = trial;
+    let mut seen = BTreeSet::new();
+    places(run, options.node_count).filter(move |place| {
+        let sent = place.sent;
+        let updates = run.history.iter().filter(|op| op.action != Action::Read);
+        let earlier_updates = updates.filter(|op| op.invoked <= sent.at).count();
+        // A label has no message ids, but may be cut short.
+        let length = run.bodies.evidence(sent.id).map(str::len);
+        seen.insert((earlier_updates, sent.from, sent.to, &sent.label, length))
+            || acknowledges_add(place)
+    })
+}
+
+fn acknowledges_add(place: &Place<'_>) -> bool {
+    place.to == Recipient::Client && place.sent.label.starts_with("add_ok")
+}

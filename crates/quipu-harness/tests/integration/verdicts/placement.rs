@@ -1,0 +1,223 @@
+//! Short runs: the faults that a search finds, the unusual nodes that it accepts, and what a counter relies on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quipu_harness::check::{Checked, Validity};
+use quipu_harness::history::{Challenge, Options, Plan, Run, SetupError};
+use quipu_harness::run::placement::{FaultSearch, Promise, Trial};
+use quipu_harness::run::reliance::Reliance;
+use quipu_harness::run::{simulate, world_seed};
+use quipu_harness::world::MakeNode;
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::{Event, NodeId, PeerMessage, Reply, Request, Time, Timer, Value};
+
+use crate::verdicts::challenges::built_in;
+use crate::verdicts::log;
+use crate::verdicts::node::{map_replies, map_requests, node};
+use crate::verdicts::swap_counter::{Ack, Reads, swap_counter};
+
+fn execute(make: &MakeNode, options: &Options) -> Result<(Run, Checked), SetupError> {
+    simulate(options, &Plan::Random, world_seed(options.seed), make, true)
+}
+
+fn failure(search: &FaultSearch, make: &MakeNode) -> Option<Trial> {
+    let searched = search.run(&mut |options| execute(make, options));
+    searched.expect("a search").failure
+}
+
+/// The fault under which a node fails.
+fn fatal_fault(search: &FaultSearch, make: &MakeNode) -> Option<String> {
+    let Trial { options, run, .. } = failure(search, make)?;
+    Some(
+        run.describe_placed_fault(&options)
+            .expect("the run without faults passes"),
+    )
+}
+
+fn challenge_4(seed: u64) -> FaultSearch {
+    FaultSearch::of_challenge(&Challenge::Counter.runs(seed), false).expect("it has faults")
+}
+
+/// A strict search on a counter, as in a task of the course.
+fn task(promise: Promise) -> FaultSearch {
+    FaultSearch {
+        options: Options {
+            node_count: 3,
+            strict: true,
+            ..Options::default()
+        },
+        promises: vec![promise],
+        node_count: 2,
+        max_starts: 100,
+        is_repeatable: true,
+    }
+}
+
+fn named(name: &str) -> MakeNode {
+    let kind: BuiltIn = name.parse().expect("a built-in node");
+    Arc::new(move || kind.build(&Settings::default()))
+}
+
+#[test]
+fn every_early_acknowledgement_is_found_whatever_the_limit() {
+    for ack in [
+        Ack::AtOnce,
+        Ack::AtOnceIfBusy,
+        Ack::WhenSwapIsSent,
+        Ack::WhenSwapIsAnswered,
+    ] {
+        for seed in 0..3 {
+            let search = FaultSearch {
+                max_starts: 0,
+                ..challenge_4(seed)
+            };
+            let fault = fatal_fault(&search, &swap_counter(ack, Reads::Fenced));
+            assert!(
+                fault.is_some_and(|fault| fault.contains("sends `add_ok`")),
+                "{ack:?}, seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_failure_has_one_update_and_one_read_per_node_and_repeats() {
+    let make = swap_counter(Ack::AtOnce, Reads::Fenced);
+    let trial = failure(&challenge_4(1), &make).expect("a failure");
+    assert_eq!(trial.run.history.len(), 4);
+    assert_eq!(
+        execute(&make, &trial.options).expect("a run").0.trace,
+        trial.run.trace
+    );
+}
+
+#[test]
+fn a_restarted_node_must_accept_adds() {
+    let make = map_requests(NodeKind::Slots, |first: &mut Option<Time>, cx, request| {
+        let has_restarted = *first.get_or_insert(cx.now()) > Time::from_millis(200);
+        match request {
+            Request::Add(_) if has_restarted => Request::Checkout,
+            other => other,
+        }
+    });
+    let trial = failure(&challenge_4(1), &make).expect("a failure");
+    let recovery = trial
+        .checked
+        .goals
+        .iter()
+        .find(|goal| goal.name == "recovery");
+    assert_eq!(
+        recovery.and_then(|goal| goal.validity),
+        Some(Validity::Invalid)
+    );
+}
+
+#[test]
+fn correct_counters_survive_every_fault_and_are_classified() {
+    let reading = |reads| swap_counter(Ack::WhenStored, reads);
+    let counters = [
+        (reading(Reads::Repeated(15)), Reliance::LuckyReads),
+        (reading(Reads::Polled), Reliance::LuckyReads),
+        (reading(Reads::Fenced), Reliance::MaelstromStore),
+        (reading(Reads::PolledWithFence), Reliance::MaelstromStore),
+        (
+            built_in(NodeKind::Keys, |it| it.fence = Fence::Fresh),
+            Reliance::MaelstromStore,
+        ),
+        (named("slots"), Reliance::MaelstromStore),
+        (named("locked"), Reliance::MaelstromStore),
+        (named("chain"), Reliance::SequentialConsistency),
+        (named("versioned"), Reliance::SequentialConsistency),
+    ];
+
+    for (seed, (make, reliance)) in (0..).zip(counters) {
+        let found = Reliance::find(seed, &mut |options| execute(&make, options));
+        assert_eq!(
+            (fatal_fault(&challenge_4(seed), &make), found.expect("runs")),
+            (None, Some(reliance)),
+            "counter {seed}"
+        );
+    }
+}
+
+#[test]
+fn a_fence_that_changes_nothing_is_luck_and_a_counter_in_memory_has_no_class() {
+    let classify = |make| Reliance::find(1, &mut |options| execute(&make, options)).expect("runs");
+    for make in [
+        built_in(NodeKind::Cas, |it| it.fence = Fence::Identity),
+        built_in(NodeKind::Cas, |it| it.fence = Fence::Constant),
+    ] {
+        assert_eq!(classify(make), Some(Reliance::LuckyReads));
+    }
+    assert_eq!(classify(named("gossip")), None);
+}
+
+#[test]
+fn the_solutions_of_the_challenges_with_faults_survive_them() {
+    let mut searched = Vec::new();
+    for challenge in Challenge::all() {
+        if let Some(search) = FaultSearch::of_challenge(&challenge.runs(1), false) {
+            assert_eq!(
+                fatal_fault(&search, &named(challenge.solution())),
+                None,
+                "{challenge}"
+            );
+            searched.push(challenge.to_string());
+        }
+    }
+    assert_eq!(searched, ["2", "3c", "3d", "3e", "4", "6b", "6c"]);
+}
+
+#[test]
+fn a_delta_that_is_sent_once_survives_only_a_delay() {
+    let make =
+        node(|deltas, cx, event| log::replicate(deltas, cx, event, log::every_peer, log::sum));
+    let fault = |promise| fatal_fault(&task(promise), &make);
+
+    assert!(fault(Promise::Drops).is_some_and(|fault| fault.ends_with("is lost")));
+    assert!(fault(Promise::Duplicates).is_some_and(|fault| fault.contains("arrives again")));
+    assert_eq!(fault(Promise::Delays), None);
+}
+
+#[test]
+fn an_overwritten_total_is_read_before_the_next_gossip_repairs_it() {
+    let make = node(|totals: &mut BTreeMap<NodeId, i128>, cx, event| {
+        let own = totals.entry(cx.me().clone()).or_default();
+        match event {
+            Event::Request {
+                from,
+                request: Request::Add(delta),
+            } => {
+                *own += i128::from(delta);
+                cx.reply(from, Reply::AddOk);
+            }
+            Event::Request { from, .. } => cx.reply(from, Reply::Counter(totals.values().sum())),
+            Event::Peer {
+                from,
+                message: PeerMessage::Custom { content },
+            } => {
+                totals.insert(from, content.as_int().expect("a total"));
+            }
+            _ => {
+                let content = Value::Int(*own);
+                cx.send(&log::every_peer(cx)[0], PeerMessage::Custom { content });
+                cx.set_timer(Duration::from_millis(60), Timer::Round(0));
+            }
+        }
+    });
+
+    assert_eq!(fatal_fault(&task(Promise::Drops), &make), None);
+    assert!(
+        fatal_fault(&task(Promise::Delays), &make).is_some_and(|fault| fault.ends_with("late"))
+    );
+}
+
+#[test]
+fn a_node_that_needs_the_full_cluster_gets_it() {
+    let make = map_replies(NodeKind::Gossip, |(), cx, reply| {
+        (cx.nodes().len() == 3).then_some(reply)
+    });
+    assert_eq!(fatal_fault(&task(Promise::Drops), &make), None);
+}

@@ -1,0 +1,79 @@
+//! The last remark of challenge 4: what the counter relies on. It does not affect the verdict.
+
+use std::path::PathBuf;
+
+use quipu_harness::history::Challenge;
+use quipu_harness::run::reliance::Reliance;
+use serde_json::{Value as Json, json};
+
+use super::attempt::{Attempt, Outcome};
+use super::story::replay_command;
+use crate::exit::Exit;
+use crate::interrupt;
+
+/// The class of a counter, with the run that shows it.
+pub(super) struct Finding {
+    reliance: Reliance,
+    sentence: String,
+    directory: PathBuf,
+    /// The command that shows the run.
+    command: String,
+}
+
+impl Finding {
+    /// The finding as lines of a summary.
+    pub(super) fn lines(&self) -> [String; 3] {
+        [
+            format!("relies on    {}", self.reliance.name()),
+            format!("{:13}{}", "", self.sentence),
+            format!("{:13}See the run: {}", "", self.command),
+        ]
+    }
+}
+
+/// Classifies the counter of a finished attempt at challenge 4. An error is only a warning, because the attempt has its
+/// verdict.
+pub(super) fn find(attempt: &Attempt<'_>, outcome: &Outcome) -> Option<Finding> {
+    if attempt.challenge != Challenge::Counter || outcome.code > 2 || interrupt::is_requested() {
+        return None;
+    }
+
+    classify(attempt, outcome).unwrap_or_else(|error| {
+        error.warn("cannot tell what the counter relies on");
+        None
+    })
+}
+
+fn classify(attempt: &Attempt<'_>, outcome: &Outcome) -> Result<Option<Finding>, Exit> {
+    let directory = outcome.directory.join("relies-on");
+    let mut last = None;
+    let reliance = Reliance::find(attempt.seed, &mut |options| {
+        attempt.run_short(options, &directory, &mut last)
+    })?;
+    let Some((options, tested)) = last else {
+        return Ok(None);
+    };
+    tested.report(&options).write()?;
+
+    // Sequential consistency is not enough for a counter that fails the challenge.
+    let is_true =
+        |reliance: &Reliance| outcome.code == 0 || *reliance != Reliance::SequentialConsistency;
+    Ok(reliance.filter(is_true).map(|reliance| Finding {
+        reliance,
+        sentence: reliance.sentence(&tested.run, &tested.checked),
+        directory,
+        command: replay_command(&tested),
+    }))
+}
+
+/// Adds the fields `relies_on` and `relies_on_run` to a report. They are null without a finding.
+pub(super) fn add_to_report(finding: Option<&Finding>, report: &mut Json) {
+    report["relies_on"] = json!(finding.map(|finding| finding.reliance.name()));
+    report["relies_on_run"] = finding.map_or(Json::Null, |finding| {
+        json!({
+            "sentence": finding.sentence,
+            "directory": finding.directory.display().to_string(),
+            "command": finding.command,
+        })
+    });
+}

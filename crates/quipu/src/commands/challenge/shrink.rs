@@ -1,0 +1,94 @@
+//! Shrinks a failed official run in virtual time, after its summary has been printed.
+
+use std::path::Path;
+
+use quipu_harness::check::Validity;
+use quipu_harness::history::{Options, Plan};
+use quipu_harness::run::shrink::{Budget, ScriptedRun, shrink_program};
+use quipu_harness::run::simulate;
+use quipu_harness::text::counted;
+
+use super::story;
+use crate::commands::report::create_run_dir;
+use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
+use crate::exit::Exit;
+use crate::interrupt;
+use crate::terminal::{Paint, print_line};
+use crate::test_flags::shell_command;
+
+/// The number of operations up to which a run is worth reading.
+const MAX_OPERATIONS: usize = 20;
+
+/// Prints a short run that fails like `tested`, if one is found, and saves it in `directory`. An error is only a
+/// warning, because the verdict stands.
+pub(super) fn print_shortest(subject: NodeUnderTest<'_>, tested: &CompletedTest, directory: &Path) {
+    if let Some(shortest) = shrink(subject, tested)
+        && let Err(error) = print(subject, shortest, directory)
+    {
+        error.warn("cannot show a shorter run");
+    }
+}
+
+/// Returns `None` unless the run is an official one that can be repeated, has a wrong history, and becomes short.
+fn shrink(subject: NodeUnderTest<'_>, tested: &CompletedTest) -> Option<ScriptedRun> {
+    let saved = tested.saved.as_ref()?;
+    let finding = tested.checked.workload();
+    if saved.options.extra_run.is_some() || finding.validity != Validity::Invalid {
+        return None;
+    }
+    let failing = ScriptedRun {
+        options: Options {
+            challenge: None,
+            ..saved.options.clone()
+        },
+        script: tested.run.script(),
+        world_seed: saved.world_seed,
+        kind: finding.kinds.first()?,
+    };
+
+    let attempt = |options: &Options, plan: &Plan, seed| {
+        let (run, checked) = if subject.program.bin.is_some() {
+            subject
+                .program
+                .run_unsaved(options, plan, seed, Repeat::Once)
+                .ok()?
+        } else {
+            let make = subject.node.constructor(options.workload);
+            simulate(options, plan, seed, &make, false).ok()?
+        };
+        (!run.interrupted).then_some((run, checked))
+    };
+    let (shortest, _) = shrink_program(failing, &attempt, Budget::QUICK, &mut |_, _| {
+        interrupt::break_if_requested()
+    });
+    (shortest.script.operations.len() <= MAX_OPERATIONS).then_some(shortest)
+}
+
+fn print(subject: NodeUnderTest<'_>, shortest: ScriptedRun, directory: &Path) -> Result<(), Exit> {
+    let ScriptedRun {
+        options,
+        script,
+        world_seed,
+        ..
+    } = shortest;
+    let saved = subject.to_saved_run(options.clone(), world_seed, Some(script))?;
+    let dir = create_run_dir(Some(directory), &options, "")?;
+    let path = directory.display().to_string();
+    let command = shell_command(&["quipu".into(), "replay".into(), path]);
+
+    let tested = subject.run_saved(
+        saved,
+        command,
+        dir,
+        Repeat::Once,
+        interrupt::break_if_requested,
+    )?;
+    tested.report(&options).write()?;
+    if tested.checked.verdict == Validity::Invalid {
+        let operations = counted(tested.run.history.len(), "operation");
+        let heading = format!("The same kind of failure in {operations}");
+        print_line(format!("\n{}", Paint::of_stdout().bold(&heading)));
+        story::print(&tested);
+    }
+    Ok(())
+}
